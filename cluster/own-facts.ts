@@ -98,12 +98,13 @@ export class OwnFacts {
   /** Publishes the result of a reconciliation pass. */
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
-    const localOverlays = cluster.overlays.map(({ name }) => name).filter((name) => own?.subnets.has(name));
-    // A pass fails as a whole. Only one status has the cause, which can be long and can change with every retry.
-    const [first = ""] = localOverlays;
-    this.#statuses = localOverlays.map((overlay) => {
+    const localOverlays = cluster.overlays.filter(({ name }) => own?.subnets.has(name));
+    // A pass fails as a whole, and its cause can be long and can change with every retry. There can be hundreds of
+    // closed networks, so they refer to one copy. Clients of older releases expect the cause in the other statuses.
+    const first = localOverlays[0]?.name ?? "";
+    this.#statuses = localOverlays.map(({ name: overlay, closed }) => {
       if (failure === undefined) return { overlay, state: "ok" };
-      return overlay === first
+      return overlay === first || closed !== true
         ? { overlay, state: "failed", error: failure.slice(0, 4000) }
         : { overlay, state: "failed", error: `see the error of overlay ${first}`, errorOverlay: first };
     });

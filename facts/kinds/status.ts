@@ -14,7 +14,7 @@ export interface StatusBody {
   readonly state: "configuring" | "ok" | "failed";
   /** The cause, if the state is `failed`. */
   readonly error?: string;
-  /** The overlay whose status has the cause. If this field is set, `error` is only a pointer for older releases. */
+  /** The overlay whose status has the cause. If this field is set, `error` only refers to that overlay. */
   readonly errorOverlay?: string;
   /** Number of local containers attached to the overlay, if known. */
   readonly containers?: number;
