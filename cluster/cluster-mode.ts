@@ -345,10 +345,12 @@ export class ClusterMode implements ClusterSource {
     const { view, gossip } = this.facts;
     const members = [...this.facts.members()];
     const alive = members.filter(({ status }) => status === "alive").length;
+    const left = members.filter(({ status }) => status === "left").length;
     const { a, b } = gossip.summary.root();
     return {
       alive,
       unreachable: members.length - alive,
+      ...(left > 0 && { left }),
       isSettled: this.isSettled,
       content: [a, b].map((word) => word.toString(16).padStart(8, "0")).join(""),
       epoch: view.snapshot().assignments.get(this.self.id)?.body.epoch,

@@ -36,6 +36,8 @@ export interface ClusterSummary {
   readonly alive: number;
   /** Number of known members that are not currently reachable. */
   readonly unreachable: number;
+  /** How many of the unreachable members announced their departure. Absent if there are none. */
+  readonly left?: number;
   /** True once the initial sync is complete. */
   readonly isSettled: boolean;
   /** Hexadecimal hash of all replicated state. Nodes that are in sync have the same hash. */

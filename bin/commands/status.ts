@@ -116,8 +116,9 @@ function formatVipStatus(
   ];
 }
 
-function formatMembers({ alive, unreachable, isSettled, epoch, leader }: ClusterSummary): string {
+function formatMembers({ alive, unreachable, left = 0, isSettled, epoch, leader }: ClusterSummary): string {
+  const counts = `${alive} alive, ${unreachable - left} unreachable${left === 0 ? "" : `, ${left} left`}`;
   const syncText = isSettled ? "" : ", initial sync in progress";
   const epochText = epoch === undefined ? "no overlay leader seen yet" : `overlay epoch ${epoch}`;
-  return `${alive} alive, ${unreachable} unreachable${syncText}; ${epochText}${leader?.leads ? ", this node is the leader" : ""}`;
+  return `${counts}${syncText}; ${epochText}${leader?.leads ? ", this node is the leader" : ""}`;
 }

@@ -287,6 +287,8 @@ describeLab("init and join", () => {
       await b.must("dcos-net leave");
       expect(await files(b)).to.equal("/etc/dcos-net\n/opt/cni/bin\n");
       expect(await b.must("ip -brief link | sed 's/[@ ].*//'")).to.equal("lo\neth0\n");
+      const status = () => a.must("dcos-net status || true");
+      await eventually(HANG_MS, status, (text) => /1 alive, 0 unreachable, \d left/.test(text));
     });
 
     it("keeps the settings that existed before init", async () => {
