@@ -177,7 +177,9 @@ describe("the Docker drivers on their socket", () => {
     expect((await plugin.call("NetworkDriver.Join", join)).body).not.to.have.property("GatewayIPv6");
     const refused = await plugin.call("NetworkDriver.ProgramExternalConnectivity", { ...PROGRAM, ...other });
     expect(refused.status).to.equal(500);
-    expect(refused.body["Err"]).to.include("host port 8080/tcp").and.to.include(ENDPOINT);
+    expect(refused.body["Err"]).to.include(
+      `host port 8080/tcp is already assigned to a Docker container (endpoint ${ENDPOINT.slice(0, 12)} on network dcos)`,
+    );
     expect((await plugin.call("NetworkDriver.DeleteEndpoint", other)).status).to.equal(200);
     expect(plugin.kernel.nftables.elements("ip", "dcos_host_ports", "ports")).to.have.length(1);
   });
