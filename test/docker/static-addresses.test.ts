@@ -87,8 +87,10 @@ function testProject(getHosts: () => BareHosts, program: string): void {
 
   it("keeps Docker from selecting the range for another network", async () => {
     for (const host of [b, a]) await host.must(command("prepare"));
-    const create = "for n in 1 2 3 4; do docker network create auto$n; done";
-    const addresses = await a.must(`${create}; ip address; docker network rm auto1 auto2 auto3 auto4`);
+    // Docker 20.10 continues after the last of its 31 ranges that it selected, even if that range is free again.
+    const addresses = await a.must(`for n in $(seq 31); do
+        docker network create --label auto auto$n; if ip address | grep -qF 172.21.0.1/16; then break; fi
+      done; ip address; docker network prune --force --filter label=auto`);
     expect(addresses).to.include("172.21.0.1/16").but.not.include("172.20.0.1/16");
   });
 
