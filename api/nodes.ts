@@ -5,6 +5,7 @@ import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
+import { compareText } from "../lib/compare-text.ts";
 import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import type { ApiState, DaemonHost, MemberState } from "./state.ts";
 
@@ -179,9 +180,4 @@ function assignmentFields(assignment: AssignmentFact | undefined) {
 /** Strips the optional port from an endpoint such as `10.0.0.1:62501` or `[fd00::1]:62501`. */
 function endpointHost(endpoint: string): string {
   return tryParseIp(endpoint) === undefined ? parseEndpoint(endpoint).host : endpoint;
-}
-
-function compareText(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
 }

@@ -1,5 +1,6 @@
 import type { EndpointFact } from "../facts/kinds/endpoint.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
+import { compareText } from "../lib/compare-text.ts";
 import type { Overlay } from "../overlay/cluster.ts";
 
 /** A container that has an address on an overlay. */
@@ -27,7 +28,7 @@ export function listStaticHolders(
       }
     }
   }
-  return holders.sort((a, b) => Number(a.node > b.node) - Number(a.node < b.node));
+  return holders.sort((a, b) => compareText(a.node, b.node));
 }
 
 /**

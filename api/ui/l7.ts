@@ -5,11 +5,12 @@ import {
   listBackendEntries,
   type PoolReport,
 } from "../../l7lb/report.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { Condition, L7Row, L7View } from "./shape.ts";
 import { CONDITIONS } from "./shape.ts";
-import { compareText, hasWords, paginateRows, readWindow, WINDOW_KEYS } from "./window.ts";
+import { hasWords, paginateRows, readWindow, WINDOW_KEYS } from "./window.ts";
 
 const DAY_MS = 86_400_000;
 /** A certificate that expires within this period is overdue for renewal. */

@@ -1,9 +1,9 @@
 import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import { buildQueryBody, type OriginEntry, requireDns } from "../dns.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { FactSource, NameOrigin, NamesView, NameView, Upstream } from "./shape.ts";
-import { compareText } from "./window.ts";
 
 /** Returns the DNS server's status. Throws a NetError if DNS is disabled. */
 export function namesView(state: ApiState, query: URLSearchParams): NamesView {

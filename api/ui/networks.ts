@@ -2,13 +2,14 @@ import type { OverlayAssignment } from "../../facts/fact.ts";
 import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parsePrefix } from "../../lib/address.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { listNodes } from "./nodes.ts";
 import { listOverlays, type Overlay } from "./overlays.ts";
 import type { NetworkRow, NetworksView, NetworkView, SubnetRow } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
-import { compareText, hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Each half of a node's subnet reserves the network, gateway and broadcast addresses. */
 const RESERVED_ADDRESSES = 3;

@@ -1,6 +1,7 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
 import { findLeader } from "../nodes.ts";
 import { readQuery } from "../query.ts";
@@ -8,7 +9,7 @@ import type { ApiState, MemberState } from "../state.ts";
 import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
 import { findDrain, nodeKeys } from "./tasks.ts";
-import { compareText, hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Sort order, most urgent first. */
 const ORDER: readonly NodeState[] = ["unreachable", "unknown", "left", "remembered", "alive"];

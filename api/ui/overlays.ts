@@ -1,9 +1,9 @@
 import type { AssignmentFact, OverlayAssignment, TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import { listOverlayAssignments, type OverlayEntry } from "../../overlay/leader/overlay-entries.ts";
 import { memoByObject } from "../page.ts";
-import { compareText } from "./window.ts";
 
 /** An overlay and its per-node assignments. */
 export interface Overlay {

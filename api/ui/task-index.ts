@@ -1,10 +1,10 @@
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import type { ApiState } from "../state.ts";
 import { listOverlays, networkNames } from "./overlays.ts";
 import type { Condition } from "./shape.ts";
-import { compareText } from "./window.ts";
 
 /** A task with the fields needed for sorting and filtering. */
 export interface IndexedTask {

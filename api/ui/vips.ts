@@ -4,6 +4,7 @@ import type { VipReport } from "../../l4lb/report.ts";
 import { collectBackends, type Member, type VipBackend, type VipRow } from "../../l4lb/row.ts";
 import { backendName, serviceName } from "../../l4lb/service.ts";
 import { formatIp } from "../../lib/address.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
@@ -11,7 +12,7 @@ import { buildVipTraceBody } from "../vip-trace.ts";
 import { requireVips, vipName } from "../vips.ts";
 import { type BackendRow, CONDITIONS, type Condition, type VipRowView, type VipsView, type VipView } from "./shape.ts";
 import { findTaskNode } from "./tasks.ts";
-import { compareText, hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Connection counters, keyed by service and backend. */
 type CounterMap = ReadonlyMap<string, BackendCounters>;

@@ -40,11 +40,6 @@ export function paginateRows<T, R>(all: readonly T[], { from, limit }: Window, t
   return { rows: all.slice(start, start + limit).map(toRow), from: start, total: all.length };
 }
 
-export function compareText(a: string, b: string): number {
-  if (a === b) return 0;
-  return a < b ? -1 : 1;
-}
-
 /** Builds the reference to a fact that the UI shows as a value's source. */
 export function toFactSource(
   fact: FactHead & Pick<FactSource, "kind">,

@@ -1,4 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
+import { compareText } from "../../lib/compare-text.ts";
 import {
   type ContainerRecord,
   MAX_RECORD_BYTES,
@@ -212,7 +213,7 @@ export class CniSource implements Source {
 /** Combines the records of each container. Sorts the networks, because the directory's order is arbitrary. */
 function mergeRecords(records: readonly ContainerRecord[]): Map<string, Endpoint> {
   const endpoints = new Map<string, Endpoint>();
-  const sorted = records.toSorted((a, b) => Number(a.overlay > b.overlay) - Number(a.overlay < b.overlay));
+  const sorted = records.toSorted((a, b) => compareText(a.overlay, b.overlay));
   for (const { id: containerId, name, overlay, network, addresses, aliases } of sorted) {
     const id = `${ENDPOINT_PREFIX}${containerId}`;
     const networks = [...(endpoints.get(id)?.networks ?? []), { overlay, network, addresses, aliases }];
