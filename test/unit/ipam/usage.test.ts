@@ -1,4 +1,4 @@
-import { mkdirSync, readdirSync, statSync, writeFileSync } from "node:fs";
+import { mkdirSync, readdirSync, statSync, utimesSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { allocate } from "../../../ipam/allocate.ts";
@@ -20,6 +20,11 @@ describe("ipam/usage", () => {
     allocate(scratch.store(), rangeSets(["10.0.0.0/24"]), { id: "b", ifname: "eth0" });
     writeFileSync(join(scratch.path, "10.0.0.9"), "");
     writeFileSync(join(scratch.path, "192.0.2.1"), "elsewhere\r\neth0");
+    // Equal holders are ordered by age, and files that are written within one clock tick have the same timestamp.
+    for (const [index, address] of ["10.0.0.3", "192.0.2.1"].entries()) {
+      const later = new Date(Date.now() + (index + 1) * 1000);
+      utimesSync(join(scratch.path, address), later, later);
+    }
     expect(computeUsage(scratch.store(), sets)).to.deep.equal({
       network: "net",
       used: 4,
