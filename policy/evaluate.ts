@@ -1,0 +1,63 @@
+import { contains, parseIp, parsePrefix } from "../lib/address.ts";
+import type { Connection, Decision, Direction, Endpoint, Peer, Policy, PortRule, Rule, Verdict } from "./model.ts";
+import { selects } from "./selector.ts";
+
+/**
+ * Judges a connection with the semantics of Kubernetes NetworkPolicy: the client's egress and the server's ingress
+ * must both allow it. The result does not include the isolation of overlays, which policies never widen.
+ */
+export function evaluate(policies: readonly Policy[], connection: Connection): Verdict {
+  const egress = decide(policies, "egress", connection);
+  const ingress = decide(policies, "ingress", connection);
+  return { allowed: egress.outcome !== "refused" && ingress.outcome !== "refused", egress, ingress };
+}
+
+/** Returns the policies as they would be after the end of their audit. */
+export function asEnforced(policies: readonly Policy[]): Policy[] {
+  return policies.map((policy) => (policy.mode === "audit" ? { ...policy, mode: "enforce" } : policy));
+}
+
+function decide(policies: readonly Policy[], direction: Direction, connection: Connection): Decision {
+  const { client, server } = connection;
+  const [subject, peer] = direction === "egress" ? [client, server] : [server, client];
+  if (subject.kind !== "workload") return { outcome: "open" };
+  const { workload } = subject;
+  const selecting = policies.filter((policy) => policy[direction] !== undefined && selects(policy.tasks, workload));
+  if (selecting.length === 0) return { outcome: "open" };
+  if (peer.kind === "node" && peer.node === workload.node) return { outcome: "exempt", reason: "own-node" };
+  if (peer.kind === "workload" && peer.workload.id === workload.id) return { outcome: "exempt", reason: "self" };
+
+  // Rules only add up. If an enforced policy selects the workload, an audit policy could therefore only open more.
+  const enforced = selecting.filter(({ mode }) => mode === "enforce");
+  const deciding = enforced.length > 0 ? enforced : selecting;
+  for (const policy of deciding) {
+    const rule = (policy[direction] ?? []).findIndex((each) => ruleMatches(each, peer, connection));
+    if (rule >= 0) return { outcome: "allowed", policy: policy.name, rule, mode: policy.mode };
+  }
+  return { outcome: enforced.length > 0 ? "refused" : "audited", policies: deciding.map(({ name }) => name) };
+}
+
+function ruleMatches({ peers, ports }: Rule, end: Endpoint, connection: Connection): boolean {
+  return (
+    (ports === undefined || ports.some((port) => portMatches(port, connection))) &&
+    (peers === undefined || peers.some((peer) => peerMatches(peer, end)))
+  );
+}
+
+function peerMatches(peer: Peer, end: Endpoint): boolean {
+  if (peer.kind === "tasks") return end.kind === "workload" && selects(peer.selector, end.workload);
+  if (peer.kind === "nodes") return end.kind === "node";
+  if (end.address === undefined) return false;
+  const ip = parseIp(end.address);
+  const covers = (range: string): boolean => contains(parsePrefix(range), ip);
+  return peer.ranges.some(covers) && !peer.except.some(covers);
+}
+
+function portMatches(rule: PortRule, { server, protocol, port }: Connection): boolean {
+  if (rule.protocol !== protocol) return false;
+  if (rule.kind === "range") return rule.first <= port && port <= rule.last;
+  return (
+    server.kind === "workload" &&
+    server.workload.ports.some((own) => own.name === rule.name && own.protocol === protocol && own.container === port)
+  );
+}
