@@ -16,8 +16,9 @@ export interface TaskFact extends FactHead {
  */
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let best: TaskFact | undefined;
-  for (const fact of candidates) if (classifyReport(fact, context) === "backed") best = pickNewer(best, fact);
-  return best === undefined || isEndMarker(best) ? undefined : best;
+  const reports = [...candidates];
+  for (const fact of reports) if (classifyReport(fact, context) === "backed") best = pickNewer(best, fact);
+  return best === undefined || isEndMarker(best) ? undefined : withKnownIdentity(best, reports);
 }
 
 /**
@@ -26,8 +27,26 @@ export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContex
  */
 export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
   let last: TaskFact | undefined;
-  for (const fact of candidates) if (classifyReport(fact, context) !== "outdated") last = pickNewer(last, fact);
-  return last === undefined || isEndMarker(last) || classifyReport(last, context) !== "lost" ? undefined : last;
+  const reports = [...candidates];
+  for (const fact of reports) if (classifyReport(fact, context) !== "outdated") last = pickNewer(last, fact);
+  if (last === undefined || isEndMarker(last) || classifyReport(last, context) !== "lost") return undefined;
+  return withKnownIdentity(last, reports);
+}
+
+/** The last result of `withKnownIdentity` for each report. The view detects changes by object identity. */
+const completed = new WeakMap<TaskFact, TaskFact>();
+
+/** Older releases report no labels. Those of a Mesos task never change, so any other report of it can supply them. */
+function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): TaskFact {
+  if (reports.length === 1 || chosen.body.identity !== undefined) return chosen;
+  const labelled = reports.filter(({ body }) => body.identity !== undefined && body.agent.id === chosen.body.agent.id);
+  const identity = labelled.reduce<TaskFact | undefined>(pickNewer, undefined)?.body.identity;
+  if (identity === undefined) return chosen;
+  const previous = completed.get(chosen);
+  if (previous?.body.identity === identity) return previous;
+  const fact = { ...chosen, body: { ...chosen.body, identity } };
+  completed.set(chosen, fact);
+  return fact;
 }
 
 function classifyReport(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {

@@ -33,6 +33,14 @@ export const LIMIT = {
   l7Name: 128,
   l7Value: 1024,
   l7Characters: 8192,
+  /**
+   * Limits on the identity that policies select by: the number of labels, their total characters, the number of groups,
+   * and the characters in one name or value.
+   */
+  identityLabels: 64,
+  identityCharacters: 2048,
+  identityGroups: 16,
+  identityWord: 128,
   overlays: 256,
   /** Characters in a layer 7 pool definition. */
   document: 30_000,

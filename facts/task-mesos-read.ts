@@ -1,5 +1,6 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import { asRecord } from "../lib/object.ts";
+import { extractIdentity, type Identity } from "./identity.ts";
 import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
 import { asList, type JsonObject, readId, readLabels, readMember, stringOrUndefined } from "./task-mesos-json.ts";
@@ -27,6 +28,7 @@ export interface MesosTask {
   readonly published: readonly MesosPort[];
   readonly agentPorts: readonly number[];
   readonly l7: L7Labels | undefined;
+  readonly identity: Identity | undefined;
   readonly hasHealthCheck: boolean;
   readonly state: TaskState;
   readonly status: MesosStatus;
@@ -85,6 +87,7 @@ export function readTask(value: unknown): MesosTask | undefined {
     })),
     agentPorts,
     l7: extractL7Labels(readLabels(task["labels"])),
+    identity: readIdentity(task),
     hasHealthCheck: task["health_check"] !== undefined,
     state: toTaskState(stringOrUndefined(task["state"]) ?? stringOrUndefined(readMember(newest, "state"))),
     status: newest === undefined ? NO_STATUS : readStatus(newest),
@@ -160,6 +163,15 @@ function readAddresses(info: unknown): TaskAddress[] {
     if (ip === undefined) return [];
     return [network ? { address: formatIp(ip), network } : { address: formatIp(ip) }];
   });
+}
+
+/** A label of a network takes precedence over a task label with the same name. */
+function readIdentity(task: JsonObject): Identity | undefined {
+  const networks = asList(readMember(task, "container", "network_infos"));
+  return extractIdentity(
+    [task, ...networks].flatMap((owner) => readLabels(readMember(owner, "labels"))),
+    networks.flatMap((info) => asList(readMember(info, "groups")).flatMap((group) => stringOrUndefined(group) ?? [])),
+  );
 }
 
 function readDiscovery(value: unknown): Discovery | undefined {

@@ -30,6 +30,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     ports: (mode === "host" ? hostModePorts(merged) : merged).map(buildTaskPort),
     agentPorts: task.agentPorts,
     ...(task.l7 !== undefined && { l7: task.l7 }),
+    ...(task.identity !== undefined && { identity: task.identity }),
     state: task.state,
     health: mesosTaskHealth(task),
     observer,

@@ -11,6 +11,7 @@ import {
   text,
   textSet,
 } from "../lib/shape.ts";
+import { identityShape } from "./identity.ts";
 import { l7Labels, withoutSecrets } from "./l7-labels.ts";
 import { LIMIT } from "./limit.ts";
 import type {
@@ -79,6 +80,7 @@ export const taskShape: Parser<Task> = object<Task>({
   ports: list(port, LIMIT.ports),
   agentPorts: list(portNumber, LIMIT.agentPorts),
   l7: maybe(l7Labels),
+  identity: maybe(identityShape),
   state: oneOf("preparing", "running", "killing", "terminal"),
   health: oneOf("healthy", "unhealthy", "unknown"),
   observer: oneOf("node", "master"),

@@ -1,3 +1,4 @@
+import type { Identity } from "./identity.ts";
 import type { L7Labels } from "./l7-labels.ts";
 import { LIMIT } from "./limit.ts";
 
@@ -145,6 +146,8 @@ export interface Task {
   readonly agentPorts: readonly number[];
   /** Absent if the task has no layer 7 labels. */
   readonly l7?: L7Labels;
+  /** Absent if the task has no selectable label or group, and in reports from older releases. */
+  readonly identity?: Identity;
   readonly state: TaskState;
   readonly health: Health;
   readonly observer: Observer;

@@ -1,5 +1,6 @@
 import { ipText, list, matching, maybe, object, text, textSet } from "../../lib/shape.ts";
 import { overlayName } from "../fields.ts";
+import { type Identity, identityShape } from "../identity.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
 
@@ -15,6 +16,10 @@ export interface Endpoint {
   /** The container name. It resolves on all of the container's networks, and reverse lookups return it. */
   readonly name: string;
   readonly networks: readonly EndpointNetwork[];
+  /** The runtime of a CNI container, `podman` or `nerdctl`. Absent for Docker, and in older releases. */
+  readonly runtime?: string;
+  /** Absent if the container has no selectable label, and in older releases. */
+  readonly identity?: Identity;
 }
 
 export interface EndpointNetwork {
@@ -53,6 +58,8 @@ export const endpoints: KindDefinition<EndpointFact> = {
     id: matching(/^[\w.-]+$/, "a container ID of letters, digits, '.', '_' and '-'", 253),
     name,
     networks: list(endpointNetwork, LIMIT.overlays, 1),
+    runtime: maybe(text(LIMIT.word)),
+    identity: maybe(identityShape),
   }),
   keyOf: ({ id }, owner) => `${owner}~${id}`,
   choose: ([fact], { isCurrent }) => (fact !== undefined && isCurrent(fact.owner) ? fact : undefined),

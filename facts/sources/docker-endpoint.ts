@@ -1,4 +1,5 @@
 import type { Endpoint, EndpointLink, EndpointNetwork } from "../fact.ts";
+import { extractIdentity } from "../identity.ts";
 import {
   type ContainerInspection,
   containerAddresses,
@@ -12,7 +13,7 @@ const SHORT_ID_LENGTH = 12;
 
 /**
  * Returns the names that Docker resolves for a container on each of its overlays. Returns undefined unless the
- * container is running and has its own address on an overlay. Labels and health checks have no effect.
+ * container is running and has its own address on an overlay. Health checks have no effect.
  */
 export function containerToEndpoint(
   container: ContainerInspection,
@@ -38,7 +39,9 @@ export function containerToEndpoint(
       ...(links.length > 0 && { links }),
     });
   }
-  return networks.size === 0 ? undefined : { id, name, networks: [...networks.values()] };
+  if (networks.size === 0) return undefined;
+  const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
+  return { id, name, networks: [...networks.values()], ...(identity !== undefined && { identity }) };
 }
 
 /** Follows ParseLink in Docker's `opts` package. */

@@ -1,3 +1,4 @@
+import { extractIdentity } from "../identity.ts";
 import { extractL7Labels } from "../l7-labels.ts";
 import type { Health, NetworkMode, Task, TaskAddress, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
@@ -31,6 +32,7 @@ export function containerToTask(
   const ports = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
   const framework = labels["dcos.framework"] || "docker";
   const l7 = extractL7Labels(Object.entries({ ...defaultL7Labels(container, overlays), ...labels }));
+  const identity = extractIdentity(Object.entries(labels));
   const task: Task = {
     id: container.Id,
     framework: { id: localFrameworkId("docker", agent, framework), name: framework },
@@ -44,6 +46,7 @@ export function containerToTask(
     ports,
     agentPorts: nodePorts(ports),
     ...(l7 !== undefined && { l7 }),
+    ...(identity !== undefined && { identity }),
     state,
     health: containerHealth(container),
     observer: "node",

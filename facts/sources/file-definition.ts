@@ -12,6 +12,7 @@ import {
   textRecord,
   textSet,
 } from "../../lib/shape.ts";
+import { extractIdentity, isSelectableWord } from "../identity.ts";
 import { extractL7Labels, isTemplateLabel } from "../l7-labels.ts";
 import { LIMIT } from "../limit.ts";
 import {
@@ -54,8 +55,9 @@ interface TaskDefinition {
   readonly ports?: readonly PortDefinition[];
   readonly state?: TaskState;
   readonly health?: Health;
-  /** Marathon-style labels for the layer 7 load balancer. */
+  /** Labels for network policies and the layer 7 load balancer. */
   readonly labels?: Readonly<Record<string, string>>;
+  readonly groups?: readonly string[];
 }
 
 interface FileDefinition {
@@ -117,6 +119,7 @@ const task = object<TaskDefinition>(
     state: maybe(oneOf("preparing", "running", "killing", "terminal")),
     health: maybe(oneOf("healthy", "unhealthy", "unknown")),
     labels: maybe(textRecord(labelText, LIMIT.l7Labels)),
+    groups: maybe(textSet(groupName, LIMIT.identityGroups)),
   },
   "strict",
 );
@@ -159,7 +162,9 @@ function buildTask(definition: TaskDefinition, id: string, framework: Framework,
   const mode = definition.mode ?? inferNetworkMode(definition);
   const addresses = mode === "host" ? hostAddresses(definition, agent, at) : (definition.addresses ?? []);
   const ports = (definition.ports ?? []).map((entry, index) => buildPort(entry, mode, `${at}.ports[${index}]`));
-  const l7 = extractL7Labels(Object.entries(definition.labels ?? {}));
+  const labels = Object.entries(definition.labels ?? {});
+  const l7 = extractL7Labels(labels);
+  const identity = extractIdentity(labels, definition.groups);
   return {
     id,
     framework,
@@ -172,6 +177,7 @@ function buildTask(definition: TaskDefinition, id: string, framework: Framework,
     ports,
     agentPorts: nodePorts(ports),
     ...(l7 !== undefined && { l7 }),
+    ...(identity !== undefined && { identity }),
     state: definition.state ?? "running",
     health: definition.health ?? "unknown",
     observer: "node",
@@ -210,6 +216,12 @@ function buildPortBalance({ scheduler, affinity, weight }: PortDefinition): Port
   return configured.length === 0
     ? undefined
     : Object.fromEntries(configured.map(([name, value]) => [name, String(value)]));
+}
+
+function groupName(value: unknown, at: string): string {
+  const found = text(LIMIT.identityWord)(value, at);
+  if (!isSelectableWord(found)) throw new ShapeError(at, "may contain only letters, digits and _ . / : @ + -");
+  return found;
 }
 
 /** `<name or address>:<port>`, split at the last colon as DC/OS does. */
