@@ -1,5 +1,6 @@
 import type { EndpointFact, TaskFact } from "../facts/fact.ts";
-import type { TaskAddress } from "../facts/task.ts";
+import { PODMAN_FRAMEWORK } from "../facts/sources/podman-files.ts";
+import type { Task, TaskAddress } from "../facts/task.ts";
 import { compareText } from "../lib/compare-text.ts";
 import type { Workload, WorkloadPort } from "./model.ts";
 
@@ -52,7 +53,7 @@ export function containerKey(fact: TaskFact | EndpointFact): string {
 
 /** Returns one claim for each network in which a task or container has an address. */
 export function buildClaims(key: string, facts: WorkloadFacts, context: ClaimContext): Claim[] {
-  const task = facts.task?.body.state === "terminal" ? undefined : facts.task;
+  const task = facts.task !== undefined && describesContainer(facts.task.body) ? facts.task : undefined;
   const fact = task ?? facts.endpoint;
   if (fact === undefined) return [];
   const common = describeFact(fact, facts.isLost, context);
@@ -66,6 +67,11 @@ export function buildClaims(key: string, facts: WorkloadFacts, context: ClaimCon
     const id = `${key}@${network ?? ""}`;
     return { workload: { ...common, id, addresses, ...(network !== undefined && { network }) }, at };
   });
+}
+
+/** The Podman plugin registers a container as the task `ID.0`, and each of its aliases as a further task. */
+function describesContainer({ id, framework, state }: Task): boolean {
+  return state !== "terminal" && !(framework.name === PODMAN_FRAMEWORK && /^[0-9a-f]{12}\.[1-9]\d*$/.test(id));
 }
 
 /** Returns a workload without a network or addresses. */

@@ -138,7 +138,9 @@ export class WorkloadIndex extends AddressHolders {
       for (const { after } of changed) this.#putFact(after, isLost);
     }
     const { added, removed, changed } = delta.nodes;
-    const hasMoved = changed.some(({ before, after }) => `${before.fact.body.addresses}` !== `${after.fact.body.addresses}`);
+    const hasMoved = changed.some(
+      ({ before, after }) => `${before.fact.body.addresses}` !== `${after.fact.body.addresses}`,
+    );
     if (hasMoved || added.length + removed.length > 0) this.#readNodes();
     this.#settle();
   }

@@ -243,6 +243,15 @@ describe("readTask", () => {
     const own = { HAPROXY_0_VHOST: "shop.example", HAPROXY_GROUP: "external" };
     const { l7, ...rest } = derive({ labels: labels({ ...own, team: "web" }) });
     expect(l7).to.deep.equal({ values: own });
-    expect(rest).to.deep.equal(derive({}));
+    expect(rest).to.deep.equal({ ...derive({}), identity: { labels: { team: "web" } } });
+  });
+
+  it("takes the identity from the labels of the task and of its networks, and from the networks' groups", () => {
+    const network_infos = [
+      { name: "dcos", groups: ["prod", "db"], labels: labels({ role: "primary" }) },
+      { name: "backup", groups: ["prod", 7] },
+    ];
+    const task = derive({ labels: labels({ role: "db", team: "web" }), container: { type: "MESOS", network_infos } });
+    expect(task.identity).to.deep.equal({ labels: { role: "primary", team: "web" }, groups: ["db", "prod"] });
   });
 });
