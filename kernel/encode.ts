@@ -121,10 +121,11 @@ function describeFdb({ mac, dev, remote }: FdbEntry): string {
 }
 
 /** Formats a route like `ip route`. */
-export function describeRoute({ dst, gateway, dev, table, local }: Route): string {
+export function describeRoute({ dst, gateway, dev, table, local, unreachable }: Route): string {
   const via = gateway === undefined ? "" : ` via ${formatIp(gateway)}`;
   const tableSuffix = table === undefined || table === RT_TABLE_MAIN ? "" : ` table ${table}`;
-  return `${local === true ? "local " : ""}${formatPrefix(dst)}${via}${dev === undefined ? "" : ` dev ${dev}`}${tableSuffix}`;
+  const type = `${local === true ? "local " : ""}${unreachable === true ? "unreachable " : ""}`;
+  return `${type}${formatPrefix(dst)}${via}${dev === undefined ? "" : ` dev ${dev}`}${tableSuffix}`;
 }
 
 function describeSettings(set: object): string {

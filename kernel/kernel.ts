@@ -135,7 +135,7 @@ export interface AddressSpec {
   readonly noDad?: boolean;
 }
 
-/** A unicast or local route. The kernel keys routes by family, destination, table, priority and TOS. */
+/** A unicast, local or unreachable route. The kernel keys routes by family, destination, table, priority and TOS. */
 export interface Route {
   /** `0.0.0.0/0` or `::/0` for the default route. */
   readonly dst: Prefix;
@@ -150,6 +150,8 @@ export interface Route {
   readonly scope?: Scope;
   /** Delivers packets locally (RTN_LOCAL), as if `dst` were assigned to `dev`. */
   readonly local?: boolean;
+  /** Rejects packets with an ICMP error (RTN_UNREACHABLE). Such a route has no link and no gateway. */
+  readonly unreachable?: boolean;
   /** Preferred source address. */
   readonly source?: Ip;
   /** Gateway need not be on a connected network (RTNH_F_ONLINK). */
@@ -265,13 +267,14 @@ export interface Kernel {
   addresses(dev?: string): LinkAddress[];
   /**
    * Lists the unicast routes in a table (default 254, main). With `local`, lists local routes instead, excluding the
-   * routes that the kernel creates for interface addresses.
+   * routes that the kernel creates for interface addresses. With `unreachable`, lists unreachable routes instead.
    */
   routes(filter?: {
     readonly table?: number;
     readonly family?: 4 | 6;
     readonly dev?: string;
     readonly local?: boolean;
+    readonly unreachable?: boolean;
   }): Route[];
   rules(family: 4 | 6): Rule[];
   /** Lists a link's neighbor entries. */

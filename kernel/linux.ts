@@ -23,7 +23,7 @@ import { decodeFdb, decodeNeighbor, encodeFdbDump, encodeNeighborDump, linkOfNei
 import { NETLINK_ROUTE, Netlink, type Request } from "./netlink.ts";
 import { createNetns, deleteNetns, inNetns, openCurrentNetns, openNetns } from "./netns.ts";
 import type { Nftables } from "./nft/nftables.ts";
-import { decodeRoutes, encodeRouteDump, RT_TABLE_MAIN } from "./route.ts";
+import { decodeRoutes, encodeRouteDump, RT_TABLE_MAIN, routeType } from "./route.ts";
 import { decodeRule, encodeRuleDump } from "./rule.ts";
 import { decodeVlans, encodeVlanDump, type VlanEntry } from "./vlan.ts";
 
@@ -134,7 +134,7 @@ class LinuxKernel implements Kernel {
     const families: readonly (4 | 6)[] = family === undefined ? [4, 6] : [family];
     return families.flatMap((each) => {
       const request = {
-        message: encodeRouteDump(each, table, selectedLink?.index, local),
+        message: encodeRouteDump(each, table, selectedLink?.index, filter),
         tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
       };
       const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeRoutes).flat());
@@ -143,7 +143,7 @@ class LinuxKernel implements Kernel {
         if (
           route.dst.ip.family !== each ||
           route.table !== table ||
-          (route.local ?? false) !== local ||
+          routeType(route) !== routeType(filter) ||
           (selectedLink !== undefined && index !== selectedLink.index)
         )
           return [];

@@ -29,6 +29,7 @@ const RTAX_MTU = 2;
 const RTAX_ADVMSS = 8;
 const RTN_UNICAST = 1;
 const RTN_LOCAL = 2;
+const RTN_UNREACHABLE = 7;
 const RTM_F_CLONED = 0x200;
 const RTPROT_UNSPEC = 0;
 const RTPROT_KERNEL = 2;
@@ -63,7 +64,7 @@ export function encodeRouteMessage(verb: keyof typeof VERB_FLAGS, route: Route, 
     .u8(table < 256 ? table : 0)
     .u8(route.protocol ?? (removing ? 0 : RTPROT_BOOT))
     .u8(removing && route.scope === undefined ? RT_SCOPE_NOWHERE : SCOPE_NUMBER[routeScope(route)])
-    .u8(route.local === true ? RTN_LOCAL : RTN_UNICAST)
+    .u8(routeType(route))
     .u32(route.onlink === true ? RTNH_F_ONLINK : 0);
   if (dst.length > 0) writer.attribute(RTA_DST, ipBytes(dst.ip));
   if (gateway !== undefined) writer.attribute(RTA_GATEWAY, ipBytes(gateway));
@@ -82,26 +83,26 @@ function writeRouteMetrics(writer: MessageWriter, { mtu, lockedMtu, advmss }: Ro
   if (advmss !== undefined) writer.attributeU32(RTAX_ADVMSS, advmss);
 }
 
+type RouteKind = Pick<Route, "local" | "unreachable">;
+
+/** Returns the RTN_* value. */
+export function routeType({ local, unreachable }: RouteKind): number {
+  if (unreachable === true) return RTN_UNREACHABLE;
+  return local === true ? RTN_LOCAL : RTN_UNICAST;
+}
+
 /** IPv4 routes without a gateway need link scope. IPv6 routes have no scope. */
 function routeScope(route: Route): Scope {
   if (route.scope !== undefined) return route.scope;
+  if (route.unreachable === true) return "global";
   if (route.local === true && route.dst.ip.family === 4) return "host";
   return route.gateway === undefined && route.dst.ip.family === 4 ? "link" : "global";
 }
 
 /** Encodes `ip route show table …` for one family, optionally filtered by egress link. */
-export function encodeRouteDump(family: 4 | 6, table: number, index: number | undefined, local: boolean): Uint8Array {
+export function encodeRouteDump(family: 4 | 6, table: number, index: number | undefined, kind: RouteKind): Uint8Array {
   const writer = new MessageWriter(RTM_GETROUTE, NLM_F_REQUEST);
-  writer
-    .u8(AF[family])
-    .u8(0)
-    .u8(0)
-    .u8(0)
-    .u8(0)
-    .u8(0)
-    .u8(0)
-    .u8(local ? RTN_LOCAL : RTN_UNICAST)
-    .u32(0);
+  writer.u8(AF[family]).u8(0).u8(0).u8(0).u8(0).u8(0).u8(0).u8(routeType(kind)).u32(0);
   writer.attributeU32(RTA_TABLE, table);
   if (index !== undefined) writer.attributeU32(RTA_OIF, index);
   return writer.finish();
@@ -111,15 +112,15 @@ type NextHop = Pick<Route, "gateway" | "onlink"> & { readonly index: number | un
 
 /**
  * Decodes an RTM_NEWROUTE message into one route per next hop. IPv6 merges appended gateway routes into a multipath
- * route. Returns only unicast and local routes, excluding the kernel's own routes for local addresses.
+ * route. Returns only unicast, local and unreachable routes, excluding the kernel's own routes for local addresses.
  */
 export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHop)[] {
   const family = readU8(payload, 0);
   if (family !== AF[4] && family !== AF[6]) return [];
   // Without strict checking, dumps include cached routes, which copy the protocol and link of their parent route.
   if ((readU32(payload, 8) & RTM_F_CLONED) !== 0) return [];
-  const local = readU8(payload, 7) === RTN_LOCAL;
-  if (local ? isKernelRoute(family, readU8(payload, 5)) : readU8(payload, 7) !== RTN_UNICAST) return [];
+  const kind = decodeKind(family, readU8(payload, 7), readU8(payload, 5));
+  if (kind === undefined) return [];
   const attributes = readAttributes(payload, RTMSG_LENGTH);
   const addressBytes = family === AF[4] ? 4 : 16;
   const dst = ipFromBytes(attributes.get(RTA_DST) ?? new Uint8Array(addressBytes));
@@ -134,15 +135,24 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
     table: numberAt(attributes, RTA_TABLE) ?? readU8(payload, 4),
     protocol: readU8(payload, 5),
     scope: scopeName(readU8(payload, 6)),
-    ...(local ? { local } : {}),
+    ...kind,
     ...(source === undefined ? {} : { source }),
     ...(priority === undefined || (family === AF[6] && priority === IPV6_PRIORITY) ? {} : { priority }),
     ...(mtu === undefined ? {} : { mtu }),
     ...(advmss === undefined ? {} : { advmss }),
   };
+  // IPv6 reports the loopback interface as the link of an unreachable route.
+  if (kind.unreachable) return [{ ...common, index: undefined, onlink: false }];
   const multipath = attributes.get(RTA_MULTIPATH);
   const single = () => [decodeNextHop(numberAt(attributes, RTA_OIF), readU32(payload, 8), attributes)];
   return (multipath === undefined ? single() : decodeMultipath(multipath)).map((hop) => ({ ...common, ...hop }));
+}
+
+function decodeKind(family: number, type: number, protocol: number): RouteKind | undefined {
+  if (type === RTN_UNICAST) return {};
+  if (isKernelRoute(family, protocol)) return undefined;
+  if (type === RTN_LOCAL) return { local: true };
+  return type === RTN_UNREACHABLE ? { unreachable: true } : undefined;
 }
 
 /** Older kernels set no protocol on the local routes of IPv6 addresses. An added IPv6 route always has a protocol. */

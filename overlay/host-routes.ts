@@ -38,7 +38,7 @@ export function findRouteConflicts(desired: DesiredState, routes: readonly Route
       .values()
       .filter(({ dev }) => bridges.has(dev))
       .map(({ dev, address }) => ({ dev, dst: networkPrefix(address) })),
-    ...desired.routes.values().filter(({ table = MAIN_TABLE }) => table === MAIN_TABLE),
+    ...desired.routes.values().filter(({ table = MAIN_TABLE, unreachable }) => table === MAIN_TABLE && !unreachable),
   ];
   const conflicts = candidates.values().flatMap((route): RouteConflict[] => {
     if (desired.routes.has(routeKey(route))) return [blockingConflict(route, route)];

@@ -1,7 +1,7 @@
 import type { Kernel, Link, LinkAddress, Route } from "../kernel/kernel.ts";
 import { AGENT_TABLE, MAIN_TABLE } from "./key.ts";
 import type { KernelState } from "./plan.ts";
-import type { DesiredState } from "./table.ts";
+import { type DesiredState, ROUTE_PROTOCOL } from "./table.ts";
 
 /** The kernel state needed to compute the desired state. */
 export interface HostNetworkState {
@@ -32,11 +32,18 @@ export function observe(
   return {
     links: hostNetwork.links,
     addresses: hostNetwork.addresses,
-    routes: [...hostNetwork.routes, ...kernel.routes({ table: AGENT_TABLE })],
+    routes: [...hostNetwork.routes, ...kernel.routes({ table: AGENT_TABLE }), ...listUnreachableRoutes(kernel)],
     rules: [...kernel.rules(4), ...(hostNetwork.ipv6 ? kernel.rules(6) : [])],
     neighbors: vtep === undefined ? [] : kernel.neighbors(vtep.name),
     fdb: vtep?.kind === "vxlan" ? kernel.fdb(vtep.name) : [],
     sysctl: (path) => kernel.sysctl(path),
     isolation,
   };
+}
+
+/** Lists the managed unreachable routes. */
+export function listUnreachableRoutes(kernel: Kernel): Route[] {
+  return [MAIN_TABLE, AGENT_TABLE]
+    .flatMap((table) => kernel.routes({ table, unreachable: true }))
+    .filter(({ protocol }) => protocol === ROUTE_PROTOCOL);
 }

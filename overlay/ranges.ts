@@ -19,7 +19,7 @@ export function createExclusionLister(overlays: readonly Overlay[]): (overlay: O
   return (overlay) => (overlay.closed === true ? listRanges([overlay]) : open);
 }
 
-function listRanges(overlays: readonly Overlay[]): Prefix[] {
+export function listRanges(overlays: readonly Overlay[]): Prefix[] {
   return overlays.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
 }
 

@@ -1,5 +1,6 @@
 import type { Kernel, Operation, Rule } from "../kernel/kernel.ts";
 import { AGENT_TABLE, MAIN_TABLE, ruleKey } from "./key.ts";
+import { listUnreachableRoutes } from "./observe.ts";
 import { isOwnLink } from "./plan.ts";
 import { KERNEL_PROTOCOL, RULE_PRIORITY } from "./table.ts";
 
@@ -45,6 +46,7 @@ function resetTunnel(kernel: Kernel, dev: string): void {
     .flatMap((table) => kernel.routes({ table }))
     .filter((route) => route.dev === dev && route.mtu !== undefined);
   kernel.apply(narrowed.map(({ mtu: _, ...route }): Operation => ({ do: "route.replace", route })));
+  kernel.apply(listUnreachableRoutes(kernel).map((route): Operation => ({ do: "route.delete", route })));
   const filter = kernel.sysctl("net/ipv4/conf/default/rp_filter");
   if (filter !== undefined) kernel.setSysctl(`net/ipv4/conf/${dev}/rp_filter`, filter);
 }

@@ -18,7 +18,7 @@ import { listStaticAddresses } from "./flat.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
-import { createExclusionLister, listRuleSources } from "./ranges.ts";
+import { createExclusionLister, listRanges, listRuleSources } from "./ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
@@ -94,8 +94,10 @@ interface StateMaps {
  * VXLAN device that has no local address.
  */
 export const OVER_IPV6 = " over IPv6";
-/** Higher than the metric of any other managed or connected route. */
+/** Higher than the metric of any peer route or connected route. */
 const RESERVATION_METRIC = 1_000_000;
+/** Higher than the metric of any other managed route, including the temporary routes of tunnel-swap.ts. */
+export const UNREACHABLE_METRIC = 4_000_000_000;
 const ANY_IPV6 = parseIp("::");
 
 /** Returns the tunnel device name, such as `vtep1024`, as in DC/OS. */
@@ -152,6 +154,7 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
         });
     }
   }
+  rejectUnassignedSubnets(draft, overlays, scope);
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
   const bridged = isTunnelOnly ? [] : own.filter((overlay) => !isDockerOnly(overlay));
@@ -351,6 +354,15 @@ function reserveFlatRanges(draft: StateMaps, overlays: readonly Overlay[], dev: 
     if (gateway === undefined || v4 === undefined) continue;
     addRoute(draft, { dst: v4.subnet, dev, priority: RESERVATION_METRIC, protocol: ROUTE_PROTOCOL });
   }
+}
+
+/**
+ * Keeps packets for a subnet that no node holds from leaving by the default route. These routes have no link, so they
+ * also apply while the tunnel device is missing. The DC/OS mode adds only the objects that DC/OS itself creates.
+ */
+function rejectUnassignedSubnets(draft: StateMaps, overlays: readonly Overlay[], { isTunnelOnly }: OverlayScope): void {
+  for (const dst of isTunnelOnly ? [] : listRanges(overlays))
+    addRoute(draft, { dst, unreachable: true, priority: UNREACHABLE_METRIC, protocol: ROUTE_PROTOCOL });
 }
 
 function isDockerOnly({ project, gateway }: Overlay): boolean {

@@ -167,11 +167,11 @@ export class FakeKernel implements Kernel {
   }
 
   routes(filter: Parameters<Kernel["routes"]>[0] = {}): Route[] {
-    const { table = 254, family, dev, local = false } = filter;
+    const { table = 254, family, dev, local = false, unreachable = false } = filter;
     return [...allRoutes(this.stack)]
-      .filter((route) => route.table === table && route.local === local)
+      .filter((route) => route.table === table && route.local === local && (route.link === undefined) === unreachable)
       .filter((route) => family === undefined || route.dst.ip.family === family)
-      .filter((route) => dev === undefined || route.link.name === dev)
+      .filter((route) => dev === undefined || route.link?.name === dev)
       .map(reportRoute);
   }
 

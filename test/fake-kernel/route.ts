@@ -24,7 +24,7 @@ type Creation = "add" | "append" | "replace";
 
 /** `ip route add|append|replace`. */
 export function addRoute(stack: FakeStack, spec: Route, how: Creation): void {
-  const route = spec.dst.ip.family === 4 ? complete4(stack, spec) : complete6(stack, spec);
+  const route = complete(stack, spec);
   const slot = slotOf(stack, route.table, route.dst);
   const first = slot.findIndex(({ priority }) => priority === route.priority);
   if (first >= 0 && how === "add") throw new KernelRefusal("EEXIST");
@@ -60,12 +60,19 @@ function matches(route: FakeRoute, wanted: Route): boolean {
   const { gateway, source, scope, priority, protocol, local = false } = wanted;
   return (
     route.local === local &&
+    (route.dst.ip.family === 6 || (route.link === undefined) === (wanted.unreachable === true)) &&
     (gateway === undefined || (route.gateway !== undefined && equalIp(route.gateway, gateway))) &&
     (source === undefined || (route.source !== undefined && equalIp(route.source, source))) &&
     (scope === undefined || route.dst.ip.family === 6 || route.scope === scope) &&
     (priority === undefined || priority === 0 || route.priority === priority) &&
     (protocol === undefined || route.protocol === protocol)
   );
+}
+
+function complete(stack: FakeStack, spec: Route): FakeRoute {
+  const isIpv4 = spec.dst.ip.family === 4;
+  if (spec.unreachable !== true) return isIpv4 ? complete4(stack, spec) : complete6(stack, spec);
+  return filled(spec, undefined, "global", spec.priority ?? (isIpv4 ? 0 : PRIORITY_6));
 }
 
 /** Validates an IPv4 route and fills in defaults, like fib_create_info. */
@@ -175,7 +182,7 @@ function checkSource(stack: FakeStack, source: Ip | undefined, reason: string): 
   if (source !== undefined && !isLocal(stack, source)) throw new KernelRefusal("EINVAL", reason);
 }
 
-function filled(spec: Route, link: FakeLink, scope: FakeRoute["scope"], priority: number): FakeRoute {
+function filled(spec: Route, link: FakeLink | undefined, scope: FakeRoute["scope"], priority: number): FakeRoute {
   return {
     dst: spec.dst,
     table: spec.table ?? MAIN,
@@ -306,7 +313,7 @@ export function reportRoute(route: FakeRoute): Route {
   const usual = dst.ip.family === 4 ? 0 : PRIORITY_6;
   return {
     dst,
-    dev: route.link.name,
+    ...(route.link === undefined ? { unreachable: true } : { dev: route.link.name }),
     table,
     protocol,
     scope,

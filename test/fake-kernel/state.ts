@@ -50,7 +50,8 @@ export interface FakeAddress {
 /** A route with kernel defaults filled in. */
 export interface FakeRoute
   extends Required<Pick<Route, "dst" | "table" | "priority" | "scope" | "onlink" | "protocol" | "local">> {
-  readonly link: FakeLink;
+  /** Undefined for an unreachable route. */
+  readonly link: FakeLink | undefined;
   readonly gateway: Route["gateway"];
   readonly source: Route["source"];
   readonly mtu: Route["mtu"];

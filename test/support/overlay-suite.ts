@@ -9,6 +9,7 @@ import { createOverlayReconciler, type OverlayReconciler } from "../../overlay/a
 import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { parseNodesFile } from "../../overlay/nodes-file.ts";
+import { listUnreachableRoutes } from "../../overlay/observe.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import type { DesiredState } from "../../overlay/table.ts";
 
@@ -76,6 +77,21 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
       overlays: 3,
       mtu: 1450,
     });
+  });
+
+  it("keeps an unreachable route for each range while the tunnel is missing, and restores a deleted one", () => {
+    const cluster = testCluster(3);
+    const ranges = () => listUnreachableRoutes(host.kernel).map(({ dst }) => formatPrefix(dst));
+    const all = ["9.0.0.0/8", "10.64.0.0/12", "fd01:b::/64", "fd01:c::/64"];
+    reconcile(cluster);
+    host.kernel.apply([{ do: "link.delete", dev: "vtep1024" }]);
+    expect(ranges()).to.have.members(all);
+    host.kernel.apply(listUnreachableRoutes(host.kernel).map((route) => ({ do: "route.delete", route })));
+    expect(ranges()).to.deep.equal([]);
+    expect(reconcile(cluster).plan.routeConflicts).to.deep.equal([]);
+    expect(ranges()).to.have.members(all);
+    reconcile({ ...cluster, overlays: [] });
+    expect(ranges()).to.deep.equal([]);
   });
 
   it("changes nothing after a restart", () => {
@@ -245,13 +261,14 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
   it("adopts routes and neighbor entries left by DC/OS", () => {
     const cluster = testCluster(2);
     const { desired } = reconcile(cluster);
-    for (const route of desired.routes.values()) {
+    const peerRoutes = [...desired.routes.values()].filter(({ unreachable }) => !unreachable);
+    for (const route of peerRoutes) {
       host.kernel.apply([
         { do: "route.delete", route },
         { do: "route.add", route: { ...route, protocol: 3 } },
       ]);
     }
-    expect(reconcile(cluster).plan.peers).to.have.length(desired.routes.size);
+    expect(reconcile(cluster).plan.peers).to.have.length(peerRoutes.length);
     expectInForce(host.kernel, desired);
     expect(isEmpty(reconcile(cluster).plan)).to.equal(true);
   });
@@ -438,7 +455,9 @@ function expectInForce(kernel: Kernel, desired: DesiredState): void {
   );
   const routes = [...kernel.routes(), ...kernel.routes({ table: 42 })].filter(({ protocol }) => protocol === 171);
   const way = ({ dst, gateway, dev, table = 254 }: (typeof routes)[number]) => ({ dst, gateway, dev, table });
-  expect(text(routes.map(way))).to.deep.equal(text([...desired.routes.values()].map(way)));
+  expect(text([...routes, ...listUnreachableRoutes(kernel)].map(way))).to.deep.equal(
+    text([...desired.routes.values()].map(way)),
+  );
   const rules = [...kernel.rules(4), ...kernel.rules(6)].filter(({ table }) => table === 42);
   const meaning = ({ family, from, table }: (typeof rules)[number]) => ({ family, from, table });
   expect(text(rules.map(meaning))).to.deep.equal(text([...desired.rules.values()].map(meaning)));

@@ -112,7 +112,12 @@ describe("netlink requests on Linux 3.10", () => {
       { do: "link.add", link: { ...tunnel, local: parseIp("::"), udpChecksum: true } },
       { do: "rule.add", rule: { family: 4, from: parsePrefix("9.0.0.0/8"), table: 42, protocol: 2 } },
     ];
-    const dumps = [encodeLinkDump(), encodeAddressDump(7), encodeRouteDump(6, 42, 7, true), encodeRuleDump(4)];
+    const dumps = [
+      encodeLinkDump(),
+      encodeAddressDump(7),
+      encodeRouteDump(6, 42, 7, { local: true }),
+      encodeRuleDump(4),
+    ];
     const messages = [...dumps, encodeNeighborDump(7), ...ipvs.map((each) => encodeIpvsMessage(IPVS_TYPE, each))];
     const newer = [...operations.flatMap(auditOperation), ...messages.flatMap((message) => auditMessage(message))];
     expect([...new Set(newer)]).to.have.members(Object.keys(IGNORED_BY_3_10));

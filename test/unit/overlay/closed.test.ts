@@ -57,7 +57,8 @@ describe("the desired state with closed overlays", () => {
   it("gives project networks routes, but no CNI bridge and no CNI files", () => {
     const [without, many] = [compute([]), compute(MANY)];
     expect(many.networks).to.have.length(201);
-    expect(many.routes.size).to.equal(without.routes.size + 200);
+    // Each network has a route to the peer and an unreachable route.
+    expect(many.routes.size).to.equal(without.routes.size + 2 * 200);
     expect(many.bridges).to.deep.equal(without.bridges);
     expect(many.addresses).to.deep.equal(without.addresses);
     expect(generateCniFiles(many.networks, undefined)).to.deep.equal(generateCniFiles(without.networks, undefined));

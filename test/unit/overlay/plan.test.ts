@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { describeOperation } from "../../../kernel/encode.ts";
 import type { Link, Operation } from "../../../kernel/kernel.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { parseNodesFile } from "../../../overlay/nodes-file.ts";
@@ -50,6 +51,8 @@ const ETH0: Link = {
 
 const names = (operations: readonly Operation[]) => operations.map((operation) => operation.do);
 
+const peerRoutes = () => [...DESIRED.routes.values()].filter(({ unreachable }) => !unreachable);
+
 describe("the overlay plan", () => {
   it("is empty when the kernel is in sync", () => {
     const plan = planFor({});
@@ -87,7 +90,7 @@ describe("the overlay plan", () => {
       const plan = planFor(withLink("vtep1024", mismatch));
       expect(names(plan.links)).to.deep.equal(["link.delete", "link.add"]);
       expect(names(plan.local)).to.deep.equal(["address.add", "address.add"]);
-      const all = DESIRED.neighbors.size + DESIRED.fdb.size + DESIRED.routes.size;
+      const all = DESIRED.neighbors.size + DESIRED.fdb.size + peerRoutes().length;
       expect(plan.peers).to.have.length(all);
       expect(plan.sysctls.map(({ path }) => path)).to.deep.equal([
         "net/ipv4/conf/vtep1024/rp_filter",
@@ -129,8 +132,8 @@ describe("the overlay plan", () => {
   });
 
   it("adopts DC/OS routes with protocol boot", () => {
-    const routes = [...DESIRED.routes.values()].map((route) => ({ ...route, protocol: 3 }));
-    expect(names(planFor({ routes }).peers)).to.deep.equal(routes.map(() => "route.replace"));
+    const routes = [...DESIRED.routes.values()].map((route) => (route.unreachable ? route : { ...route, protocol: 3 }));
+    expect(names(planFor({ routes }).peers)).to.deep.equal(peerRoutes().map(() => "route.replace"));
   });
 
   it("removes extra equal-cost paths", () => {
@@ -268,6 +271,9 @@ describe("the overlay plan", () => {
     expect(names(plan.links)).to.deep.equal(["link.delete", "link.delete", "link.delete"]);
     expect(names(plan.local)).to.deep.equal(["rule.delete", "rule.delete"]);
     // Deleting a link also removes its neighbors, FDB entries, addresses and routes.
-    expect(plan.peers).to.deep.equal([]);
+    expect(plan.peers.map(describeOperation)).to.deep.equal([
+      "delete route unreachable 9.0.0.0/8",
+      "delete route unreachable fd01:b::/64",
+    ]);
   });
 });

@@ -28,11 +28,10 @@ function shown(desired: DesiredState): string[] {
     ...[...desired.rules.values()].map(({ from, table }) => `rule from ${from && formatPrefix(from)} lookup ${table}`),
     ...[...desired.neighbors.values()].map(({ dev, ip, mac }) => `neighbor ${formatIp(ip)} lladdr ${mac} dev ${dev}`),
     ...[...desired.fdb.values()].map(({ dev, mac, remote }) => `fdb ${mac} dev ${dev} dst ${formatIp(remote)}`),
-    ...[...desired.routes.values()].map(
-      ({ dst, gateway, dev, table, protocol, onlink }) =>
-        `route ${formatPrefix(dst)} via ${gateway && formatIp(gateway)} dev ${dev} table ${table ?? "main"} ` +
-        `proto ${protocol}${onlink ? " onlink" : ""}`,
-    ),
+    ...[...desired.routes.values()].map(({ dst, gateway, dev, table, protocol, onlink, unreachable }) => {
+      const way = unreachable ? "unreachable" : `via ${gateway && formatIp(gateway)} dev ${dev}`;
+      return `route ${formatPrefix(dst)} ${way} table ${table ?? "main"} proto ${protocol}${onlink ? " onlink" : ""}`;
+    }),
   ];
 }
 
@@ -52,6 +51,8 @@ describe("the overlay's desired state", () => {
       "route fd00::2/128 via fd01:a::2 dev vtep1024 table 42 proto 171 onlink",
       "route 9.0.1.0/24 via 44.128.0.2 dev vtep1024 table main proto 171 onlink",
       "route fd01:b:0:0:1::/80 via fd01:a::2 dev vtep1024 table main proto 171 onlink",
+      "route 9.0.0.0/8 unreachable table main proto 171",
+      "route fd01:b::/64 unreachable table main proto 171",
     ]);
   });
 
@@ -61,7 +62,7 @@ describe("the overlay's desired state", () => {
       address: `192.168.${index >> 8}.${index & 255}`,
     }));
     const { routes } = tableFor({ nodes });
-    const v4 = [...routes.values()].filter(({ dst }) => dst.ip.family === 4);
+    const v4 = [...routes.values()].filter(({ dst, unreachable }) => dst.ip.family === 4 && !unreachable);
     const peers = Map.groupBy(v4, ({ priority = 0 }) => priority);
     expect([...peers].map(([metric, of]) => [metric, of.length / 2])).to.deep.equal([
       [0, 254],
@@ -89,7 +90,7 @@ describe("the overlay's desired state", () => {
 
   it("sets a reduced path MTU on a peer's routes", () => {
     const mtus = (narrow: ReadonlyMap<string, number>) => [
-      ...new Set([...tableFor({}, { narrow }).routes.values()].map(({ mtu }) => mtu)),
+      ...new Set([...tableFor({}, { narrow }).routes.values()].filter(({ dev }) => dev).map(({ mtu }) => mtu)),
     ];
     expect(mtus(new Map([["n2", 1350]]))).to.deep.equal([1350]);
     expect(mtus(new Map([["n3", 1350]]))).to.deep.equal([undefined]);
