@@ -125,9 +125,9 @@ export interface Verdict {
   readonly ingress: Decision;
 }
 
-/** One end of a test: a hypothetical workload, another node, or an address outside the cluster. */
+/** One end of a test: hypothetical workloads that match a selector, another node, or an address outside the cluster. */
 export type TestEnd =
-  | { readonly kind: "task"; readonly identity: Identity }
+  | { readonly kind: "task"; readonly selector: Selector }
   | { readonly kind: "nodes" }
   | { readonly kind: "address"; readonly address: string };
 
