@@ -1,4 +1,4 @@
-import { type Fact, factName } from "../facts/fact.ts";
+import { type Fact, matchFactNames } from "../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../facts/gossiped.ts";
 import { Publisher } from "../facts/publisher.ts";
 import { FactView } from "../facts/view.ts";
@@ -40,9 +40,9 @@ export class LocalFacts implements NodeFacts {
   }
 
   withdrawStale(kinds: readonly Fact["kind"][], keyPrefix = ""): void {
-    const prefixes = kinds.map((kind) => factName({ kind, key: keyPrefix }));
+    const matches = matchFactNames(kinds, keyPrefix);
     const stale = [...this.#published.keys()].filter((key) => {
-      return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.hasStatement(key);
+      return matches(key) && !this.publisher.hasStatement(key);
     });
     if (stale.length > 0) this.#write(stale.map((key) => ({ key, value: undefined })));
   }

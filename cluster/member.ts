@@ -1,4 +1,4 @@
-import { type Fact, factName } from "../facts/fact.ts";
+import { type Fact, factName, matchFactNames } from "../facts/fact.ts";
 import { changesFromGossip, type GossipedValue } from "../facts/gossiped.ts";
 import { Publisher } from "../facts/publisher.ts";
 import { type FactChange, FactView } from "../facts/view.ts";
@@ -211,9 +211,9 @@ export class ClusterMember {
     // Fast path: this is called repeatedly, and a node can have 100,000 facts.
     const isAllPublished = this.publisher.waiting === 0 && this.publisher.size === this.gossip.replica.count(this.id);
     if (isAllPublished) return;
-    const prefixes = kinds.map((kind) => factName({ kind, key: keyPrefix }));
+    const matches = matchFactNames(kinds, keyPrefix);
     const stale = this.gossip.replica.facts(this.id).filter(({ key }) => {
-      return prefixes.some((prefix) => key.startsWith(prefix)) && !this.publisher.hasStatement(key);
+      return matches(key) && !this.publisher.hasStatement(key);
     });
     if (stale.length === 0) return;
     this.#write(stale.map(({ key }) => ({ key, value: undefined })));

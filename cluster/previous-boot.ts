@@ -39,7 +39,9 @@ export function discardPreviousBootTasks(
   const ended = decodeFacts(ownLog, "task")
     .filter((fact) => fact.kind === "task")
     .filter(({ body }) => body.observer === "node" || body.agent.addresses.some((each) => addresses.includes(each)));
-  const names = new Set([...ended, ...decodeFacts(ownLog, "endpoint")].map(factName));
+  const names = new Set(
+    [...ended, ...decodeFacts(ownLog, "endpoint"), ...decodeFacts(ownLog, "attachment")].map(factName),
+  );
   const entries = ownLog.entries.filter(({ key }) => !names.has(key));
   const lastSeenAt = state.savedAt * 1000;
   const mesosTasks = ended.flatMap(({ body }) =>

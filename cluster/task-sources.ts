@@ -64,6 +64,8 @@ export interface SourceReport {
 
 /** Minimum interval between scans for stale local facts after incremental updates. A scan visits every task. */
 const STALE_SCAN_INTERVAL_MS = 5000;
+/** If a network policy still exists, the agent republishes the attachments of its previous run within this time. */
+const ATTACHMENT_GRACE_MS = 120_000;
 /** Interval between audits of the tasks that other nodes report. Must exceed the delay of any Mesos update. */
 const AUDIT_MS = 30_000;
 /** Tasks per batch. One batch takes a few milliseconds, including the DNS and virtual IP updates. */
@@ -77,6 +79,7 @@ export class TaskSources {
   readonly #running: readonly RunningSource[];
   readonly #ends: TaskEnds;
   readonly #cancels: Cancel[] = [];
+  readonly #startedAt: number;
   #scannedAt = Number.NEGATIVE_INFINITY;
   /** True if a source has delivered a full task list since the last scan for stale facts. */
   #hasFullList = false;
@@ -85,6 +88,7 @@ export class TaskSources {
   constructor(options: TaskSourcesOptions) {
     this.#options = options;
     const { member, clock, log, expectsNewNodes } = options;
+    this.#startedAt = clock.monotonic();
     const { id: owner, publisher, view } = member;
     this.#ends = new TaskEnds({ owner, publisher, view, clock, expectsNewNodes });
     const { onProblem = () => {} } = options;
@@ -151,7 +155,8 @@ export class TaskSources {
     this.#hasFullList = false;
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
-    member.withdrawStale(["task", "endpoint"]);
+    const mayKeepAttachments = now - this.#startedAt < ATTACHMENT_GRACE_MS;
+    member.withdrawStale(mayKeepAttachments ? ["task", "endpoint"] : ["task", "endpoint", "attachment"]);
   }
 
   /** A stopped Docker engine must not preserve the names of other runtimes' containers. */

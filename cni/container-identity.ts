@@ -5,7 +5,7 @@ import { arrayOf, asText, type ConfigObject, child, optional, parseObject, readL
 import type { Call } from "./protocol.ts";
 
 /** A container's names on one network. */
-export interface ContainerIdentity extends Pick<ContainerRecord, "id" | "name" | "network" | "aliases"> {
+export interface ContainerIdentity extends Pick<ContainerRecord, "id" | "name" | "runtime" | "network" | "aliases"> {
   /** The container's resolv.conf, if the runtime ignores the result's DNS settings and the user chose no server. */
   readonly resolvConf?: string | undefined;
 }
@@ -37,7 +37,8 @@ function identifyPodmanContainer(call: Call, name: string): ContainerIdentity {
   const id = call.containerId.slice(0, SHORT_ID_LENGTH);
   const { fields, at } = child(child(call.config, "runtimeConfig"), "aliases");
   const [network, aliases] = Object.entries(fields)[0] ?? [call.network, []];
-  return { id, name, network, aliases: listAliases(name, [id, ...arrayOf(asText)(aliases, `${at}.${network}`)]) };
+  const names = listAliases(name, [id, ...arrayOf(asText)(aliases, `${at}.${network}`)]);
+  return { id, name, runtime: "podman", network, aliases: names };
 }
 
 /** nerdctl sends only the hostname, which `nerdctl compose` sets to the service name. The rest is in the OCI bundle. */
@@ -56,7 +57,14 @@ function identifyNerdctlContainer(call: Call, files: Files, hostname: string): C
   const dns = { at: "nerdctl/dns", fields: parseObject(read("dns") ?? "{}", "the annotation nerdctl/dns") };
   const hasOwnServers = readList(dns, "DNSServers", asText).length > 0;
   const resolvConf = stateDir === undefined || hasOwnServers ? undefined : `${stateDir}/resolv.conf`;
-  return { id, name, network: call.network, aliases: listAliases(name, [id, hostname]), resolvConf };
+  return {
+    id,
+    name,
+    runtime: "nerdctl",
+    network: call.network,
+    aliases: listAliases(name, [id, hostname]),
+    resolvConf,
+  };
 }
 
 /** If containerd has another state directory, uses the fact that runc starts the container in the bundle's `rootfs`. */

@@ -1,5 +1,5 @@
 import type { ChoiceContext, FactHead } from "./kind.ts";
-import type { Task } from "./task.ts";
+import { copyIdentity, type Task } from "./task.ts";
 
 /** A task observed by the owner. Key: `keyOfTask`. */
 export interface TaskFact extends FactHead {
@@ -36,15 +36,21 @@ export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceCo
 /** The last result of `withKnownIdentity` for each report. The view detects changes by object identity. */
 const completed = new WeakMap<TaskFact, TaskFact>();
 
-/** Older releases report no labels. Those of a Mesos task never change, so any other report of it can supply them. */
+/**
+ * Older releases report no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task never
+ * change, so they come from the task's own node if possible, and otherwise from any report that has some.
+ */
 function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): TaskFact {
-  if (reports.length === 1 || chosen.body.identity !== undefined) return chosen;
-  const labelled = reports.filter(({ body }) => body.identity !== undefined && body.agent.id === chosen.body.agent.id);
-  const identity = labelled.reduce<TaskFact | undefined>(pickNewer, undefined)?.body.identity;
-  if (identity === undefined) return chosen;
+  if (reports.length === 1) return chosen;
+  const known = reports.filter(
+    ({ body }) => (body.identity ?? body.executor) && body.agent.id === chosen.body.agent.id,
+  );
+  const own = known.filter(({ body }) => body.observer === "node");
+  const source = (own.length > 0 ? own : known).reduce<TaskFact | undefined>(pickNewer, undefined);
+  const body = source === undefined ? chosen.body : copyIdentity(source.body, chosen.body);
+  if (body === chosen.body) return chosen;
   const previous = completed.get(chosen);
-  if (previous?.body.identity === identity) return previous;
-  const fact = { ...chosen, body: { ...chosen.body, identity } };
+  const fact = previous !== undefined && Bun.deepEquals(previous.body, body) ? previous : { ...chosen, body };
   completed.set(chosen, fact);
   return fact;
 }

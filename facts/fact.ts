@@ -37,6 +37,14 @@ export function factName({ kind, key }: Pick<Fact, "kind" | "key">): string {
   return KIND_BY_NAME[kind].isWrapped ? `task/${envelopeKey(kind, key)}` : `${kind}/${key}`;
 }
 
+/** Returns a test for the names of facts of these kinds. An envelope counts as a task only if its kind is unknown. */
+export function matchFactNames(kinds: readonly FactKind[], keyPrefix: string): (name: string) => boolean {
+  return (name) => {
+    const named = parseFactName(name);
+    return kinds.some((kind) => kind === named?.kind && named.key.startsWith(keyPrefix));
+  };
+}
+
 const WRAPPED_PREFIXES = KINDS.filter(({ isWrapped }) => isWrapped).map(({ kind }) => ({
   kind,
   prefix: factName({ kind, key: "" }),

@@ -2,6 +2,7 @@
 // becomes the field that holds the kind's facts in snapshots and deltas.
 
 export * from "./kinds/assignment.ts";
+export * from "./kinds/attachment.ts";
 export * from "./kinds/certificate.ts";
 export * from "./kinds/drain.ts";
 export * from "./kinds/endpoint.ts";

@@ -17,6 +17,8 @@ export interface MesosTask {
   readonly id: string;
   readonly frameworkId: string;
   readonly agentId: string;
+  /** Undefined for a command task, which has its own executor. */
+  readonly executor: string | undefined;
   readonly name: string;
   readonly discovery: Discovery | undefined;
   readonly container: "MESOS" | "DOCKER" | undefined;
@@ -62,12 +64,13 @@ const LOST_CONTACT_STATES = new Set(["TASK_UNREACHABLE", "TASK_LOST"]);
  * Parses a v1 `Task` from the operator or agent API. Returns undefined if an ID is missing. Other malformed fields are
  * treated as absent, so they do not invalidate the task.
  */
-export function readTask(value: unknown): MesosTask | undefined {
+export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask | undefined {
   const task = asRecord(value);
   const id = readId(task["task_id"]);
   const frameworkId = readId(task["framework_id"]);
   const agentId = readId(task["agent_id"]);
   if (!id || !frameworkId || !agentId) return undefined;
+  const executor = readId(task["executor_id"]) || undefined;
   const newest = newestStatus(task["statuses"]);
   const agentPorts = resourcePorts(task["resources"]);
   const type = stringOrUndefined(readMember(task, "container", "type"));
@@ -75,6 +78,7 @@ export function readTask(value: unknown): MesosTask | undefined {
     id,
     frameworkId,
     agentId,
+    executor,
     name: stringOrUndefined(task["name"]) ?? "",
     discovery: readDiscovery(task["discovery"]),
     container: type === "MESOS" || type === "DOCKER" ? type : undefined,
@@ -87,7 +91,7 @@ export function readTask(value: unknown): MesosTask | undefined {
     })),
     agentPorts,
     l7: extractL7Labels(readLabels(task["labels"])),
-    identity: readIdentity(task),
+    identity: readIdentity([executor && executorOf?.(frameworkId, executor), task]),
     hasHealthCheck: task["health_check"] !== undefined,
     state: toTaskState(stringOrUndefined(task["state"]) ?? stringOrUndefined(readMember(newest, "state"))),
     status: newest === undefined ? NO_STATUS : readStatus(newest),
@@ -155,7 +159,7 @@ function readStatus(status: unknown): MesosStatus {
 }
 
 /** Mesos passes CNI results through, so an IPv6 address may include a prefix length. */
-function readAddresses(info: unknown): TaskAddress[] {
+export function readAddresses(info: unknown): TaskAddress[] {
   const network = stringOrUndefined(readMember(info, "name"));
   return asList(readMember(info, "ip_addresses")).flatMap((entry) => {
     const [text = ""] = (stringOrUndefined(readMember(entry, "ip_address")) ?? "").split("/");
@@ -165,11 +169,28 @@ function readAddresses(info: unknown): TaskAddress[] {
   });
 }
 
-/** A label of a network takes precedence over a task label with the same name. */
-function readIdentity(task: JsonObject): Identity | undefined {
-  const networks = asList(readMember(task, "container", "network_infos"));
+/** Returns the ExecutorInfo of an executor. */
+export type ExecutorLookup = (frameworkId: string, executorId: string) => unknown;
+
+/** Indexes the executors in an agent's `get_state`. */
+export function indexExecutors(getState: unknown): ExecutorLookup {
+  const infos = asList(readMember(getState, "get_executors", "executors")).map((each) =>
+    readMember(each, "executor_info"),
+  );
+  const keyOf = (info: unknown) =>
+    `${readId(readMember(info, "framework_id"))}/${readId(readMember(info, "executor_id"))}`;
+  const byKey = new Map(infos.map((info) => [keyOf(info), info]));
+  return (frameworkId, executorId) => byKey.get(`${frameworkId}/${executorId}`);
+}
+
+/**
+ * Reads the labels and groups of an executor and its task. A pod's labels and networks belong to its executor. A task's
+ * label overrides its executor's, and a network's label overrides both.
+ */
+function readIdentity(owners: readonly unknown[]): Identity | undefined {
+  const networks = owners.flatMap((owner) => asList(readMember(owner, "container", "network_infos")));
   return extractIdentity(
-    [task, ...networks].flatMap((owner) => readLabels(readMember(owner, "labels"))),
+    [...owners, ...networks].flatMap((owner) => readLabels(readMember(owner, "labels"))),
     networks.flatMap((info) => asList(readMember(info, "groups")).flatMap((group) => stringOrUndefined(group) ?? [])),
   );
 }

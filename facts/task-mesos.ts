@@ -1,3 +1,4 @@
+import { LIMIT } from "./limit.ts";
 import { buildTaskPort, type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent } from "./task.ts";
 import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
 import { type MesosTask, mesosTaskHealth } from "./task-mesos-read.ts";
@@ -31,6 +32,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     agentPorts: task.agentPorts,
     ...(task.l7 !== undefined && { l7: task.l7 }),
     ...(task.identity !== undefined && { identity: task.identity }),
+    ...(task.executor !== undefined && mode !== "host" && { executor: task.executor.slice(0, LIMIT.text) }),
     state: task.state,
     health: mesosTaskHealth(task),
     observer,

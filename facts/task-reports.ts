@@ -1,5 +1,5 @@
 import { asNetError } from "../lib/error.ts";
-import type { Task } from "./task.ts";
+import { copyIdentity, type Task } from "./task.ts";
 
 /** One local source's tasks, by key. */
 export type SourceTasks = Map<string, Task>;
@@ -61,19 +61,27 @@ export class TaskReports {
   /** Queues the task's latest report for publication. Throws like `Publisher.put`. */
   publish(key: string): void {
     let last: Task | undefined;
-    let isOwn = false;
+    let own: Task | undefined;
     for (const task of this.of(key)) {
-      isOwn ||= task.observer === "node";
+      if (task.observer === "node") own = task;
       if (last === undefined || isLater(task, last)) last = task;
     }
     if (last === undefined) this.#publisher.remove({ kind: "task", key });
+    else if (own === undefined || last.observer === "node") this.#put(key, last);
     // Older releases expect observer "node" for a local task, even if the latest report came from the Mesos master.
-    else
-      this.#publisher.put({
-        kind: "task",
-        key,
-        body: isOwn && last.observer !== "node" ? { ...last, observer: "node" } : last,
-      });
+    else this.#put(key, { ...copyIdentity(own, last), observer: "node" });
+  }
+
+  /** A task that exceeds the size limit only because of its identity keeps its DNS records and virtual IPs. */
+  #put(key: string, task: Task): void {
+    try {
+      this.#publisher.put({ kind: "task", key, body: task });
+    } catch (error) {
+      if (task.identity === undefined) throw error;
+      const { labels = {}, groups = [], omitted = 0 } = task.identity;
+      const identity = { omitted: omitted + Object.keys(labels).length + groups.length };
+      this.#publisher.put({ kind: "task", key, body: { ...task, identity } });
+    }
   }
 }
 

@@ -81,6 +81,7 @@ export const taskShape: Parser<Task> = object<Task>({
   agentPorts: list(portNumber, LIMIT.agentPorts),
   l7: maybe(l7Labels),
   identity: maybe(identityShape),
+  executor: maybe(label),
   state: oneOf("preparing", "running", "killing", "terminal"),
   health: oneOf("healthy", "unhealthy", "unknown"),
   observer: oneOf("node", "master"),

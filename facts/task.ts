@@ -148,6 +148,8 @@ export interface Task {
   readonly l7?: L7Labels;
   /** Absent if the task has no selectable label or group, and in reports from older releases. */
   readonly identity?: Identity;
+  /** The Mesos executor whose container the task shares with the other tasks of a pod. Absent in host mode. */
+  readonly executor?: string;
   readonly state: TaskState;
   readonly health: Health;
   readonly observer: Observer;
@@ -181,4 +183,11 @@ export function keyOfTask(task: Task): string {
 /** Returns the name used by DNS and Mesos-DNS. Ignores an empty discovery name. */
 export function discoveryName(task: Task): string {
   return task.discovery?.name || task.name;
+}
+
+/** Returns `task` with the identity of another report of it. Returns the same object if that adds nothing. */
+export function copyIdentity(source: Task, task: Task): Task {
+  const { identity = task.identity, executor = task.executor } = source;
+  if (identity === task.identity && executor === task.executor) return task;
+  return { ...task, ...(identity && { identity }), ...(executor && { executor }) };
 }

@@ -6,6 +6,8 @@ export interface ContainerRecord {
   /** The container's short ID. */
   readonly id: string;
   readonly name: string;
+  /** Absent in the records of older releases. */
+  readonly runtime?: string;
   readonly overlay: string;
   /** The container runtime's name for the network. */
   readonly network: string;

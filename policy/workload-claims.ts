@@ -1,6 +1,6 @@
-import type { EndpointFact, TaskFact } from "../facts/fact.ts";
+import type { AttachmentFact, EndpointFact, TaskFact } from "../facts/fact.ts";
 import { PODMAN_FRAMEWORK } from "../facts/sources/podman-files.ts";
-import type { Task, TaskAddress } from "../facts/task.ts";
+import { discoveryName, type Task, type TaskAddress } from "../facts/task.ts";
 import { compareText } from "../lib/compare-text.ts";
 import type { Workload, WorkloadPort } from "./model.ts";
 
@@ -21,14 +21,19 @@ export interface IndexedWorkload extends Workload {
 export interface WorkloadFacts {
   task?: TaskFact | undefined;
   endpoint?: EndpointFact | undefined;
+  attachment?: AttachmentFact | undefined;
   isLost: boolean;
 }
+
+export type WorkloadFact = TaskFact | EndpointFact | AttachmentFact;
 
 /** A workload with all the addresses that it reports, including those that another workload holds. */
 export interface Claim {
   readonly workload: IndexedWorkload;
   /** The time of the report, as Unix time in milliseconds. */
   readonly at: number;
+  /** Equal for the tasks of one pod, which share their addresses. */
+  readonly pod: string | undefined;
 }
 
 export interface ClaimContext {
@@ -45,7 +50,8 @@ const DOCKER_ID = /^[0-9a-f]{64}$/;
 const SHORT_ID_LENGTH = 12;
 
 /** The task of a Docker container gets the key of the container's endpoint, so that the two facts are merged. */
-export function containerKey(fact: TaskFact | EndpointFact): string {
+export function containerKey(fact: WorkloadFact): string {
+  if (fact.kind === "attachment") return `${fact.owner}~~${fact.key}`;
   if (fact.kind !== "task" || !fact.body.framework.id.startsWith("docker.") || !DOCKER_ID.test(fact.body.id))
     return fact.key;
   return `${fact.owner}~${fact.body.id.slice(0, SHORT_ID_LENGTH)}`;
@@ -54,18 +60,20 @@ export function containerKey(fact: TaskFact | EndpointFact): string {
 /** Returns one claim for each network in which a task or container has an address. */
 export function buildClaims(key: string, facts: WorkloadFacts, context: ClaimContext): Claim[] {
   const task = facts.task !== undefined && describesContainer(facts.task.body) ? facts.task : undefined;
-  const fact = task ?? facts.endpoint;
+  const fact = task ?? facts.endpoint ?? facts.attachment;
   if (fact === undefined) return [];
   const common = describeFact(fact, facts.isLost, context);
   const all = [
     ...listTaskAddresses(task, common.node === context.self, context),
     ...listEndpointAddresses(facts.endpoint),
+    ...(facts.attachment?.body.addresses ?? []).map((address) => ({ address, network: context.overlayOf(address) })),
   ];
   const at = task?.body.at ? task.body.at / 1000 : fact.observedAt;
+  const pod = task?.body.executor && `${task.body.agent.id}/${task.body.framework.id}/${task.body.executor}`;
   return [...Map.groupBy(all, ({ network }) => network)].map(([network, entries]) => {
     const addresses = [...new Set(entries.map(({ address }) => address))];
     const id = `${key}@${network ?? ""}`;
-    return { workload: { ...common, id, addresses, ...(network !== undefined && { network }) }, at };
+    return { workload: { ...common, id, addresses, ...(network !== undefined && { network }) }, at, pod };
   });
 }
 
@@ -75,15 +83,15 @@ function describesContainer({ id, framework, state }: Task): boolean {
 }
 
 /** Returns a workload without a network or addresses. */
-export function describeFact(fact: TaskFact | EndpointFact, isLost: boolean, context: ClaimContext): IndexedWorkload {
+export function describeFact(fact: WorkloadFact, isLost: boolean, context: ClaimContext): IndexedWorkload {
   const { labels = NO_LABELS, groups = NONE, omitted = 0 } = fact.body.identity ?? {};
   const isTask = fact.kind === "task";
   return {
     id: fact.key,
-    kind: isTask ? "task" : "container",
+    kind: fact.kind === "endpoint" ? "container" : fact.kind,
     taskId: fact.body.id,
-    framework: isTask ? fact.body.framework.name : containerFramework(fact),
-    name: fact.body.name,
+    framework: frameworkOf(fact),
+    name: isTask ? discoveryName(fact.body) : fact.body.name,
     node: isTask ? findNode(fact, context) : fact.owner,
     groups,
     labels,
@@ -125,7 +133,9 @@ function listEndpointAddresses(fact: EndpointFact | undefined): TaskAddress[] {
   );
 }
 
-function containerFramework({ body }: EndpointFact): string {
+function frameworkOf({ kind, body }: WorkloadFact): string {
+  if (kind === "task") return body.framework.name;
+  if (kind === "attachment") return body.framework;
   if (body.id.startsWith("cni.")) return body.runtime ?? "cni";
   return body.identity?.labels?.["dcos.framework"] || "docker";
 }
@@ -134,12 +144,32 @@ const DETAIL: Readonly<Record<IndexedWorkload["kind"], number>> = { task: 2, con
 
 /**
  * Selects the holder of an address: the latest claim. Claims of different kinds on one node describe the same
- * container, so only the most detailed kind competes. The result is independent of the order of the claims.
+ * container, so only the most detailed kind competes. A pod is represented by its first task. The result is independent
+ * of the order of the claims.
  */
 export function chooseHolder(claims: readonly Claim[]): Claim | undefined {
   const isShadowed = ({ workload: { node, kind } }: Claim): boolean =>
     claims.some(({ workload: other }) => other.node === node && DETAIL[other.kind] > DETAIL[kind]);
-  return claims
-    .filter((claim) => !isShadowed(claim))
-    .sort((a, b) => b.at - a.at || compareText(a.workload.id, b.workload.id))[0];
+  const [latest] = claims.filter((claim) => !isShadowed(claim)).sort((a, b) => b.at - a.at || compareIds(a, b));
+  return latest?.pod === undefined ? latest : listPodClaims(latest.pod, claims)[0];
+}
+
+export function listPodClaims(pod: string, claims: Iterable<Claim>): Claim[] {
+  return [...claims].filter((claim) => claim.pod === pod).sort(compareIds);
+}
+
+/** Gives a pod the labels, groups and ports of all its tasks. If their labels differ, the first task's value is used. */
+export function mergePod(first: IndexedWorkload, claims: readonly Claim[]): IndexedWorkload {
+  const tasks = claims.map(({ workload }) => workload);
+  return {
+    ...first,
+    labels: Object.fromEntries(tasks.toReversed().flatMap(({ labels }) => Object.entries(labels))),
+    groups: [...new Set(tasks.flatMap(({ groups }) => groups))].sort(),
+    ports: [...new Map(tasks.flatMap(({ ports }) => ports).map((port) => [JSON.stringify(port), port])).values()],
+    omittedLabels: Math.max(...tasks.map(({ omittedLabels }) => omittedLabels)),
+  };
+}
+
+function compareIds(a: Claim, b: Claim): number {
+  return compareText(a.workload.id, b.workload.id);
 }

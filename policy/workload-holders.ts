@@ -1,5 +1,12 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
-import { type Claim, type ClaimContext, chooseHolder, type IndexedWorkload } from "./workload-claims.ts";
+import {
+  type Claim,
+  type ClaimContext,
+  chooseHolder,
+  type IndexedWorkload,
+  listPodClaims,
+  mergePod,
+} from "./workload-claims.ts";
 
 export interface WorkloadChange {
   readonly before: IndexedWorkload | undefined;
@@ -74,10 +81,13 @@ export class AddressHolders {
   }
 
   #resolve(id: string): IndexedWorkload | undefined {
-    const claimed = this.#claims.get(id)?.workload;
-    const addresses = claimed?.addresses.filter((address) => this.#chooseHolder(address) === id) ?? [];
-    if (claimed === undefined || addresses.length === 0) return undefined;
-    return addresses.length === claimed.addresses.length ? claimed : { ...claimed, addresses };
+    const claim = this.#claims.get(id);
+    const addresses = claim?.workload.addresses.filter((address) => this.#chooseHolder(address) === id) ?? [];
+    if (claim === undefined || addresses[0] === undefined) return undefined;
+    const { workload, pod } = claim;
+    const held = addresses.length === workload.addresses.length ? workload : { ...workload, addresses };
+    const siblings = pod === undefined ? [] : listPodClaims(pod, this.#claimsByAddress.at(addresses[0]));
+    return siblings.length > 1 ? mergePod(held, siblings) : held;
   }
 
   #commit(changes: readonly WorkloadChange[]): WorkloadDelta["addresses"] {

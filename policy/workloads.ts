@@ -1,5 +1,4 @@
 import type { Changes } from "../facts/delta.ts";
-import type { EndpointFact, TaskFact } from "../facts/fact.ts";
 import type { FactView, ViewDelta } from "../facts/view.ts";
 import { contains, type Prefix, parseIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
@@ -10,6 +9,7 @@ import {
   containerKey,
   describeFact,
   type IndexedWorkload,
+  type WorkloadFact,
   type WorkloadFacts,
 } from "./workload-claims.ts";
 import { AddressHolders, type WorkloadDelta } from "./workload-holders.ts";
@@ -34,14 +34,13 @@ interface Entry extends WorkloadFacts {
   claims: readonly Claim[];
 }
 
-type WorkloadFact = TaskFact | EndpointFact;
-
 /** The tables of the view that describe workloads, and whether their nodes are unreachable. */
 const TABLES = [
   ["tasks", false],
   ["lostTasks", true],
   ["endpoints", false],
   ["lostEndpoints", true],
+  ["attachments", false],
 ] as const;
 
 /** Tasks per turn of the event loop. One batch takes a few milliseconds. */
@@ -82,6 +81,11 @@ export class WorkloadIndex extends AddressHolders {
   /** True once a missing workload can be assumed not to exist. Never reverts. Subscribers are notified of the change. */
   get isComplete(): boolean {
     return this.#isComplete;
+  }
+
+  /** False while changes of the view are waiting for the next batch. */
+  get isCurrent(): boolean {
+    return this.#dirty.size === 0;
   }
 
   /** Resolves once the index reflects the view that it started with, or is stopped. */
@@ -184,7 +188,7 @@ export class WorkloadIndex extends AddressHolders {
       withdrawn.push(...entry.claims);
       entry.claims = buildClaims(key, entry, this.#context);
       added.push(...entry.claims);
-      if (entry.task === undefined && entry.endpoint === undefined) this.#entries.delete(key);
+      if ((entry.task ?? entry.endpoint ?? entry.attachment) === undefined) this.#entries.delete(key);
     }
     const delta = this.replaceClaims(withdrawn, added);
     const wasComplete = this.#isComplete;

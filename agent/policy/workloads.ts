@@ -5,6 +5,8 @@ import { every } from "../../lib/every.ts";
 import { type OverlayPrefix, WorkloadIndex } from "../../policy/workloads.ts";
 import type { FeatureContext } from "../feature.ts";
 import { createViewReadiness } from "../view-readiness.ts";
+import { Attachments } from "./attachments.ts";
+import { createMesosContainerQuery, LocalContainers } from "./local-containers.ts";
 
 export interface WorkloadLease {
   readonly index: WorkloadIndex;
@@ -17,37 +19,40 @@ const READINESS_POLL_MS = 100;
 
 /** Shares one workload index, which exists only while a policy or a command needs it. */
 export class SharedWorkloads {
-  readonly #context: Pick<FeatureContext, "config" | "files" | "clock">;
+  readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #readiness: ViewReadiness;
-  readonly #leases = new Set<WorkloadLease>();
+  /** The users of the index. Policies also need the attachments. */
+  readonly #users = new Set<{ readonly isPolicy: boolean }>();
   #index: WorkloadIndex | undefined;
+  #attachments: { readonly publisher: Attachments; readonly containers: LocalContainers } | undefined;
   #cancelPoll: Cancel | undefined;
 
-  constructor(context: Pick<FeatureContext, "config" | "files" | "clock">, source: ClusterSource) {
+  constructor(context: FeatureContext, source: ClusterSource) {
     this.#context = context;
     this.#source = source;
     this.#readiness = createViewReadiness({ config: context.config, files: context.files, source });
     source.watch(() => this.#index?.setOverlays(this.#listOverlays()));
   }
 
+  /** The index, if it is in use. */
+  get current(): WorkloadIndex | undefined {
+    return this.#index;
+  }
+
+  /** Hold the lease while a policy exists. The node then publishes an identity for each of its containers. */
   acquire(): WorkloadLease {
-    const lease: WorkloadLease = {
-      index: this.#index ?? this.#build(),
-      release: () => {
-        if (!this.#leases.delete(lease) || this.#leases.size > 0) return;
-        this.#cancelPoll?.();
-        this.#index?.stop();
-        this.#index = undefined;
-      },
-    };
-    this.#leases.add(lease);
+    const lease = this.#addUser(true);
+    if (this.#attachments === undefined && this.#cancelPoll === undefined) {
+      this.#cancelPoll = every(this.#context.clock, READINESS_POLL_MS, () => this.#startAttachments(lease.index));
+      this.#startAttachments(lease.index);
+    }
     return lease;
   }
 
-  /** Runs `read` once the index has loaded the current view. */
+  /** Runs `read` once the index has loaded the current view, even if that view is incomplete. */
   async use<T>(read: (index: WorkloadIndex) => T | Promise<T>): Promise<T> {
-    const { index, release } = this.acquire();
+    const { index, release } = this.#addUser(false);
     try {
       await index.loaded;
       return await read(index);
@@ -56,21 +61,54 @@ export class SharedWorkloads {
     }
   }
 
-  #build(): WorkloadIndex {
+  /** Call this at shutdown before any `release`, so that the containers keep their identities. */
+  stop(): void {
+    this.#stopAttachments(false);
+  }
+
+  #addUser(isPolicy: boolean): WorkloadLease {
+    const { self, facts } = this.#source;
     const { clock } = this.#context;
-    const source = this.#source;
-    const overlays = this.#listOverlays();
-    const index = new WorkloadIndex({ self: source.self.id, view: source.facts.view, clock, overlays });
-    this.#index = index;
-    const checkReadiness = (): void => {
-      if (!source.hasReadTasks || !this.#readiness.isComplete()) return;
-      this.#cancelPoll?.();
-      index.setOverlays(this.#listOverlays());
-      index.markViewComplete();
+    this.#index ??= new WorkloadIndex({ self: self.id, view: facts.view, clock, overlays: this.#listOverlays() });
+    const user = { isPolicy };
+    this.#users.add(user);
+    const release = (): void => {
+      if (!this.#users.delete(user)) return;
+      if (!this.#users.values().some((other) => other.isPolicy)) this.#stopAttachments(true);
+      if (this.#users.size > 0) return;
+      this.#index?.stop();
+      this.#index = undefined;
     };
-    this.#cancelPoll = every(clock, READINESS_POLL_MS, checkReadiness);
-    checkReadiness();
-    return index;
+    return { index: this.#index, release };
+  }
+
+  /** Until the view is complete, a container without an identity may only be waiting for its task source. */
+  #startAttachments(index: WorkloadIndex): void {
+    const context = this.#context;
+    index.setOverlays(this.#listOverlays());
+    if (!this.#source.hasReadTasks || !this.#readiness.isComplete() || !index.isCurrent) return;
+    this.#stopAttachments(false);
+    const containers = new LocalContainers(context, () => publisher.request());
+    const publisher: Attachments = new Attachments({
+      facts: this.#source.facts,
+      index,
+      listContainers: () => containers.list(this.#listOverlays()),
+      listMesosContainers: createMesosContainerQuery(context),
+      hasDockerSource: context.config.docker_tasks === "on",
+      clock: context.clock,
+      random: context.random,
+      log: context.log,
+      onPass: () => index.markViewComplete(),
+    });
+    this.#attachments = { publisher, containers };
+  }
+
+  #stopAttachments(withdraws: boolean): void {
+    this.#cancelPoll?.();
+    this.#cancelPoll = undefined;
+    this.#attachments?.publisher.stop(withdraws);
+    this.#attachments?.containers.stop();
+    this.#attachments = undefined;
   }
 
   #listOverlays(): OverlayPrefix[] {

@@ -70,9 +70,17 @@ function formatTaskDetails(task: TaskEntry): string[] {
       network: task.mode,
       runtime: task.runtime,
       ports: ports.map((port) => [formatPort(port), ...port.vips].join(" ")).join(", "),
+      ...formatIdentity(task),
       owner: `${task.owner}, ${formatAge(Date.now() - Date.parse(task.observedAt))} ago`,
     }),
   ];
+}
+
+/** Returns the fields by which policies can select the task. */
+function formatIdentity({ identity: { labels, groups, omitted } = {} }: TaskEntry): Record<string, string> {
+  const pairs = Object.entries(labels ?? {}).map(([key, value]) => `${key}=${value}`);
+  const all = omitted === undefined ? pairs : [...pairs, `(${omitted} more exceed the limit)`];
+  return { ...(all.length > 0 && { labels: all.join(" ") }), ...(groups && { groups: groups.join(" ") }) };
 }
 
 function formatState({ state, health }: TaskEntry): string {

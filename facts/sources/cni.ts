@@ -9,7 +9,7 @@ import {
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 import type { FileStat, Files } from "../../lib/files.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { ipText, list, matching, object, text } from "../../lib/shape.ts";
+import { ipText, list, matching, maybe, object, text } from "../../lib/shape.ts";
 import type { Endpoint } from "../fact.ts";
 import { LIMIT } from "../limit.ts";
 import type { WatchDirectory } from "./file.ts";
@@ -30,6 +30,7 @@ const anyText = text(MAX_RECORD_BYTES);
 const parseRecord = object<ContainerRecord>({
   id: anyText,
   name: anyText,
+  runtime: maybe(text(LIMIT.word)),
   overlay: anyText,
   network: anyText,
   addresses: list(ipText, LIMIT.addresses, 1),
@@ -214,10 +215,10 @@ export class CniSource implements Source {
 function mergeRecords(records: readonly ContainerRecord[]): Map<string, Endpoint> {
   const endpoints = new Map<string, Endpoint>();
   const sorted = records.toSorted((a, b) => compareText(a.overlay, b.overlay));
-  for (const { id: containerId, name, overlay, network, addresses, aliases } of sorted) {
+  for (const { id: containerId, name, runtime, overlay, network, addresses, aliases } of sorted) {
     const id = `${ENDPOINT_PREFIX}${containerId}`;
     const networks = [...(endpoints.get(id)?.networks ?? []), { overlay, network, addresses, aliases }];
-    endpoints.set(id, { id, name, networks });
+    endpoints.set(id, { id, name, networks, ...(runtime !== undefined && { runtime }) });
   }
   return endpoints;
 }

@@ -4,7 +4,7 @@ import { asRecord } from "../../lib/object.ts";
 import { type Observer, type Task, taskKey, taskRef } from "../task.ts";
 import { deriveTask, statusTimestamp } from "../task-mesos.ts";
 import { asList, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
-import { type MesosTask, readTask } from "../task-mesos-read.ts";
+import { indexExecutors, type MesosTask, readTask } from "../task-mesos-read.ts";
 import { taskShape } from "../task-shape.ts";
 import type { TaskDelta, TaskEnd } from "./source.ts";
 
@@ -230,8 +230,10 @@ function isIpv6(address: string): boolean {
 /** The tasks of a `get_state`: `get_tasks.tasks` of a master, `get_tasks.launched_tasks` of an agent. */
 export function* readTasks(getState: unknown): Generator<MesosTask, void> {
   const tasks = asRecord(readMember(getState, "get_tasks"));
+  // A master's event stream does not describe executors, and a task must not change with the next snapshot.
+  const executorOf = tasks["tasks"] === undefined ? indexExecutors(getState) : undefined;
   for (const item of asList(tasks["tasks"] ?? tasks["launched_tasks"])) {
-    const task = readTask(item);
+    const task = readTask(item, executorOf);
     if (task !== undefined) yield task;
   }
 }

@@ -79,7 +79,7 @@ describe("the names of a CNI container", () => {
     const result = succeed("ADD", PODMAN, { runtimeConfig: { aliases: { store: ["www", "web"] } } });
     const names = { id: "0123456789ab", name: "web", network: "store", aliases: ["0123456789ab", "www"] };
     const link = result.interfaces[1].name;
-    expect(records()).to.deep.equal([{ ...names, overlay: "shop", addresses: ["9.0.1.2"], link }]);
+    expect(records()).to.deep.equal([{ ...names, runtime: "podman", overlay: "shop", addresses: ["9.0.1.2"], link }]);
     expect(result.dns).to.deep.equal({ nameservers: Array(3).fill("198.51.100.1"), search: [SHORT_NAME_DOMAIN] });
     expect(result.routes).to.deep.equal([{ dst: "0.0.0.0/0" }, { dst: "198.51.100.1/32" }]);
     for (let repeat = 0; repeat < 2; repeat++) succeed("DEL", PODMAN);

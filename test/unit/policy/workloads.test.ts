@@ -102,6 +102,24 @@ describe("workload index", () => {
     expect(index.at("9.0.1.6")?.name).to.equal("web");
   });
 
+  it("merges the tasks of a pod into one workload that a health check does not change", () => {
+    const { view, index, deltas } = follow();
+    const member = (id: string, port: number, at: number) =>
+      task("b", id, ["9.0.1.6"], 1000, {
+        at,
+        executor: "pod",
+        identity: { labels: { role: id, [id]: "yes" } },
+        ports: [{ protocol: "tcp", container: port, vips: [] }],
+      });
+    view.apply([put(member("db", 5432, 1)), put(member("web", 80, 2))]);
+    expect(index.at("9.0.1.6")?.labels).to.deep.equal({ role: "db", db: "yes", web: "yes" });
+    expect(index.at("9.0.1.6")?.ports.map(({ container }) => container)).to.deep.equal([5432, 80]);
+    view.apply([put(member("db", 5432, 3))]);
+    expect(deltas).to.have.length(1);
+    view.apply([remove(member("web", 80, 2))]);
+    expect(index.at("9.0.1.6")?.labels).to.deep.equal({ role: "db", db: "yes" });
+  });
+
   it("omits host-mode tasks, ended tasks and the local bridges of other nodes", () => {
     const { view, index } = follow();
     view.apply([
@@ -169,7 +187,9 @@ describe("workload index", () => {
       .tuple(owner, fc.constantFrom("x", "y"), addresses, fc.nat(3), fc.boolean())
       .map(([node, name, list, at, isTask]): Fact => {
         const endpoint: EndpointFact = endpointFact(node, name, { overlay: "dcos", addresses: list });
-        return isTask ? task(node, `${node}${name}`, list, at) : { ...endpoint, observedAt: at };
+        return isTask
+          ? task(node, `${node}${name}`, list, at, at % 2 ? { executor: "pod" } : {})
+          : { ...endpoint, observedAt: at };
       });
     const liveness = fc.constantFrom("alive", "unreachable", "returning", "forgotten");
     const change = fc.oneof(
