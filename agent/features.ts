@@ -18,6 +18,7 @@ import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
 import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
+import { policyFeature } from "./policy/feature.ts";
 import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
@@ -40,6 +41,7 @@ export const FEATURES: readonly Feature[] = [
   hostMetadataFeature,
   l4lbFeature,
   l7lbFeature,
+  policyFeature,
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,

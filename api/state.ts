@@ -24,6 +24,7 @@ import type { OverlayMetrics } from "../overlay/metric.ts";
 import type { History } from "./history.ts";
 import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
+import type { PolicyState } from "./policies.ts";
 import type { SettingsState } from "./settings.ts";
 
 /** The agent's state and operations as exposed to the HTTP API. All getters return current values from memory. */
@@ -91,6 +92,7 @@ export interface FeatureState {
   readonly overlay: () => OwnOverlayState;
   readonly settings: () => SettingsState;
   readonly networks: () => NetworksState;
+  readonly policy: () => PolicyState;
   readonly dcosCluster: () => MigrationOperations;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
@@ -126,6 +128,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   overlay: () => notStarted("overlay"),
   settings: () => notStarted("settings"),
   networks: () => notStarted("network"),
+  policy: () => ({ observe: () => undefined, load: () => notStarted("policy") }),
   dcosCluster: () => notStarted("dcos-cluster"),
   dns: () => undefined,
   vips: () => undefined,

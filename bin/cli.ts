@@ -26,6 +26,7 @@ import { addNode } from "./commands/node.ts";
 import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addOverlay } from "./commands/overlay.ts";
 import { addPing } from "./commands/ping.ts";
+import { addPolicy } from "./commands/policy.ts";
 import { addPool } from "./commands/pool.ts";
 import { addPreflight } from "./commands/preflight.ts";
 import { addReport } from "./commands/report.ts";
@@ -93,6 +94,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addAgent(program, app);
   addStatus(program, app);
   addNetwork(program, app);
+  addPolicy(program, app);
   addCompose(program, app);
   addOverlay(program, app);
   addNodeIdentity(addNode(program, app), app);

@@ -1,5 +1,5 @@
 import type { AssignmentFact, NodeProblem } from "../facts/fact.ts";
-import type { NodeKeys, NodeMetadata } from "../facts/kinds/node.ts";
+import type { Enforcement, NodeKeys, NodeMetadata } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
@@ -19,6 +19,7 @@ import { hasLeft } from "./definition/contacts.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
 import { earlyHostKind } from "./definition/kinds/dcos.ts";
+import { POLICY_FEATURE } from "./definition/kinds/policy.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
@@ -239,7 +240,7 @@ export class ClusterMode implements ClusterSource {
       wish: allocationRequest,
       versions,
       bootId: options.bootId,
-      features: [DEFINITION_FEATURE],
+      features: [DEFINITION_FEATURE, ...(config.migration_mode === "dcos" ? [] : [POLICY_FEATURE])],
       ...buildL7Field(config),
     };
     this.#ownFacts = new OwnFacts(
@@ -393,6 +394,10 @@ export class ClusterMode implements ClusterSource {
 
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
+  }
+
+  publishEnforcement(enforcement: Enforcement | undefined): void {
+    this.#ownFacts.publishEnforcement(enforcement);
   }
 
   publishKeys(keys: NodeKeys): void {

@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeDcos, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
+import type { Enforcement, NodeDcos, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -30,6 +30,7 @@ export class OwnFacts {
   #tasks: TaskAuthority = { agents: [] };
   #problems: readonly NodeProblem[] = [];
   #metadata: NodeMetadata = {};
+  #enforcement: Enforcement | undefined;
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
   #publishedOverlays: readonly string[] = [];
@@ -95,6 +96,12 @@ export class OwnFacts {
     this.#publishNode();
   }
 
+  publishEnforcement(enforcement: Enforcement | undefined): void {
+    if (Bun.deepEquals(this.#enforcement, enforcement)) return;
+    this.#enforcement = enforcement;
+    this.#publishNode();
+  }
+
   /** Publishes the result of a reconciliation pass. */
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
@@ -131,10 +138,11 @@ export class OwnFacts {
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
+    const policy = this.#enforcement && { policy: this.#enforcement };
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...this.#metadata, speaks: authority, ...problems },
+      body: { ...this.#info, ...this.#metadata, speaks: authority, ...problems, ...policy },
     });
     this.#facts.publisher.flush();
   }

@@ -190,6 +190,9 @@ export class StaticCluster implements ClusterSource {
   /** A static cluster has no peers to notify. */
   publishProblems(): void {}
 
+  /** A static cluster has no policies. */
+  publishEnforcement(): void {}
+
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
   }

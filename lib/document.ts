@@ -45,11 +45,7 @@ export function syntaxForPath(path: string): Syntax {
  */
 export function readDocument(content: Uint8Array | string, syntax: Syntax): Document {
   const text = typeof content === "string" ? content : decodeText(content);
-  const codeFence = /^\s*```/.exec(text);
-  if (codeFence !== null) {
-    const reason = "unexpected Markdown code fence: remove this line and the closing fence";
-    throw new DocumentError(reason, positionAt(text, codeFence[0].length - 3));
-  }
+  rejectCodeFence(text);
   // The first character identifies most YAML, which avoids the cost of a failed JSON.parse.
   const json = syntax === "json" || /^\s*[[{]/.test(text) ? tryJson(text) : undefined;
   if (syntax === "json") {
@@ -64,8 +60,27 @@ export function readDocument(content: Uint8Array | string, syntax: Syntax): Docu
     };
     return { value: json.value, positionOf: keyPosition };
   }
-  const { value, positionOf: keyPosition } = readYaml(text);
+  const { value, positionOf: keyPosition } = readYaml(text, loadYaml().parseYamlText);
   return { value, positionOf: (key) => keyPosition(splitKeyPath(key)) };
+}
+
+export type StreamDocument = YamlText;
+
+/**
+ * Parses JSON, or YAML with any number of documents. All scalars except null are strings. Throws a {@link
+ * DocumentError} with the position and cause.
+ */
+export function readDocuments(content: Uint8Array | string): StreamDocument[] {
+  const text = typeof content === "string" ? content : decodeText(content);
+  rejectCodeFence(text);
+  return readYaml(text, loadYaml().parseYamlStream);
+}
+
+function rejectCodeFence(text: string): void {
+  const codeFence = /^\s*```/.exec(text);
+  if (codeFence === null) return;
+  const reason = "unexpected Markdown code fence: remove this line and the closing fence";
+  throw new DocumentError(reason, positionAt(text, codeFence[0].length - 3));
 }
 
 /** Returns the value in the file at `path`. Throws a NetError `invalid` with the line and cause of a syntax error. */
@@ -82,12 +97,12 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
  * Parses YAML, but reports JSON errors if the text starts like JSON. In that case JavaScript comments are also
  * rejected, because YAML would read them as strings.
  */
-function readYaml(text: string): YamlText {
+function readYaml<T>(text: string, parse: (text: string) => T): T {
   const looksLikeJson = /^\s*[[{]\s*["/{]/.test(text) && tryJson(text) === undefined;
   const withoutStrings = looksLikeJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
   if (/[\s,[{]\/[/*]/.test(withoutStrings)) throw loadJson().jsonSyntaxError(text);
   try {
-    return loadYaml().parseYamlText(text);
+    return parse(text);
   } catch (error) {
     throw looksLikeJson ? loadJson().jsonSyntaxError(text) : error;
   }

@@ -1,7 +1,17 @@
-import { isAlias, isMap, isNode, isSeq, LineCounter, parseDocument } from "yaml";
+import {
+  type Document,
+  isAlias,
+  isMap,
+  isNode,
+  isSeq,
+  LineCounter,
+  parseAllDocuments,
+  parseDocument,
+  visit,
+} from "yaml";
 import { DocumentError, formatCodePoint, INVISIBLE, type TextPosition } from "./encoding.ts";
 
-type Content = ReturnType<typeof parseDocument>;
+type Content = Document.Parsed;
 
 /** A parsed YAML 1.2 document with source positions. */
 export interface YamlText {
@@ -13,23 +23,57 @@ export interface YamlText {
 export function parseYamlText(text: string): YamlText {
   const lines = new LineCounter();
   const content = parseDocument(text, { lineCounter: lines, version: "1.2", merge: false });
-  const positionAt = (offset: number): TextPosition => {
-    const { line, col } = lines.linePos(offset);
-    return { line: Math.max(1, line), column: Math.max(1, col) };
-  };
   const [error] = content.errors;
-  if (error !== undefined) {
-    const spaced = error.code === "TAB_AS_INDENT" ? expandTabIndentation(text) : undefined;
-    if (spaced !== undefined) return parseYamlText(spaced);
-    const invisible = INVISIBLE.exec(text);
-    if (invisible !== null)
-      throw new DocumentError(
-        `invisible character (${formatCodePoint(invisible[0])}): replace it with a space`,
-        positionAt(invisible.index),
-      );
-    throw new DocumentError(describeYamlError(error.code, firstLine(error.message)), positionAt(error.pos[0]));
-  }
-  return { value: toPlainValue(content, positionAt(0)), positionOf: (path) => positionAt(offsetOf(content, path)) };
+  if (error !== undefined) return parseYamlText(repairOrThrow(text, error, lines));
+  return toYamlText(content, lines, 0);
+}
+
+/**
+ * Parses a stream of documents and omits the empty ones. Numbers and Booleans stay text, exactly as written, so that
+ * `1.10` does not become `1.1`. Throws a {@link DocumentError} if the text is invalid.
+ */
+export function parseYamlStream(text: string): YamlText[] {
+  const lines = new LineCounter();
+  const stream = parseAllDocuments(text, { lineCounter: lines, version: "1.2", merge: true, logLevel: "error" });
+  const parts = "empty" in stream ? [stream] : stream;
+  // An unknown tag is only a warning in YAML, and turns `!web` into an empty value.
+  const [error] = parts.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
+  if (error !== undefined) return parseYamlStream(repairOrThrow(text, error, lines));
+  return stream.flatMap((content) => {
+    visit(content, {
+      Scalar(key, node) {
+        const isNull = node.value === null && key !== "key";
+        if (!isNull && typeof node.value !== "string" && typeof node.value !== "symbol") node.value = node.source;
+      },
+    });
+    const parsed = toYamlText(content, lines, content.contents?.range[0] ?? 0);
+    return parsed.value === null ? [] : parsed;
+  });
+}
+
+function toYamlText(content: Content, lines: LineCounter, start: number): YamlText {
+  return {
+    value: toPlainValue(content, positionAt(lines, start)),
+    positionOf: (path) => positionAt(lines, offsetOf(content, path, start)),
+  };
+}
+
+function positionAt(lines: LineCounter, offset: number): TextPosition {
+  const { line, col } = lines.linePos(offset);
+  return { line: Math.max(1, line), column: Math.max(1, col) };
+}
+
+/** Returns the text without the error if its meaning is unambiguous. Otherwise, throws a {@link DocumentError}. */
+function repairOrThrow(text: string, error: Content["errors"][number], lines: LineCounter): string {
+  const spaced = error.code === "TAB_AS_INDENT" ? expandTabIndentation(text) : undefined;
+  if (spaced !== undefined && spaced !== text) return spaced;
+  const invisible = INVISIBLE.exec(text);
+  if (invisible !== null)
+    throw new DocumentError(
+      `invisible character (${formatCodePoint(invisible[0])}): replace it with a space`,
+      positionAt(lines, invisible.index),
+    );
+  throw new DocumentError(describeYamlError(error.code, firstLine(error.message)), positionAt(lines, error.pos[0]));
 }
 
 /**
@@ -44,6 +88,7 @@ function expandTabIndentation(text: string): string | undefined {
 function describeYamlError(code: string, message: string): string {
   if (code === "TAB_AS_INDENT") return "indentation mixes tabs and spaces: use only spaces";
   if (code === "MULTIPLE_DOCS") return "a second document begins here: move it to a separate file";
+  if (code === "TAG_RESOLVE_FAILED") return `${message}: YAML reads a word that starts with "!" as a tag`;
   return message;
 }
 
@@ -57,9 +102,9 @@ function toPlainValue(content: Content, start: TextPosition): unknown {
 }
 
 /** Returns the offset of the node at `path`, or of its nearest existing ancestor. */
-function offsetOf(content: Content, path: readonly string[]): number {
+function offsetOf(content: Content, path: readonly string[], start: number): number {
   let node: unknown = content.contents;
-  let offset = 0;
+  let offset = start;
   for (const name of path) {
     const found = isAlias(node) ? undefined : childOf(node, name);
     if (found === undefined) break;

@@ -1,3 +1,4 @@
+import { explainUnselectable, isSelectableWord } from "../facts/identity.ts";
 import {
   contains,
   formatIp,
@@ -9,7 +10,7 @@ import {
   tryParseIp,
   tryParsePrefix,
 } from "../lib/address.ts";
-import { isObject } from "../lib/object.ts";
+import { asRecord, isObject } from "../lib/object.ts";
 import {
   describe,
   type Mapping,
@@ -25,7 +26,17 @@ import {
   sortUnique,
 } from "./fields.ts";
 import { PEER_KEY, toDocument } from "./format.ts";
-import type { Direction, Match, Peer, Policy, PolicyTest, Rule, Selector, TestEnd } from "./model.ts";
+import {
+  DIRECTIONS,
+  type Direction,
+  type Match,
+  type Peer,
+  type Policy,
+  type PolicyTest,
+  type Rule,
+  type Selector,
+  type TestEnd,
+} from "./model.ts";
 import { formatProbedPort, readPortRule, readProbedPort } from "./port.ts";
 
 export const POLICY_NAME = /^[a-z0-9](?:[a-z0-9._-]{0,61}[a-z0-9])?$/;
@@ -74,6 +85,26 @@ export function parsePolicy(value: unknown): Policy {
   return policy;
 }
 
+/**
+ * Returns the readable part of a stored policy that is invalid, for example because a newer release wrote it. Rules
+ * only allow traffic, so the selected tasks stay closed without the other rules.
+ */
+export function salvagePolicy(name: string, value: unknown): Policy | undefined {
+  const attempt = <T>(read: () => T): T[] => {
+    try {
+      return [read()];
+    } catch {
+      return [];
+    }
+  };
+  const { mode, tasks, ...rest } = asRecord(value);
+  const rules = DIRECTIONS.filter((direction) => rest[direction] !== undefined).map((direction) => {
+    const all = [rest[direction]].flat().slice(0, POLICY_LIMIT.list);
+    return [direction, all.filter((rule) => attempt(() => readRule(rule, [], direction)).length > 0)];
+  });
+  return attempt(() => parsePolicy({ name, mode, tasks, ...Object.fromEntries(rules) }))[0];
+}
+
 function readName(value: unknown): string {
   if (value === undefined) throw new PolicyError([], 'the key "name" is missing');
   const name = readText(value, ["name"]);
@@ -95,6 +126,8 @@ function readSelector(value: unknown, path: Path): Selector {
     if (fields[key] === undefined) return [];
     const match = readMatch(fields[key], [...path, key]);
     if (match.values.includes("")) throw new PolicyError([...path, key], "empty; specify a value or remove the key");
+    const invalid = key === "group" ? match.values.find((group) => !isSelectableWord(group)) : undefined;
+    if (invalid !== undefined) throw new PolicyError([...path, key], `no task can have the group ${quote(invalid)}`);
     return [[key, match] as const];
   });
   const labels = rawLabels === undefined ? [] : readLabels(rawLabels, [...path, "labels"]);
@@ -109,9 +142,11 @@ function readLabels(value: unknown, path: Path): (readonly [string, Match])[] {
   if (keys.length > POLICY_LIMIT.labels) throw new PolicyError(path, `more than ${POLICY_LIMIT.labels} labels`);
   return keys.map((key) => {
     const at = [...path, key];
-    if (key === "") throw new PolicyError(at, "the label has no name");
     if (value[key] === null && /[:=]/.test(key)) throw new PolicyError(at, 'write a label as "KEY: VALUE"');
-    return [readSelectorText(key, at), readMatch(value[key], at)];
+    const match = readMatch(value[key], at);
+    const [reason] = match.values.flatMap((each) => explainUnselectable(key, each) ?? []);
+    if (reason !== undefined) throw new PolicyError(at, `policies cannot select this label: ${reason}`);
+    return [key, match];
   });
 }
 

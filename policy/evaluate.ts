@@ -2,6 +2,9 @@ import { contains, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Connection, Decision, Direction, Endpoint, Peer, Policy, PortRule, Rule, Verdict } from "./model.ts";
 import { selects } from "./selector.ts";
 
+/** The addresses of every node's DNS server. */
+export const DNS_ADDRESSES: readonly string[] = [1, 2, 3].flatMap((n) => [`198.51.100.${n}`, `fd01:d::c633:640${n}`]);
+
 /**
  * Judges a connection with the semantics of Kubernetes NetworkPolicy: the client's egress and the server's ingress
  * must both allow it. The result does not include the isolation of overlays, which policies never widen.
@@ -24,8 +27,11 @@ function decide(policies: readonly Policy[], direction: Direction, connection: C
   const { workload } = subject;
   const selecting = policies.filter((policy) => policy[direction] !== undefined && selects(policy.tasks, workload));
   if (selecting.length === 0) return { outcome: "open" };
-  if (peer.kind === "node" && peer.node === workload.node) return { outcome: "exempt", reason: "own-node" };
+  if (direction === "ingress" && peer.kind === "node" && peer.node === workload.node) {
+    return { outcome: "exempt", reason: "own-node" };
+  }
   if (peer.kind === "workload" && peer.workload.id === workload.id) return { outcome: "exempt", reason: "self" };
+  if (direction === "egress" && isDnsQuery(connection)) return { outcome: "exempt", reason: "dns" };
 
   // Rules only add up. If an enforced policy selects the workload, an audit policy could therefore only open more.
   const enforced = selecting.filter(({ mode }) => mode === "enforce");
@@ -35,6 +41,10 @@ function decide(policies: readonly Policy[], direction: Direction, connection: C
     if (rule >= 0) return { outcome: "allowed", policy: policy.name, rule, mode: policy.mode };
   }
   return { outcome: enforced.length > 0 ? "refused" : "audited", policies: deciding.map(({ name }) => name) };
+}
+
+function isDnsQuery({ server, protocol, port }: Connection): boolean {
+  return port === 53 && protocol !== "sctp" && DNS_ADDRESSES.includes(server.address ?? "");
 }
 
 function ruleMatches({ peers, ports }: Rule, end: Endpoint, connection: Connection): boolean {

@@ -44,7 +44,7 @@ export function formatPolicy(policy: Policy): string[] {
 }
 
 /** Formats a value in the flow style of YAML. */
-function formatInline(value: unknown): string {
+export function formatInline(value: unknown): string {
   if (Array.isArray(value)) return `[${value.map(formatInline).join(", ")}]`;
   if (typeof value !== "object" || value === null) return formatScalar(String(value));
   const entries = Object.entries(value).map(([key, each]) => `${formatScalar(key)}: ${formatInline(each)}`);

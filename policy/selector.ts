@@ -1,4 +1,7 @@
-import type { Identity, Match, Selector } from "./model.ts";
+import { formatInline } from "./format.ts";
+import type { Identity, Match, Selector, Workload } from "./model.ts";
+
+const MAX_EXAMPLES = 64;
 
 export function selects(selector: Selector, identity: Identity): boolean {
   const { framework, name, network, group, labels } = selector;
@@ -16,4 +19,40 @@ export function selects(selector: Selector, identity: Identity): boolean {
 
 function matches(match: Match | undefined, value: string | undefined): boolean {
   return match === undefined || (value !== undefined && match.values.includes(value)) !== match.negated;
+}
+
+/**
+ * Returns the smallest identities that match a selector: one for each combination of the listed values, with no value
+ * for a negated condition. Returns undefined if there are too many.
+ */
+export function listExamples({ labels = {}, ...fields }: Selector): Identity[] | undefined {
+  let examples: Identity[] = [{ groups: [], labels: {} }];
+  const expand = ({ values, negated }: Match, add: (identity: Identity, value: string) => Identity): boolean => {
+    if (negated) return true;
+    if (examples.length * values.length > MAX_EXAMPLES) return false;
+    examples = examples.flatMap((identity) => values.map((value) => add(identity, value)));
+    return true;
+  };
+  const fits =
+    Object.entries(fields).every(([key, match]) =>
+      expand(match, (identity, value) => ({
+        ...identity,
+        ...(key === "group" ? { groups: [value] } : { [key]: value }),
+      })),
+    ) &&
+    Object.entries(labels).every(([key, match]) =>
+      expand(match, (identity, value) => ({ ...identity, labels: { ...identity.labels, [key]: value } })),
+    );
+  return fits ? examples : undefined;
+}
+
+/** Formats an identity like a selector. */
+export function formatIdentity({ framework, name, network, groups, labels }: Identity): string {
+  const values = { framework, name, network, group: groups[0], labels: Object.keys(labels).length > 0 && labels };
+  return formatInline(Object.fromEntries(Object.entries(values).filter(([, value]) => value)));
+}
+
+/** Returns `NAME.FRAMEWORK`, which `policy check` and `trace` accept. */
+export function formatWorkload({ name, framework, id }: Workload): string {
+  return [name ?? id, framework ?? []].flat().join(".");
 }

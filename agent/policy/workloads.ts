@@ -32,7 +32,11 @@ export class SharedWorkloads {
     this.#context = context;
     this.#source = source;
     this.#readiness = createViewReadiness({ config: context.config, files: context.files, source });
-    source.watch(() => this.#index?.setOverlays(this.#listOverlays()));
+  }
+
+  /** Call this after the cluster may have changed. */
+  refreshOverlays(): void {
+    this.#index?.setOverlays(this.#listOverlays());
   }
 
   /** The index, if it is in use. */

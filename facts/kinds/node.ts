@@ -40,6 +40,8 @@ export interface NodeBody extends NodeMetadata {
   readonly l7?: NodeL7;
   /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
   readonly dcos?: NodeDcos;
+  /** Absent while the node has no policy rules and no problem with them. */
+  readonly policy?: Enforcement;
   /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
@@ -71,6 +73,13 @@ export interface NodeDcos {
   readonly silentHosts?: readonly string[];
   /** Set if the last `migrate refresh` failed. */
   readonly refreshFailure?: Pick<NodeProblem, "cause" | "remedy">;
+}
+
+/** The state of network policy on a node. */
+export interface Enforcement {
+  /** The last revision of the policies that reached the kernel. Empty if there are no rules. */
+  readonly revision: string;
+  readonly problem?: Pick<NodeProblem, "cause" | "remedy">;
 }
 
 /** The settings that determine which pools a node serves. */
@@ -126,6 +135,11 @@ export interface LeadingMaster {
   readonly since: number;
 }
 
+const failure = object<Pick<NodeProblem, "cause" | "remedy">>({
+  cause: text(LIMIT.sentence),
+  remedy: text(LIMIT.sentence),
+});
+
 const nodeBody = object<NodeBody>({
   name: label,
   role: oneOf("master", "agent"),
@@ -158,11 +172,10 @@ const nodeBody = object<NodeBody>({
       mode: label,
       publisher: maybe(label),
       silentHosts: maybe(list(ipText, LIMIT.silentHosts)),
-      refreshFailure: maybe(
-        object<Pick<NodeProblem, "cause" | "remedy">>({ cause: text(LIMIT.sentence), remedy: text(LIMIT.sentence) }),
-      ),
+      refreshFailure: maybe(failure),
     }),
   ),
+  policy: maybe(object<Enforcement>({ revision: text(LIMIT.word, 0), problem: maybe(failure) })),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),

@@ -1,6 +1,7 @@
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
+import { INITIAL_FEATURE_STATE } from "../../api/state.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";
@@ -71,6 +72,7 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
+      policy: INITIAL_FEATURE_STATE.policy,
       settings: () => ({
         observe: () => ({}),
         change: async ({ key, dryRun }) => ({

@@ -7,6 +7,7 @@ import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
+import type { PolicyObservations } from "../../diagnosis/rules/policy.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
@@ -21,6 +22,7 @@ type Example = SettingsObservations &
   DnsObservations &
   VipObservations &
   TlsObservations &
+  PolicyObservations &
   PoolObservations &
   BalancerObservations;
 
@@ -74,6 +76,10 @@ const EXPIRED = {
   problem: "the certificate expired on 2025-12-31",
   remedy: "renew the certificate; the agent loads the new file automatically",
 };
+
+function policyExample(state: string, cause: string, remedy: string): PolicyObservations {
+  return { policy: { policies: { enforce: 1, audit: 0 }, nodes: [{ name: "n2", state, problem: { cause, remedy } }] } };
+}
 
 /** A healthy node. */
 export const HEALTHY_NODE: Example = {
@@ -369,6 +375,19 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         refusals: [],
       },
     },
+  ],
+  "policy-failed": [
+    policyExample("failed", "the kernel module br_netfilter is not loaded", "run `modprobe br_netfilter`"),
+  ],
+  "policy-behind": [
+    policyExample("behind", "the node has not applied the current policies", "run `dcos-net status` on the node"),
+  ],
+  "policy-unsupported": [
+    policyExample(
+      "older-release",
+      "the node runs a release without network policies",
+      "upgrade the node, or keep the selected tasks off the node",
+    ),
   ],
   "definition-not-saved": [{ definition: { saveProblem: "cannot write /var/lib/dcos-net/definition.part: ENOSPC" } }],
   "definition-damaged": [{ definition: { unrecoveredFile: "/var/lib/dcos-net/definition.unreadable" } }],

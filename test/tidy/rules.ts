@@ -83,6 +83,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "api/client.ts": ["node:http"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/mesos-sources.ts": ["node:dns/promises"],
+  "cluster/policy-store.ts": ["node:zlib"],
   "cluster/rpc/protocol.ts": ["node:crypto"],
   "cluster/rpc/tls-channel.ts": ["node:stream", "node:tls"],
   "cluster/secret.ts": ["node:fs"],

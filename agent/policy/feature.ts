@@ -1,0 +1,59 @@
+import { policyKind } from "../../cluster/definition/kinds/policy.ts";
+import { POLICY_RULES, type PolicyObservations } from "../../diagnosis/rules/policy.ts";
+import { NetError } from "../../lib/error.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature, FeatureContext, FeatureFindings, RunningFeature } from "../feature.ts";
+import { POLICY_METRICS } from "./metrics.ts";
+import { policyRoutes } from "./routes.ts";
+import type { RunningPolicies } from "./start.ts";
+
+const findings: FeatureFindings<PolicyObservations> = {
+  rules: POLICY_RULES,
+  observe: (state) => ({ policy: state.policy().observe() }),
+};
+
+/** Network policies. The implementation is loaded when the cluster stores its first policy, or for a command. */
+export const policyFeature: Feature = {
+  name: "policy",
+  start: startOnDemand,
+  routes: policyRoutes,
+  metrics: POLICY_METRICS,
+  findings,
+};
+
+async function startOnDemand(context: FeatureContext): Promise<RunningFeature> {
+  const { source } = context.get(clusterFeature);
+  const { definition } = source;
+  let running: RunningPolicies | undefined;
+  let isStopped = false;
+  const load = async (): Promise<RunningPolicies> => {
+    if (context.isStatic) throw staticClusterError();
+    const { RunningPolicies } = await import("./start.ts");
+    if (isStopped) throw new NetError("unavailable", { tried: "load the policies", said: "the agent is stopping" });
+    running ??= new RunningPolicies(context, source);
+    return running;
+  };
+  const update = () => context.retries.attempt("load the network policies", async () => (await load()).update());
+  const cancel = definition.subscribe(policyKind, () => void update());
+  // Stored policies must be known before the overlay and the CNI plugins start.
+  if (!context.isStatic && definition.records().some(({ kind }) => kind === policyKind.name)) await update();
+  return {
+    state: { policy: () => ({ observe: () => running?.observe(), load }) },
+    reload: (config) => running?.reload(config),
+    overlayApplied: (overlay) => running?.overlayApplied(overlay),
+    stateChanged: () => running?.stateChanged(),
+    stop(reason) {
+      isStopped = true;
+      cancel();
+      return running?.stop(reason);
+    },
+  };
+}
+
+function staticClusterError(): NetError {
+  return new NetError("unsupported", {
+    tried: "use network policies",
+    said: "the nodes of a static cluster share neither policies nor tasks",
+    remedy: "create the cluster with `dcos-net init` and `dcos-net join`, or use isolated overlays",
+  });
+}

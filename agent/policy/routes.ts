@@ -1,0 +1,34 @@
+import { validateBody } from "../../api/body.ts";
+import { type PolicyOperations, policyRequest } from "../../api/policies.ts";
+import { readQuery } from "../../api/query.ts";
+import type { Route } from "../../api/route.ts";
+import { coalesceRequests, get, ok, post } from "../../api/route-builders.ts";
+import type { ApiState } from "../../api/state.ts";
+
+const EXAMPLE = '{"apply": [{"name": "db", "tasks": {"name": "db"}, "ingress": []}]} or {"remove": ["db"]}';
+
+export function policyRoutes(state: ApiState): Route[] {
+  const read = (answer: (policies: PolicyOperations) => object | Promise<object>): Route["answer"] =>
+    coalesceRequests(async (query) => {
+      readQuery(query, []);
+      return ok(await answer(await state.policy().load()));
+    });
+  return [
+    get(
+      "/v1/policies",
+      read((policies) => policies.list()),
+    ),
+    post("/v1/policies", async (body) => {
+      const request = validateBody(policyRequest, body, "change the policies", EXAMPLE);
+      return (await state.policy().load()).change(request);
+    }),
+    get(
+      "/v1/policy/nodes",
+      read((policies) => policies.enforcement()),
+    ),
+    get(
+      "/v1/policy/tests",
+      read((policies) => policies.review()),
+    ),
+  ];
+}

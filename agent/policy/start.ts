@@ -1,0 +1,164 @@
+import type {
+  EnforcementBody,
+  PolicyChangeBody,
+  PolicyListBody,
+  PolicyOperations,
+  PolicyRequest,
+  PolicyReview,
+} from "../../api/policies.ts";
+import { PolicyStore } from "../../cluster/policy-store.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { PolicyObservation } from "../../diagnosis/rules/policy.ts";
+import type { Enforcement } from "../../facts/kinds/node.ts";
+import { LIMIT } from "../../facts/limit.ts";
+import type { Config } from "../../host/config.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { forEachSliced } from "../../lib/time-slice.ts";
+import { toDocument } from "../../policy/format.ts";
+import type { PolicySet } from "../../policy/model.ts";
+import { selects } from "../../policy/selector.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../feature.ts";
+import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
+import { listEnforcement } from "./enforcement.ts";
+import type { PolicySource } from "./source.ts";
+import { SharedWorkloads } from "./workloads.ts";
+
+/** A node is reported once it has been behind for this long. A change or an agent restart takes less time. */
+const BEHIND_GRACE_MS = 20_000;
+
+/** Supplies the stored policies to the enforcer, publishes the enforcer's state, and serves the commands. */
+export class RunningPolicies implements RunningFeature, PolicySource, PolicyOperations {
+  readonly workloads: SharedWorkloads;
+  readonly #context: FeatureContext;
+  readonly #source: ClusterSource;
+  readonly #store: PolicyStore;
+  readonly #changeContext: ChangeContext;
+  readonly #listeners = new Set<() => void>();
+  readonly #listEnforcement = memoLast(listEnforcement);
+  readonly #cancelSyncWatch: Cancel;
+  /** Started with the first stored policy. It keeps running after the last policy is removed, to remove the rules. */
+  #enforcer: RunningFeature | undefined;
+  #enforcement: Enforcement = { revision: "" };
+  /** The monotonic time at which each node fell behind. */
+  #behindSince = new Map<string, number>();
+
+  constructor(context: FeatureContext, source: ClusterSource) {
+    const { clock, log } = context;
+    this.#context = context;
+    this.#source = source;
+    this.#store = new PolicyStore(source.definition, () => clock.now());
+    this.workloads = new SharedWorkloads(context, source);
+    this.#changeContext = { source, store: this.#store, workloads: this.workloads, clock, log };
+    this.#cancelSyncWatch = source.definition.onSyncState(() => this.#notifyListeners());
+  }
+
+  /** Call this at start-up if policy records exist, and after each change to them. */
+  update(): void {
+    if (!isDcosMode(this.#context.config)) this.#enforcer ??= this.#startEnforcer();
+    this.#notifyListeners();
+    this.#publish();
+  }
+
+  current(): PolicySet {
+    return this.#store.current();
+  }
+
+  isComplete(): boolean {
+    const { syncState, storage } = this.#source.definition;
+    return (syncState !== "pending" || storage.hasSynced) && storage.unrecoveredFile() === undefined;
+  }
+
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  async list(): Promise<PolicyListBody> {
+    const enforcement = this.enforcement();
+    const stored = this.current().policies;
+    const workloads = stored.length === 0 ? [] : await this.workloads.use((index) => [...index.all()]);
+    const policies: PolicyListBody["policies"][number][] = [];
+    await forEachSliced(stored, (policy) => {
+      const selected = workloads.filter((workload) => selects(policy.tasks, workload)).length;
+      policies.push({ document: toDocument(policy), selected });
+    });
+    return { ...enforcement, policies };
+  }
+
+  enforcement(): EnforcementBody {
+    const { revision } = this.current();
+    return { revision, nodes: this.#listEnforcement(this.#source.facts.view.snapshot().nodes, revision) };
+  }
+
+  change(request: PolicyRequest): Promise<PolicyChangeBody> {
+    return changePolicies(this.#changeContext, request);
+  }
+
+  review(): Promise<PolicyReview> {
+    const { policies } = this.current();
+    return reviewPolicies(this.#changeContext, policies, policies);
+  }
+
+  observe(): PolicyObservation | undefined {
+    const { revision, nodes: all } = this.enforcement();
+    // Without policies, only a node that still has rules is a problem.
+    const nodes = revision === "" ? all.filter(({ state }) => state === "failed" || state === "behind") : all;
+    const now = this.#context.clock.monotonic();
+    const behind = nodes.filter(({ state }) => state === "behind");
+    this.#behindSince = new Map(behind.map(({ id }) => [id, this.#behindSince.get(id) ?? now]));
+    if (nodes.length === 0) return undefined;
+    const { policies } = this.current();
+    const audit = policies.filter(({ mode }) => mode === "audit").length;
+    return {
+      policies: { enforce: policies.length - audit, audit },
+      nodes: nodes.map((node) => {
+        const since = this.#behindSince.get(node.id);
+        return since !== undefined && now - since < BEHIND_GRACE_MS ? { ...node, isRecent: true } : node;
+      }),
+    };
+  }
+
+  reload(config: Config): void {
+    this.#enforcer?.reload?.(config);
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    this.#enforcer?.overlayApplied?.(overlay);
+  }
+
+  stateChanged(): void {
+    this.workloads.refreshOverlays();
+    this.#enforcer?.stateChanged?.();
+  }
+
+  async stop(reason: StopReason): Promise<void> {
+    this.#cancelSyncWatch();
+    await this.#enforcer?.stop(reason);
+  }
+
+  #startEnforcer(): RunningFeature | undefined {
+    this.#report({ revision: "", problem: { cause: "this build has no enforcer", remedy: "upgrade the node" } });
+    return undefined;
+  }
+
+  #report(enforcement: Enforcement): void {
+    this.#enforcement = enforcement;
+    this.#publish();
+  }
+
+  #notifyListeners(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  #publish(): void {
+    const { revision } = this.#enforcement;
+    const [unreadable] = this.#store.problems();
+    const remedy = "upgrade the node to the newest release in the cluster, or apply the policy again";
+    const problem = this.#enforcement.problem ?? (unreadable === undefined ? undefined : { cause: unreadable, remedy });
+    const limit = (text: string): string => text.slice(0, LIMIT.text);
+    const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
+    this.#source.publishEnforcement(revision === "" && problem === undefined ? undefined : { revision, ...published });
+  }
+}

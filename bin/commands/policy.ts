@@ -1,0 +1,55 @@
+import type { Command } from "commander";
+import type { App } from "../app.ts";
+import { integerInRange } from "../checked.ts";
+import type { TestOptions } from "../policy/read.ts";
+import type { WriteOptions } from "../policy/write.ts";
+import { type ApiOptions, withApi } from "./api-option.ts";
+
+const PATH_HELP = "YAML or JSON files, directories of such files, or - for standard input";
+const DEFAULT_WAIT_SECONDS = 15;
+
+// The agent shares this command tree, so the implementation is loaded on demand.
+const loadRead = () => import("../policy/read.ts");
+const loadWrite = () => import("../policy/write.ts");
+
+export function addPolicy(program: Command, app: App): Command {
+  const policy = program.command("policy").description("control which tasks can connect to each other");
+  withWriteOptions(policy.command("apply"))
+    .description("create or replace policies in one change; exits 1 if a test fails or a node cannot apply the change")
+    .argument("<path...>", PATH_HELP)
+    .option("--prune", "also remove all other policies")
+    .action(async (paths: string[], options: WriteOptions) => {
+      const sources = (await import("../policy/files.ts")).readPolicyFiles(paths, app.out.note);
+      await (await loadWrite()).writePolicies(app, options, sources, []);
+    });
+  withApi(policy.command("ls"))
+    .description("list the policies, and the nodes that do not enforce them")
+    .action(async (options: ApiOptions) => (await loadRead()).listPolicies(app, options));
+  withApi(policy.command("show"))
+    .description("print policies in a form that `policy apply` accepts")
+    .argument("[name...]", "policies to print (default: all)")
+    .action(async (names: string[], options: ApiOptions) => (await loadRead()).showPolicies(app, options, names));
+  withWriteOptions(policy.command("rm"))
+    .description("remove policies in one change; exits 1 if a test of a remaining policy fails")
+    .argument("<name...>", "policies to remove")
+    .action(async (names: string[], options: WriteOptions) =>
+      (await loadWrite()).writePolicies(app, options, new Map(), names),
+    );
+  withApi(policy.command("test"))
+    .description("run the tests of the cluster's policies, with the given files applied; exits 1 if a test fails")
+    .argument("[path...]", PATH_HELP)
+    .option("--offline", "test only the files, without an agent")
+    .action(async (paths: string[], options: TestOptions) => (await loadRead()).testPolicies(app, options, paths));
+  return policy;
+}
+
+function withWriteOptions(command: Command): Command {
+  return withApi(command)
+    .option("--dry-run", "show the changes and run the tests, but change nothing")
+    .option(
+      "--wait <seconds>",
+      "time to wait for the nodes; 0 does not wait",
+      integerInRange(0, 3600),
+      DEFAULT_WAIT_SECONDS,
+    );
+}

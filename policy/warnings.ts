@@ -1,0 +1,136 @@
+import { truncateList } from "../lib/log.ts";
+import { evaluate } from "./evaluate.ts";
+import { explainVerdict } from "./explain.ts";
+import type { Path } from "./fields.ts";
+import { formatSelector, PEER_KEY } from "./format.ts";
+import { DIRECTIONS, type Endpoint, type Policy, type PolicyTest, type Selector, type Workload } from "./model.ts";
+import { readProbedPort, resolvePort } from "./port.ts";
+import { formatWorkload, selects } from "./selector.ts";
+import { listPoliciesForTests } from "./tests.ts";
+
+const MAX_NAMES_SHOWN = 5;
+/** The number of different running tasks per end with which a test is repeated. */
+const MAX_TESTED_WORKLOADS = 8;
+
+/** A valid part of a policy that probably does not do what its author expects. */
+export interface PolicyWarning {
+  readonly policy: string;
+  readonly path: Path;
+  readonly message: string;
+}
+
+export interface RunningTasks {
+  readonly workloads: readonly Workload[];
+  readonly hostMode: readonly Workload[];
+  /** The names of the overlays. Policies are enforced only on those. */
+  readonly overlays: ReadonlySet<string>;
+}
+
+/**
+ * Reviews the policies in `reviewed`, which are part of `all`. Without `running`, only the documents are examined.
+ * Yields after each step; see `runSliced`.
+ */
+export function* findWarnings(
+  reviewed: readonly Policy[],
+  all: readonly Policy[],
+  running?: RunningTasks,
+): Generator<void, PolicyWarning[]> {
+  const warnings: PolicyWarning[] = [];
+  const tasks = running && { ...running, workloads: withoutReplicas(running.workloads) };
+  const inForce = listPoliciesForTests(all);
+  for (const policy of reviewed) {
+    const warn = (path: Path, message: string | undefined): void => {
+      if (message !== undefined) warnings.push({ policy: policy.name, path, message });
+    };
+    for (const message of tasks === undefined ? [] : reviewSubject(policy.tasks, tasks)) warn(["tasks"], message);
+    for (const { path, selector } of listPeerSelectors(policy)) {
+      yield;
+      warn(path, reviewLabels(selector));
+      warn(path, tasks && reviewPeer(selector, tasks));
+    }
+    for (const [index, test] of policy.tests.entries()) {
+      warn(["tests", index], tasks && (yield* reviewTest(inForce[policy.mode], policy, test, tasks.workloads)));
+    }
+    yield;
+  }
+  return warnings;
+}
+
+/** Keeps one of the workloads that no selector or port name can distinguish. */
+function withoutReplicas(workloads: readonly Workload[]): Workload[] {
+  const keyOf = ({ framework, name, network, groups, labels, ports }: Workload): string =>
+    JSON.stringify([framework, name, network, groups, labels, ports.map(({ host: _, ...port }) => port)]);
+  return [...new Map(workloads.map((workload) => [keyOf(workload), workload])).values()];
+}
+
+function listPeerSelectors(policy: Policy): { path: Path; selector: Selector }[] {
+  return DIRECTIONS.flatMap((direction) =>
+    (policy[direction] ?? []).flatMap(({ peers = [] }, rule) =>
+      peers.flatMap((peer, index) =>
+        peer.kind === "tasks" ? { path: [direction, rule, PEER_KEY[direction], index], selector: peer.selector } : [],
+      ),
+    ),
+  );
+}
+
+function* reviewSubject(selector: Selector, { workloads, hostMode, overlays }: RunningTasks): Generator<string> {
+  const selected = workloads.filter((workload) => selects(selector, workload));
+  const onHost = hostMode.filter((task) => selects(selector, task));
+  const offOverlay = selected.filter(({ network }) => !overlays.has(network ?? ""));
+  if (selected.length + onHost.length === 0) yield `${formatSelector(selector)} matches no running task`;
+  if (onHost.length > 0) yield `the policy has no effect on tasks in host mode: ${listNames(onHost)}`;
+  if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
+}
+
+function reviewLabels(selector: Selector): string | undefined {
+  const isBound = [selector.framework, selector.network].some((match) => match !== undefined && !match.negated);
+  if (isBound || selector.labels === undefined) return undefined;
+  return `any task can give itself the labels in ${formatSelector(selector)}; add "framework" or "network" to this peer`;
+}
+
+function reviewPeer(selector: Selector, { workloads, hostMode }: RunningTasks): string | undefined {
+  const isEveryTask = Object.keys(selector).length === 0;
+  const onHost = isEveryTask ? [] : hostMode.filter((task) => selects(selector, task));
+  if (onHost.length > 0) {
+    return `tasks in host mode count as their node, so only the peer "nodes" matches them: ${listNames(onHost)}`;
+  }
+  if (isEveryTask || workloads.some((workload) => selects(selector, workload))) return undefined;
+  return `${formatSelector(selector)} matches no running task`;
+}
+
+/** Repeats a test with running tasks, which can have more labels and named ports than the test mentions. */
+function* reviewTest(
+  policies: readonly Policy[],
+  owner: Policy,
+  test: PolicyTest,
+  workloads: readonly Workload[],
+): Generator<void, string | undefined> {
+  const [clients = [], servers = []] = [test.from, test.to].map((end): Endpoint[] => {
+    if (end?.kind === "address") return [{ kind: "external", address: end.address }];
+    if (end?.kind === "nodes") return [];
+    return workloads
+      .filter((workload) => selects(end?.selector ?? owner.tasks, workload))
+      .slice(0, MAX_TESTED_WORKLOADS)
+      .map((workload) => ({ kind: "workload", workload, address: workload.addresses[0] ?? "" }));
+  });
+  const probed = readProbedPort(test.port, []);
+  for (const [client, server] of clients.flatMap((from) => servers.map((to) => [from, to] as const))) {
+    yield;
+    const port = resolvePort(probed, server);
+    if (port === undefined || client.address === server.address) continue;
+    const verdict = evaluate(policies, { client, server, protocol: probed.protocol, port });
+    if (verdict.allowed === (test.expect === "allowed")) continue;
+    const ends = `${formatEnd(client)} to ${formatEnd(server)}`;
+    const outcome = `${verdict.allowed ? "allowed" : "refused"}: ${explainVerdict(policies, verdict)}`;
+    return `among the running tasks that match this test, the connection from ${ends} is ${outcome}`;
+  }
+  return undefined;
+}
+
+function formatEnd(end: Endpoint): string {
+  return end.kind === "workload" ? formatWorkload(end.workload) : (end.address ?? "");
+}
+
+function listNames(workloads: readonly Workload[]): string {
+  return truncateList([...new Set(workloads.map(formatWorkload))].sort(), MAX_NAMES_SHOWN).join(", ");
+}
