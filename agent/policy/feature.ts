@@ -7,13 +7,18 @@ import { POLICY_METRICS } from "./metrics.ts";
 import { policyRoutes } from "./routes.ts";
 import type { RunningPolicies } from "./start.ts";
 
+interface PolicyLoader extends RunningFeature {
+  /** Rejects with a NetError `unsupported` in a static cluster. */
+  load(): Promise<RunningPolicies>;
+}
+
 const findings: FeatureFindings<PolicyObservations> = {
   rules: POLICY_RULES,
   observe: (state) => ({ policy: state.policy().observe() }),
 };
 
 /** Network policies. The implementation is loaded when the cluster stores its first policy, or for a command. */
-export const policyFeature: Feature = {
+export const policyFeature: Feature<PolicyLoader> = {
   name: "policy",
   start: startOnDemand,
   routes: policyRoutes,
@@ -21,7 +26,7 @@ export const policyFeature: Feature = {
   findings,
 };
 
-async function startOnDemand(context: FeatureContext): Promise<RunningFeature> {
+async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
   const { source } = context.get(clusterFeature);
   const { definition } = source;
   let running: RunningPolicies | undefined;
@@ -38,6 +43,7 @@ async function startOnDemand(context: FeatureContext): Promise<RunningFeature> {
   // Stored policies must be known before the overlay and the CNI plugins start.
   if (!context.isStatic && definition.records().some(({ kind }) => kind === policyKind.name)) await update();
   return {
+    load,
     state: { policy: () => ({ observe: () => running?.observe(), load }) },
     reload: (config) => running?.reload(config),
     overlayApplied: (overlay) => running?.overlayApplied(overlay),
