@@ -21,6 +21,7 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
 const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
 /** LISTEN for TCP. Unconnected UDP sockets are in state CLOSE. */
 const LISTENING_STATES = { tcp: 1 << 10, udp: 1 << 7 } as const;
+const ESTABLISHED_STATE = 1 << 1;
 const INET_DIAG_SKV6ONLY = 11;
 /** Size of struct inet_diag_msg, which precedes the attributes. */
 const MESSAGE_BYTES = 72;
@@ -50,6 +51,12 @@ export interface ConnectedSocket {
   readonly family: number;
   /** The struct inet_diag_sockid that identifies the socket in requests. */
   readonly id: Uint8Array;
+}
+
+export interface EstablishedSocket {
+  readonly protocol: "tcp" | "udp";
+  readonly local: Destination;
+  readonly peer: Destination;
 }
 
 /** A listening TCP socket or an unconnected UDP socket. */
@@ -110,16 +117,28 @@ export class SocketDiag {
     );
   }
 
+  /** Lists both ends of all established TCP connections and connected UDP sockets. */
+  established(): EstablishedSocket[] {
+    return this.#dumpAll(() => ESTABLISHED_STATE, decodeEstablishedSocket);
+  }
+
   /** Lists listening TCP sockets and unconnected UDP sockets. */
   listening(): ListeningSocket[] {
+    return this.#dumpAll((protocol) => LISTENING_STATES[protocol], decodeListeningSocket);
+  }
+
+  #dumpAll<T>(
+    statesOf: (protocol: "tcp" | "udp") => number,
+    decode: (message: Message, protocol: "tcp" | "udp") => T,
+  ): T[] {
     return (["tcp", "udp"] as const).flatMap((protocol) =>
       [AF_INET, AF_INET6].flatMap((family) =>
         this.netlink.dump(
           {
-            message: encodeRequest(SOCK_DIAG_BY_FAMILY, family, protocol, noId, undefined, LISTENING_STATES[protocol]),
+            message: encodeRequest(SOCK_DIAG_BY_FAMILY, family, protocol, noId, undefined, statesOf(protocol)),
             tried: () => `list ${protocol} sockets`,
           },
-          (message) => decodeListeningSocket(message, protocol),
+          (message) => decode(message, protocol),
         ),
       ),
     );
@@ -171,6 +190,18 @@ function decodeConnectedSocket({ payload }: Message, protocol: "tcp" | "udp"): C
   const id = payload.slice(ID_AT, ID_AT + ID_BYTES);
   const cookie = BigInt(readU32(id, COOKIE_AT)) | (BigInt(readU32(id, COOKIE_AT + 4)) << 32n);
   return { protocol, cookie, family: readU8(payload), id };
+}
+
+/** Reports an IPv4 connection of an IPv6 socket with IPv4 addresses. */
+function decodeEstablishedSocket({ payload }: Message, protocol: "tcp" | "udp"): EstablishedSocket {
+  const readEnd = (portAt: number, addressAt: number): Destination => {
+    const start = ID_AT + addressAt;
+    const ip = ipFromBytes(payload.slice(start, start + (readU8(payload) === AF_INET ? 4 : 16)));
+    const isMapped = ip.family === 6 && ip.value >> 32n === 0xffffn;
+    const port = readU16Network(payload, ID_AT + portAt);
+    return { ip: isMapped ? ipFromBytes(payload.slice(start + 12, start + 16)) : ip, port };
+  };
+  return { protocol, local: readEnd(0, 4), peer: readEnd(PEER_PORT_AT, 20) };
 }
 
 function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): ListeningSocket {

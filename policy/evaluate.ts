@@ -20,34 +20,43 @@ export function asEnforced(policies: readonly Policy[]): Policy[] {
   return policies.map((policy) => (policy.mode === "audit" ? { ...policy, mode: "enforce" } : policy));
 }
 
+/** Returns the policies that decide in one direction, among those that select a workload. All have the same mode. */
+export function listDeciding(selecting: readonly Policy[], direction: Direction): Policy[] {
+  const affecting = selecting.filter((policy) => policy[direction] !== undefined);
+  // Rules only add up. If an enforced policy selects the workload, an audit policy could therefore only open more.
+  const enforced = affecting.filter(({ mode }) => mode === "enforce");
+  return enforced.length > 0 ? enforced : affecting;
+}
+
 function decide(policies: readonly Policy[], direction: Direction, connection: Connection): Decision {
   const { client, server } = connection;
   const [subject, peer] = direction === "egress" ? [client, server] : [server, client];
   if (subject.kind !== "workload") return { outcome: "open" };
   const { workload } = subject;
-  const selecting = policies.filter((policy) => policy[direction] !== undefined && selects(policy.tasks, workload));
-  if (selecting.length === 0) return { outcome: "open" };
+  const selecting = policies.filter(({ tasks }) => selects(tasks, workload));
+  const deciding = listDeciding(selecting, direction);
+  if (deciding.length === 0) return { outcome: "open" };
   if (direction === "ingress" && peer.kind === "node" && peer.node === workload.node) {
     return { outcome: "exempt", reason: "own-node" };
   }
   if (peer.kind === "workload" && peer.workload.id === workload.id) return { outcome: "exempt", reason: "self" };
   if (direction === "egress" && isDnsQuery(connection)) return { outcome: "exempt", reason: "dns" };
 
-  // Rules only add up. If an enforced policy selects the workload, an audit policy could therefore only open more.
-  const enforced = selecting.filter(({ mode }) => mode === "enforce");
-  const deciding = enforced.length > 0 ? enforced : selecting;
   for (const policy of deciding) {
     const rule = (policy[direction] ?? []).findIndex((each) => ruleMatches(each, peer, connection));
     if (rule >= 0) return { outcome: "allowed", policy: policy.name, rule, mode: policy.mode };
   }
-  return { outcome: enforced.length > 0 ? "refused" : "audited", policies: deciding.map(({ name }) => name) };
+  return {
+    outcome: deciding[0]?.mode === "enforce" ? "refused" : "audited",
+    policies: deciding.map(({ name }) => name),
+  };
 }
 
 function isDnsQuery({ server, protocol, port }: Connection): boolean {
   return port === 53 && protocol !== "sctp" && DNS_ADDRESSES.includes(server.address ?? "");
 }
 
-function ruleMatches({ peers, ports }: Rule, end: Endpoint, connection: Connection): boolean {
+export function ruleMatches({ peers, ports }: Rule, end: Endpoint, connection: Omit<Connection, "client">): boolean {
   return (
     (ports === undefined || ports.some((port) => portMatches(port, connection))) &&
     (peers === undefined || peers.some((peer) => peerMatches(peer, end)))
@@ -63,7 +72,7 @@ function peerMatches(peer: Peer, end: Endpoint): boolean {
   return peer.ranges.some(covers) && !peer.except.some(covers);
 }
 
-function portMatches(rule: PortRule, { server, protocol, port }: Connection): boolean {
+function portMatches(rule: PortRule, { server, protocol, port }: Omit<Connection, "client">): boolean {
   if (rule.protocol !== protocol) return false;
   if (rule.kind === "range") return rule.first <= port && port <= rule.last;
   return (

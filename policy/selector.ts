@@ -17,6 +17,11 @@ export function selects(selector: Selector, identity: Identity): boolean {
   return true;
 }
 
+/** Returns true unless the selector excludes every workload on an overlay. */
+export function couldSelectOn({ network }: Selector, overlay: string): boolean {
+  return matches(network, overlay);
+}
+
 function matches(match: Match | undefined, value: string | undefined): boolean {
   return match === undefined || (value !== undefined && match.values.includes(value)) !== match.negated;
 }

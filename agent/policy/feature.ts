@@ -1,9 +1,11 @@
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { POLICY_RULES, type PolicyObservations } from "../../diagnosis/rules/policy.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { NetError } from "../../lib/error.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureContext, FeatureFindings, RunningFeature } from "../feature.ts";
 import { POLICY_METRICS } from "./metrics.ts";
+import { listPolicyResources } from "./resources.ts";
 import { policyRoutes } from "./routes.ts";
 import type { RunningPolicies } from "./start.ts";
 
@@ -21,6 +23,7 @@ const findings: FeatureFindings<PolicyObservations> = {
 export const policyFeature: Feature<PolicyLoader> = {
   name: "policy",
   start: startOnDemand,
+  resources: async (host) => listPolicyResources(host),
   routes: policyRoutes,
   metrics: POLICY_METRICS,
   findings,
@@ -41,7 +44,11 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
   const update = () => context.retries.attempt("load the network policies", async () => (await load()).update());
   const cancel = definition.subscribe(policyKind, () => void update());
   // Stored policies must be known before the overlay and the CNI plugins start.
-  if (!context.isStatic && definition.records().some(({ kind }) => kind === policyKind.name)) await update();
+  const canEnforce = !context.isStatic && !isDcosMode(context.config);
+  const leftovers = listPolicyResources(context);
+  const hasRecords = !context.isStatic && definition.records().some(({ kind }) => kind === policyKind.name);
+  if (hasRecords || (canEnforce && leftovers.length > 0)) await update();
+  if (!canEnforce) for (const { what, remove } of leftovers) await context.retries.attempt(`remove ${what}`, remove);
   return {
     load,
     state: { policy: () => ({ observe: () => running?.observe(), load }) },

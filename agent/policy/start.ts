@@ -22,6 +22,7 @@ import { selects } from "../../policy/selector.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../feature.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { listEnforcement } from "./enforcement.ts";
+import { startEnforcer } from "./enforcer.ts";
 import type { PolicySource } from "./source.ts";
 import { SharedWorkloads } from "./workloads.ts";
 
@@ -138,9 +139,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     await this.#enforcer?.stop(reason);
   }
 
-  #startEnforcer(): RunningFeature | undefined {
-    this.#report({ revision: "", problem: { cause: "this build has no enforcer", remedy: "upgrade the node" } });
-    return undefined;
+  #startEnforcer(): RunningFeature {
+    return startEnforcer(this.#context, this, this.workloads, (enforcement) => this.#report(enforcement));
   }
 
   #report(enforcement: Enforcement): void {

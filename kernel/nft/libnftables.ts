@@ -83,6 +83,7 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
         `${change.do} ${change.elements.length} elements of set ${family} ${table} ${change.set}`;
       getSocket().transaction(buildElementRequests(familyNumber(family), table, changes, tried), encodeBatchFrame());
     },
+    transaction: (requests) => getSocket().transaction(requests, encodeBatchFrame()),
     rawElements: (family, table, set) => ignoreMissing(() => readAllRawElements(getSocket(), family, table, set)),
     watch: (family, table) => enter(() => openTableWatch(familyNumber(family), table)),
     generation: () => readGeneration(getSocket()),

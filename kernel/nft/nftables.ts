@@ -1,3 +1,5 @@
+import type { Request } from "../netlink.ts";
+
 /** Access to nftables in one namespace. Commands use nft(8) syntax. */
 export interface Nftables {
   /**
@@ -18,6 +20,8 @@ export interface Nftables {
    * for an existing element, or ENOENT for a missing element or set.
    */
   changeElements(family: string, table: string, changes: readonly NftElementsChange[]): void;
+  /** Sends encoded messages as one atomic transaction, for rules that must not pay for parsing nft syntax. */
+  transaction(requests: readonly Request[]): void;
   /** Lists raw elements without duplicates. Returns undefined if the table or set is missing. */
   rawElements(family: string, table: string, set: string): NftRawElement[] | undefined;
   /** Watches a table, which need not exist yet. */

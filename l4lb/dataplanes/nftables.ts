@@ -1,5 +1,6 @@
 import type { Kernel, Watch } from "../../kernel/kernel.ts";
 import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
+import { TableWatcher } from "../../kernel/nft/table-watcher.ts";
 import type { Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
@@ -29,7 +30,6 @@ import {
   type SlotType,
   TABLE_REMOVAL,
 } from "./nftables-table.ts";
-import { TableWatcher } from "./nftables-watcher.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { deleteFlows } from "./vip-flows.ts";
 
@@ -98,7 +98,7 @@ class NftablesDataplane implements Dataplane {
     private readonly kernel: Kernel,
     private readonly clock: Pick<Clock, "monotonic">,
   ) {
-    this.#tableWatcher = new TableWatcher(kernel.nftables);
+    this.#tableWatcher = new TableWatcher(kernel.nftables, L4LB_TABLE);
   }
 
   prepare(): PrepareResult {

@@ -103,6 +103,9 @@ export class FakeKernel implements Kernel {
           () => `change elements of table ${family} ${table}`,
           () => stack.nftables.changeElements(family, table, changes),
         ),
+      transaction() {
+        throw new Error("the fake kernel cannot interpret encoded nftables messages");
+      },
       rawElements: (family, table, set) => stack.nftables.rawElements(family, table, set),
       watch: (family, table) => stack.nftables.watch(family, table),
       generation: () => stack.nftables.generation,

@@ -69,6 +69,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     chains: (...table) => withFailure(decide, () => nftables.chains(...table)),
     table: (...table) => withFailure(decide, () => nftables.table(...table)),
     changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
+    transaction: (requests) => withFailure(decide, () => nftables.transaction(requests)),
     rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),

@@ -1,5 +1,4 @@
-import type { Nftables, NftWatch } from "../../kernel/nft/nftables.ts";
-import { L4LB_TABLE } from "./nftables-table.ts";
+import type { Nftables, NftWatch } from "./nftables.ts";
 
 /**
  * The watch is suspended during a transaction with at least this many elements, because the kernel sends one
@@ -7,14 +6,17 @@ import { L4LB_TABLE } from "./nftables-table.ts";
  */
 const MIN_UNWATCHED_ELEMENTS = 1000;
 
-/** Detects changes that other programs make to the virtual IP table. Ignores other tables. */
+/** Detects changes that other programs make to a table of the inet family. Ignores other tables. */
 export class TableWatcher {
   #epoch = 0;
   #watch: NftWatch | undefined;
   /** The last ruleset generation that has been accounted for. */
   #lastGeneration: number | undefined;
 
-  constructor(private readonly nftables: Nftables) {}
+  constructor(
+    private readonly nftables: Nftables,
+    private readonly table: string,
+  ) {}
 
   /**
    * Returns the epoch, a number that increases whenever another program changes the table. The epoch can also increase
@@ -22,7 +24,7 @@ export class TableWatcher {
    */
   epoch(): number {
     const isNew = this.#watch === undefined;
-    this.#watch ??= this.nftables.watch("inet", L4LB_TABLE);
+    this.#watch ??= this.nftables.watch("inet", this.table);
     const generation = this.nftables.generation();
     const isTouched = isNew ? generation !== this.#lastGeneration : this.#watch.changed()?.length !== 0;
     if (isTouched) this.#epoch++;

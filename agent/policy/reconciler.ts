@@ -1,0 +1,196 @@
+import { snapshotPath } from "../../cluster/cluster-mode.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { Enforcement } from "../../facts/kinds/node.ts";
+import { hasTable } from "../../kernel/nft/table-reader.ts";
+import { MAX_WAIT_MS } from "../../l4lb/view-readiness.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { truncateList } from "../../lib/log.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Cluster } from "../../overlay/cluster.ts";
+import { PolicyTable } from "../../policy/apply.ts";
+import type { PolicySet, Workload } from "../../policy/model.ts";
+import { POLICY_TABLE } from "../../policy/table/objects.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { FeatureContext } from "../feature.ts";
+import { overlayFeature } from "../overlay/feature.ts";
+import { ConnectionTracker } from "./connections.ts";
+import type { PolicySource } from "./source.ts";
+import { describeTopology, type Topology } from "./table-input.ts";
+import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
+
+/** Batches a burst of task changes. The first change after a quiet period is applied immediately. */
+const MIN_GAP_MS = 20;
+const FIRST_RETRY_MS = 200;
+const MAX_RETRY_MS = 4000;
+const MAX_LISTED_TASKS = 3;
+const OPERATION = "enforce the network policies";
+
+export interface ReconcilerOptions {
+  readonly context: FeatureContext;
+  readonly policies: PolicySource;
+  readonly workloads: SharedWorkloads;
+  readonly report: (enforcement: Enforcement) => void;
+  /** Called after the table was removed together with the last policy. */
+  readonly onRemoved: () => void;
+}
+
+/** Keeps the policy table in sync with the policies, the workloads and the cluster. */
+export class PolicyReconciler {
+  readonly #options: ReconcilerOptions;
+  readonly #source: ClusterSource;
+  readonly #table: PolicyTable;
+  readonly #lease: WorkloadLease;
+  readonly #connections: ConnectionTracker;
+  readonly #loop: Loop;
+  readonly #cancels: Cancel[];
+  readonly #startedAt: number;
+  readonly #hasSavedView: boolean;
+  /** True if the policies were known when the agent started, so that containers may already depend on them. */
+  readonly #isAgentStarting: boolean;
+  /** True while the kernel has the table of the agent's previous run. */
+  #isInherited: boolean;
+  #isWaiting = true;
+  #cluster: Cluster | undefined;
+  #topology: Topology | undefined;
+  /** Undefined after a change of the workloads. */
+  #workloads: readonly Workload[] | undefined;
+  #enforcement: Enforcement = { revision: "" };
+
+  constructor(options: ReconcilerOptions) {
+    const { context, policies, workloads } = options;
+    const { clock, config, kernel, files, random } = context;
+    this.#options = options;
+    this.#source = context.get(clusterFeature).source;
+    this.#startedAt = clock.monotonic();
+    this.#hasSavedView = files.stat(snapshotPath(config.state_dir)) !== undefined;
+    this.#isAgentStarting = context.find(overlayFeature) === undefined;
+    this.#isInherited = hasTable(kernel, POLICY_TABLE);
+    this.#table = new PolicyTable({ nftables: kernel.nftables, clock });
+    this.#connections = new ConnectionTracker(context, this.#source.self.id);
+    this.#lease = workloads.acquire();
+    this.#loop = startLoop({
+      run: () => this.#reconcile(policies.current()),
+      clock,
+      random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error) => this.#reportFailure(error),
+    });
+    const unsubscribe = this.#lease.index.subscribe((delta) => {
+      this.#workloads = undefined;
+      this.#connections.noteChange(delta);
+      this.request();
+    });
+    this.#cancels = [unsubscribe, every(clock, config.kernel_poll_ms, () => this.#poll())];
+  }
+
+  request(): void {
+    this.#loop.request();
+  }
+
+  followCluster(): void {
+    if (this.#source.current()?.cluster !== this.#cluster) this.request();
+  }
+
+  /** Leaves the table in the kernel. */
+  async stop(): Promise<void> {
+    for (const cancel of this.#cancels) cancel();
+    await Promise.all([this.#loop.stop(), this.#connections.stop()]);
+    this.#table.close();
+    this.#lease.release();
+  }
+
+  #poll(): void {
+    try {
+      if (this.#isWaiting || this.#table.hasDrift()) this.request();
+    } catch {
+      // The pass reports the error.
+      this.request();
+    }
+  }
+
+  async #reconcile({ revision, policies }: PolicySet): Promise<void> {
+    const { context, onRemoved } = this.#options;
+    if (policies.length === 0 && this.#options.policies.isComplete()) {
+      this.#table.remove();
+      context.log.info("network policy rules removed");
+      context.retries.note(OPERATION, undefined);
+      this.#report({ revision });
+      onRemoved();
+      return;
+    }
+    const topology = this.#readTopology();
+    this.#isWaiting = topology === undefined || policies.length === 0 || !this.#canReplaceTable();
+    if (topology === undefined || this.#isWaiting) return this.#reportWaiting();
+    await this.#connections.adopt(topology.site, policies, this.#isInherited);
+    this.#workloads ??= [...this.#lease.index.all()];
+    const input = { policies, workloads: this.#workloads, nodes: topology.nodes };
+    const { isRepair } = await this.#table.apply(topology.site, input);
+    this.#isInherited = false;
+    if (isRepair) context.log.warn("foreign change repaired", { count: 1, objects: [`table inet ${POLICY_TABLE}`] });
+    if (revision !== this.#enforcement.revision) context.log.info("network policies applied", { revision });
+    context.retries.note(OPERATION, undefined);
+    const problem = describeUnenforced(this.#table.listUnenforced());
+    this.#report({ revision, ...(problem && { problem }) });
+  }
+
+  #readTopology(): Topology | undefined {
+    const cluster = this.#source.current()?.cluster;
+    if (cluster !== undefined && cluster !== this.#cluster) {
+      this.#topology = describeTopology(cluster, this.#source.self.id, this.#options.context.config, this.#topology);
+    }
+    this.#cluster = cluster;
+    return this.#topology;
+  }
+
+  /** A table that is computed from an incomplete view refuses allowed connections, or lacks a policy. */
+  #canReplaceTable(): boolean {
+    const { context, policies } = this.#options;
+    // After a reboot or a flush, any table is better than none, and containers cannot start without one.
+    this.#isInherited &&= hasTable(context.kernel, POLICY_TABLE);
+    const isKnown = policies.isComplete() && this.#source.current()?.isComplete === true;
+    if (!this.#isInherited)
+      return this.#isAgentStarting || this.#lease.index.isComplete || this.#isOverdue || !this.#isWaiting;
+    // If a local task source stays down, the saved view still has the tasks on which the inherited table is based.
+    return isKnown && (this.#lease.index.isComplete || (this.#isOverdue && this.#hasSavedView));
+  }
+
+  get #isOverdue(): boolean {
+    return this.#options.context.clock.monotonic() - this.#startedAt >= MAX_WAIT_MS;
+  }
+
+  #reportWaiting(): void {
+    if (!this.#isOverdue) return;
+    const problem = {
+      cause: "the agent does not know all policies, nodes and tasks yet, so it leaves the policy rules unchanged",
+      remedy: "run `dcos-net status` on the node, and check its task sources and its connection to the masters",
+    };
+    this.#report({ revision: this.#enforcement.revision, problem });
+  }
+
+  #reportFailure(error: unknown): void {
+    const cause = messageOf(error);
+    this.#options.context.retries.note(OPERATION, cause, "changes of policies and tasks do not take effect");
+    const remedy = "check that the node's kernel supports nftables with connection tracking and NAT";
+    this.#report({ revision: this.#enforcement.revision, problem: { cause, remedy } });
+  }
+
+  #report(enforcement: Enforcement): void {
+    if (Bun.deepEquals(enforcement, this.#enforcement)) return;
+    this.#enforcement = enforcement;
+    this.#options.report(enforcement);
+  }
+}
+
+function describeUnenforced(workloads: readonly Workload[]): Enforcement["problem"] {
+  if (workloads.length === 0) return undefined;
+  const names = truncateList(workloads.map(({ name, id }) => name ?? id).sort(), MAX_LISTED_TASKS).join(", ");
+  return {
+    cause: `policies are enforced only on overlays, and these selected tasks are on another network: ${names}`,
+    remedy: "move the tasks to an overlay, or add `network` to the selectors of the policies",
+  };
+}

@@ -1,0 +1,50 @@
+import type { Config } from "../../host/config.ts";
+import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
+import { splitWords } from "../../lib/words.ts";
+import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import { listRanges } from "../../overlay/ranges.ts";
+import { bridgeName } from "../../overlay/subnet.ts";
+import type { NodeAddresses, Site } from "../../policy/table/site.ts";
+
+/** The cluster as the policy compiler needs it. */
+export interface Topology {
+  readonly site: Site;
+  readonly nodes: ReadonlyMap<string, NodeAddresses>;
+}
+
+/** Reuses the objects of `previous` that have not changed, so that the compiler skips them. */
+export function describeTopology(
+  cluster: Cluster,
+  self: string,
+  config: Pick<Config, "dns_addresses">,
+  previous: Topology | undefined,
+): Topology {
+  const site: Site = {
+    node: self,
+    networks: cluster.overlays.map((overlay) => ({
+      name: overlay.name,
+      bridges: [bridgeName("m", overlay.name), bridgeName("d", overlay.name)],
+      ranges: listRanges([overlay]),
+    })),
+    tunnels: [`vtep${cluster.vni}`, "dcos-wg"],
+    dns: splitWords(config.dns_addresses).map(parseIp),
+  };
+  const nodes = cluster.nodes.map(
+    (node) => [node.name, reuse(previous?.nodes.get(node.name), describeNode(cluster, node))] as const,
+  );
+  return { site: reuse(previous?.site, site), nodes: new Map(nodes) };
+}
+
+function reuse<T>(previous: T | undefined, next: T): T {
+  return previous !== undefined && Bun.deepEquals(previous, next) ? previous : next;
+}
+
+function describeNode({ overlays }: Cluster, { address, address6, vtep, subnets }: ClusterNode): NodeAddresses {
+  const gateways = overlays.flatMap(({ name, gateway }): Ip[] => {
+    if (gateway !== undefined) return [parseIp(gateway)];
+    const { v4, v6 } = subnets.get(name) ?? {};
+    // The CNI bridge and the Docker bridge each have the first address of one half of the subnet.
+    return [v4, v6].flatMap((subnet) => (subnet ? halves(subnet) : [])).flatMap(({ ip }) => offsetIp(ip, 1) ?? []);
+  });
+  return { own: [address, address6, vtep.ip.ip, vtep.ip6?.ip].filter((ip) => ip !== undefined), gateways };
+}

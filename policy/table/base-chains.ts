@@ -1,0 +1,230 @@
+import { parsePrefix } from "../../lib/address.ts";
+import type { Direction, PolicyProtocol } from "../model.ts";
+import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
+import type { Chain, Hook, Statement, TableRule } from "./objects.ts";
+import {
+  BRIDGES,
+  DNS,
+  type FamilySets,
+  GUARDED,
+  KNOWN,
+  LOCAL,
+  NODES,
+  REMOTE,
+  REMOTE_HOST_PORTS,
+  RESTRICTED,
+  TUNNELS,
+} from "./sets.ts";
+import type { Site } from "./site.ts";
+import {
+  accept,
+  between,
+  CLIENT,
+  DESTINATION,
+  dispatch,
+  drop,
+  type Field,
+  goto,
+  hasAddressType,
+  hasDirection,
+  hasState,
+  INPUT_LINK,
+  inRange,
+  inSet,
+  isIcmpv6Type,
+  isProtocol,
+  isRouted,
+  isSyn,
+  jump,
+  keepSource,
+  notInSet,
+  OUTPUT_LINK,
+  PROTOCOL,
+  SERVER,
+  SERVER_PORT,
+  SOURCE,
+  TRANSLATED_CLIENT,
+} from "./statements.ts";
+import { SUBJECT, type VerdictChains } from "./verdict-chains.ts";
+
+// Every packet is judged by the client and the server of its tracked connection, so a changed rule also applies to open
+// connections. Each direction has its own base chains, because a packet must be accepted by both.
+
+/** Follows the isolation of overlays (-5). */
+const FILTER_PRIORITY = -4;
+/** Follows IPVS (99), which takes the packets for its virtual IPs from the input hook to the output hook. */
+const AFTER_IPVS_PRIORITY = 115;
+/** Precedes the masquerading of virtual IPs (90), host ports (99) and networks (100). */
+const BEFORE_MASQUERADE_PRIORITY = 85;
+const AFTER_MASQUERADE_PRIORITY = 110;
+const DNS_PORT = 53;
+/** An executor registers with its Mesos agent before Mesos reports the container's addresses. */
+const MESOS_AGENT_PORT = 5051;
+const LINK_LOCAL = rangeOf(parsePrefix("fe80::/10"));
+
+/** Multicast listener discovery and neighbor discovery, without router advertisements and redirects. */
+const ACCEPT_DISCOVERY: readonly TableRule[] = [
+  [...isIcmpv6Type(130, 133), accept],
+  [...isIcmpv6Type(135, 136), accept],
+  [...isIcmpv6Type(143, 143), accept],
+];
+
+export function buildBaseChains(site: Site, verdicts: Readonly<Record<Direction, VerdictChains>>): Chain[] {
+  const egress = buildDispatchChain("egress", verdicts.egress);
+  const ingress = buildDispatchChain("ingress", verdicts.ingress);
+  const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), [goto(egress)]] };
+  const masqueraded = buildMasqueradedChain();
+  const isFromIpvs = [hasDirection("original"), hasAddressType("source", "local", false)];
+  const fromIpvs: Chain = {
+    name: "from_ipvs",
+    rules: [
+      ...FAMILIES.map((family) => [notInSet([CLIENT[family]], KNOWN[family]), jump(masqueraded)]),
+      [goto(ingress)],
+    ],
+  };
+  return [
+    hooked("forward_egress", "forward", FILTER_PRIORITY, egress.rules),
+    hooked("forward_ingress", "forward", FILTER_PRIORITY, [
+      // The server of a connection to a previous holder of the address must not open a connection as its reply.
+      [hasDirection("reply"), ...isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
+      ...ingress.rules,
+    ]),
+    ...buildInputChains(toNode, verdicts.egress),
+    hooked("output_egress", "output", FILTER_PRIORITY, [
+      [hasDirection("reply"), goto(toNode)],
+      [...isFromIpvs, goto(egress)],
+    ]),
+    // The node's own connections are always allowed in.
+    hooked("output_ingress", "output", FILTER_PRIORITY, [[...isFromIpvs, goto(fromIpvs)]]),
+    hooked(
+      "postrouting_ingress",
+      "postrouting",
+      AFTER_MASQUERADE_PRIORITY,
+      FAMILIES.map((family) => [isRouted(), inSet([TRANSLATED_CLIENT[family]], NODES[family]), goto(masqueraded)]),
+    ),
+    buildKeepSourceChain(site),
+  ];
+}
+
+function hooked(name: string, hook: Hook["hook"], priority: number, rules: readonly TableRule[]): Chain {
+  return { name, hook: { type: "filter", hook, priority }, rules };
+}
+
+/** Sends the packets of a local workload to its rules. */
+function buildDispatchChain(direction: Direction, { discard }: VerdictChains): Chain {
+  const [requestLink, replyLink] = direction === "egress" ? [INPUT_LINK, OUTPUT_LINK] : [OUTPUT_LINK, INPUT_LINK];
+  const isGuarded = (link: Field) => inSet([link], GUARDED[direction]);
+  const unidentified = (link: Field) => goto(buildUnidentifiedChain(direction, link, discard));
+  const address = direction === "egress" ? SOURCE : DESTINATION;
+  // Without a connection, only a rule that allows everything matches.
+  const untracked: Chain = {
+    name: `untracked_${direction}`,
+    rules: [
+      ...ACCEPT_DISCOVERY,
+      ...FAMILIES.map((family) => [dispatch([address[family]], LOCAL[direction][family])]),
+      [notInSet([requestLink], RESTRICTED[direction]), inRange(address, LINK_LOCAL), accept],
+      [drop],
+    ],
+  };
+  const rules = [
+    [hasState("related"), accept],
+    ...FAMILIES.map((family) => [dispatch([SUBJECT[direction][family]], LOCAL[direction][family])]),
+    [hasDirection("original"), isGuarded(requestLink), unidentified(requestLink)],
+    [hasDirection("reply"), isGuarded(replyLink), unidentified(replyLink)],
+    [hasState("invalid", "untracked"), isGuarded(requestLink), goto(untracked)],
+  ];
+  return { name: `dispatch_${direction}`, rules };
+}
+
+/**
+ * Judges an address on a guarded bridge that belongs to no workload. A link-local or multicast address can stand for
+ * any container on the bridge, so it is usable only while no policy restricts one of them.
+ */
+function buildUnidentifiedChain(direction: Direction, link: Field, discard: Chain): Chain {
+  const shared: Statement[] = [inRange(SUBJECT[direction], LINK_LOCAL)];
+  if (direction === "ingress") {
+    shared.push(hasAddressType("destination", "multicast"), hasAddressType("destination", "broadcast"));
+  }
+  const rules = [
+    ...(direction === "egress" ? [...buildDnsRules(), ...buildServerRules("tcp", MESOS_AGENT_PORT, NODES)] : []),
+    ...shared.map((match) => [match, notInSet([link], RESTRICTED[direction]), accept]),
+    [goto(discard)],
+  ];
+  return { name: `unidentified_${direction}_${link.name}`, rules };
+}
+
+function buildDnsRules(): TableRule[] {
+  return [...buildServerRules("udp", DNS_PORT, DNS), ...buildServerRules("tcp", DNS_PORT, DNS)];
+}
+
+/** Accepts both directions of the connections to one port of some servers. */
+function buildServerRules(protocol: PolicyProtocol, port: number, servers: FamilySets): TableRule[] {
+  const isPort = [isProtocol(protocol), between(SERVER_PORT, port, port)];
+  return FAMILIES.map((family) => [...isPort, inSet([SERVER[family]], servers[family]), accept]);
+}
+
+function buildInputChains(toNode: Chain, { discard }: VerdictChains): Chain[] {
+  const unidentified = buildUnidentifiedChain("egress", INPUT_LINK, discard);
+  const isRequestOn = (set: typeof BRIDGES) => [inSet([INPUT_LINK], set), hasDirection("original")];
+  return [
+    // The output hook cannot tell on which bridge a packet for IPVS arrived.
+    hooked(
+      "input_unidentified",
+      "input",
+      FILTER_PRIORITY,
+      FAMILIES.map((family) => [
+        ...isRequestOn(GUARDED.egress),
+        notInSet([CLIENT[family]], KNOWN[family]),
+        goto(unidentified),
+      ]),
+    ),
+    hooked("input_egress", "input", AFTER_IPVS_PRIORITY, [
+      [notInSet([INPUT_LINK], BRIDGES), accept],
+      [hasDirection("reply"), accept],
+      [goto(toNode)],
+    ]),
+  ];
+}
+
+/** The server's node sees a masqueraded client as this node, so this node applies the server's ingress rules. */
+function buildMasqueradedChain(): Chain {
+  const rules = [
+    [hasState("related"), accept],
+    ...FAMILIES.map((family) => [dispatch([SERVER[family]], REMOTE[family])]),
+    ...buildServiceRules(REMOTE_HOST_PORTS, (key, map) => [dispatch(key, map)]),
+  ];
+  return { name: "masqueraded", rules };
+}
+
+/** Builds the rules that look up `server . protocol . port`. */
+export function buildServiceRules(
+  sets: FamilySets,
+  build: (key: readonly Field[], set: FamilySets[4]) => TableRule,
+  families = FAMILIES,
+): TableRule[] {
+  return families.flatMap((family) =>
+    PROTOCOLS.map((protocol) => [
+      isProtocol(protocol),
+      ...build([SERVER[family], PROTOCOL, SERVER_PORT], sets[family]),
+    ]),
+  );
+}
+
+/**
+ * Keeps the address of an overlay container that connects through the tunnel, so that the server's node sees the real
+ * client of a host port or a virtual IP. The replies return through this node, which holds the client's subnet.
+ */
+function buildKeepSourceChain({ networks }: Site): Chain {
+  const rules = [
+    [notInSet([OUTPUT_LINK], TUNNELS), accept],
+    ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), keepSource(family)]),
+    [isRouted(), accept],
+    [hasAddressType("source", "local"), accept],
+    // Only packets from IPVS remain.
+    ...networks.flatMap(({ ranges }) =>
+      ranges.map(rangeOf).map((range) => [inRange(SOURCE, range), keepSource(range.family)]),
+    ),
+  ];
+  const hook = { type: "nat", hook: "postrouting", priority: BEFORE_MASQUERADE_PRIORITY } as const;
+  return { name: "keep_source", hook, rules };
+}

@@ -1,0 +1,62 @@
+import type { Nftables, NftRawElement } from "../../kernel/nft/nftables.ts";
+import { addressBits, type Family, formatIp, ipFromBytes } from "../../lib/address.ts";
+import { fromHex } from "../../lib/bytes.ts";
+import { DIRECTIONS, type Direction } from "../model.ts";
+import { FAMILIES } from "./keys.ts";
+import { POLICY_TABLE } from "./objects.ts";
+import { defineSets, type FamilySets } from "./sets.ts";
+
+/** The maximum number of elements in each set. A full set still counts the packets of its existing elements. */
+export const DENIAL_SET_SIZE = 16_384;
+/** An element expires this long after its last packet. */
+export const DENIAL_TIMEOUT_MS = 3_600_000;
+
+export type DenialOutcome = "refused" | "audited";
+
+/** The packets that this node refused, or that an audit policy would have refused. */
+export interface DenialCount {
+  readonly outcome: DenialOutcome;
+  readonly direction: Direction;
+  readonly client: string;
+  /** The server after translation. For a host port of another node, this is the node's address. */
+  readonly server: string;
+  /** The IP protocol number. */
+  readonly protocol: number;
+  /** 0 for a protocol without ports. */
+  readonly port: number;
+  readonly packets: number;
+}
+
+export function defineDenialSets(outcome: DenialOutcome, direction: Direction): FamilySets {
+  return defineSets(`${outcome}_${direction}`, "dynamic", "ADDRESS . ADDRESS . inet_proto . inet_service");
+}
+
+export interface DenialSet {
+  readonly outcome: DenialOutcome;
+  readonly direction: Direction;
+  readonly family: Family;
+}
+
+export const DENIAL_SETS: readonly DenialSet[] = (["refused", "audited"] as const).flatMap((outcome) =>
+  DIRECTIONS.flatMap((direction) => FAMILIES.map((family) => ({ outcome, direction, family }))),
+);
+
+/** Returns an empty list if the table does not exist. */
+export function readDenialSet(nftables: Pick<Nftables, "rawElements">, set: DenialSet): DenialCount[] {
+  const { outcome, direction, family } = set;
+  const elements = nftables.rawElements("inet", POLICY_TABLE, defineDenialSets(outcome, direction)[family].name) ?? [];
+  return elements.map((element) => ({ outcome, direction, ...decodeElement(family, element) }));
+}
+
+export function decodeElement(family: Family, { key, packets = 0 }: NftRawElement) {
+  const digits = addressBits(family) / 4;
+  const addressAt = (start: number) => formatIp(ipFromBytes(fromHex(key.slice(start, start + digits))));
+  const numberAt = (start: number, length: number) => Number.parseInt(key.slice(start, start + length), 16);
+  return {
+    client: addressAt(0),
+    server: addressAt(digits),
+    protocol: numberAt(2 * digits, 2),
+    port: numberAt(2 * digits + 8, 4),
+    packets,
+  };
+}

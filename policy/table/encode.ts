@@ -1,0 +1,128 @@
+import { MessageWriter } from "../../kernel/attribute.ts";
+import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../../kernel/netlink.ts";
+import { encodeCommands, encodeRule } from "../../kernel/nft/batch.ts";
+import { familyNumber } from "../../kernel/nft/dump.ts";
+import { buildElementRequests } from "../../kernel/nft/elements.ts";
+import { LIST_ELEMENT, NESTED, u32, type Write } from "../../kernel/nft/expression.ts";
+import { concatenationNumber, parseFieldTypes, valueLength } from "../../kernel/nft/fields.ts";
+import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import { verdict } from "../../kernel/nft/rule.ts";
+import { fromHex } from "../../lib/bytes.ts";
+import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "./denial-sets.ts";
+import { ACCEPT, type Chain, type ElementChanges, POLICY_TABLE, type TableChange, type TableSet } from "./objects.ts";
+
+// Constants are from linux/netfilter/nf_tables.h.
+
+const SUBSYSTEM = 10 << 8;
+const MESSAGE = { deleteRules: 8, newSet: 9, deleteSet: 11, newElements: 12, deleteElements: 14 } as const;
+const SET_FLAG = { timeout: 0x10, dynamic: 0x20 } as const;
+const TABLE = `inet ${POLICY_TABLE}`;
+/** Keeps a message's element list below the 64 KiB limit of an attribute. */
+const MAP_ELEMENTS_PER_MESSAGE = 128;
+
+/** Encodes a change as the requests of one transaction, and yields between steps. */
+export function* encodeChange(change: TableChange): Generator<void, Request[]> {
+  const requests = [...change.addedSets.map(encodeSet), ...encode(change.addedChains.map(formatChain))];
+  for (const { name, rules } of change.addedChains) {
+    for (const rule of rules) {
+      const expressions = rule.flatMap((statement) => statement.expressions);
+      requests.push(encodeRule("inet", POLICY_TABLE, name, expressions));
+    }
+    yield;
+  }
+  for (const elements of change.elements) {
+    requests.push(...encodeElements(elements));
+    yield;
+  }
+  // A chain can be deleted only after the last rule that leads to it.
+  const removals = ["flush", "delete"].flatMap((verb) =>
+    change.removedChains.map((name) => `${verb} chain ${TABLE} ${name}`),
+  );
+  return [...requests, ...encode(removals), ...change.removedSets.map(encodeSetRemoval)];
+}
+
+/** Encodes the removal of all chains and sets, except for the dynamic sets in `next`, whose counts must survive. */
+export function encodeClearing({ chains, sets }: NftOutline, next: readonly TableSet[]): Request[] {
+  const namesOf = (kind: TableSet["kind"]) => new Set(next.flatMap((set) => (set.kind === kind ? set.name : [])));
+  const [kept, maps] = [namesOf("dynamic"), namesOf("map")];
+  // The kernel removes an anonymous set together with its rule.
+  const removed = sets.filter((name) => !kept.has(name) && !name.startsWith("__"));
+  const flush = (name: string) => request(MESSAGE.deleteElements, 0, `flush map ${name}`, [text(2, name)]);
+  return [
+    request(MESSAGE.deleteRules, 0, "flush all chains", []),
+    // Before Linux 6.4, a deleted map keeps its chains in use until the transaction ends.
+    ...removed.filter((name) => maps.has(name)).map(flush),
+    ...removed.map(encodeSetRemoval),
+    ...encode(chains.map(({ name }) => `delete chain ${TABLE} ${name}`)),
+  ];
+}
+
+export function encode(commands: readonly string[]): Request[] {
+  const requests = encodeCommands(commands, () => undefined);
+  if (requests === undefined) throw new Error(`cannot encode the commands for table ${TABLE}`);
+  return requests;
+}
+
+function formatChain({ name, hook }: Chain): string {
+  const body = hook === undefined ? "" : ` { type ${hook.type} hook ${hook.hook} priority ${hook.priority}; }`;
+  return `add chain ${TABLE} ${name}${body}`;
+}
+
+function encodeSet({ name, type, kind }: TableSet): Request {
+  const key = parseFieldTypes(type) ?? [];
+  const commands = {
+    set: `add set ${TABLE} ${name} { type ${type}; }`,
+    map: `add map ${TABLE} ${name} { type ${type} : verdict; }`,
+  };
+  const [plain] = kind === "dynamic" ? [] : encode([commands[kind]]);
+  if (plain !== undefined) return plain;
+  const timeout = new Uint8Array(8);
+  new DataView(timeout.buffer).setBigUint64(0, BigInt(DENIAL_TIMEOUT_MS));
+  return request(MESSAGE.newSet, NLM_F_CREATE, `add set ${name}`, [
+    text(2, name),
+    u32(3, SET_FLAG.timeout | SET_FLAG.dynamic),
+    u32(4, concatenationNumber(key)),
+    u32(5, valueLength(key)),
+    (writer) => writer.nest(9 | NESTED, u32(1, DENIAL_SET_SIZE)),
+    u32(10, 0),
+    (writer) => writer.attribute(11, timeout),
+  ]);
+}
+
+function encodeSetRemoval(name: string): Request {
+  return request(MESSAGE.deleteSet, 0, `delete set ${name}`, [text(2, name)]);
+}
+
+function encodeElements({ set: { name, kind }, removed, added }: ElementChanges): Request[] {
+  const changes = [
+    { do: "delete", set: name, elements: removed.map((key) => ({ key })) },
+    { do: "create", set: name, elements: kind === "map" ? [] : added.map(([key]) => ({ key })) },
+  ] as const;
+  const tried = (change: { do: string }) => `${change.do} elements of set ${name} in table ${TABLE}`;
+  const requests = buildElementRequests(familyNumber("inet"), POLICY_TABLE, changes, tried);
+  for (let start = 0; kind === "map" && start < added.length; start += MAP_ELEMENTS_PER_MESSAGE) {
+    const writeList: Write = (list) => {
+      for (const element of added.slice(start, start + MAP_ELEMENTS_PER_MESSAGE)) writeMapElement(list, element);
+    };
+    const attributes: Write[] = [text(2, name), (writer) => writer.nest(3 | NESTED, writeList)];
+    requests.push(request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to map ${name}`, attributes));
+  }
+  return requests;
+}
+
+function writeMapElement(list: MessageWriter, [key, target]: ElementChanges["added"][number]): void {
+  list.nest(LIST_ELEMENT, (element) => {
+    element.nest(1 | NESTED, (value) => value.attribute(1, fromHex(key)));
+    element.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target));
+  });
+}
+
+function text(type: number, value: string): Write {
+  return (writer) => writer.attributeText(type, value);
+}
+
+function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {
+  const writer = new MessageWriter(SUBSYSTEM | type, NLM_F_REQUEST | flags).u8(familyNumber("inet")).u8(0).u16(0);
+  for (const write of [text(1, POLICY_TABLE), ...attributes]) write(writer);
+  return { message: writer.finish(), tried: () => `${action} in table ${TABLE}` };
+}

@@ -1,0 +1,57 @@
+import { contains, type Family, type Ip, parseIp } from "../../lib/address.ts";
+import type { PolicyProtocol, Workload } from "../model.ts";
+import { addressKey, serviceKey } from "./keys.ts";
+import type { NodeAddresses, Site, SiteNetwork } from "./site.ts";
+
+/** A workload with the keys that it contributes to sets. */
+export interface Member {
+  readonly workload: Workload;
+  readonly isLocal: boolean;
+  /** The overlay that contains the workload's addresses. Policies are enforced only on overlays. */
+  readonly network: SiteNetwork | undefined;
+  readonly keys: Readonly<Record<Family, readonly string[]>>;
+  /** Empty for a local workload, whose host ports are translated before the rules see them. */
+  readonly hostPorts: readonly HostPort[];
+}
+
+/** A published port at one address of another node. */
+export interface HostPort {
+  readonly family: Family;
+  /** `node address . protocol . host port`. */
+  readonly key: string;
+  readonly protocol: PolicyProtocol;
+  readonly container: number;
+  /** The container address to which the node forwards the port. */
+  readonly address: string | undefined;
+}
+
+export function resolveMember(site: Site, workload: Workload, node: NodeAddresses | undefined): Member {
+  const ips = workload.addresses.map(parseIp);
+  const isLocal = workload.node === site.node;
+  const keysOf = (family: Family) => ips.filter((ip) => ip.family === family).map(addressKey);
+  return {
+    workload,
+    isLocal,
+    network: findNetwork(site, ips),
+    keys: { 4: keysOf(4), 6: keysOf(6) },
+    hostPorts: isLocal ? [] : listHostPorts(workload, ips, node?.own ?? []),
+  };
+}
+
+function findNetwork({ networks }: Site, ips: readonly Ip[]): SiteNetwork | undefined {
+  return networks.find(({ ranges }) => ranges.some((range) => ips.some((ip) => contains(range, ip))));
+}
+
+function listHostPorts({ ports, addresses }: Workload, ips: readonly Ip[], nodeIps: readonly Ip[]): HostPort[] {
+  return ports.flatMap(({ protocol, host, container }) =>
+    host === undefined
+      ? []
+      : nodeIps.map((ip) => ({
+          family: ip.family,
+          key: serviceKey(ip, protocol, host),
+          protocol,
+          container,
+          address: addresses[ips.findIndex(({ family }) => family === ip.family)],
+        })),
+  );
+}

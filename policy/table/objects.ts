@@ -1,0 +1,82 @@
+import type { Write } from "../../kernel/nft/expression.ts";
+import type { Member } from "./member.ts";
+
+// The objects of the policy table. Most chains and sets are named after a digest of their definition, so equal
+// definitions share one object, and a changed definition is a new object that replaces the old one atomically.
+
+export const POLICY_TABLE = "dcos_policy";
+
+export interface TableSet {
+  readonly name: string;
+  /** The key's nft type, such as `ipv4_addr . inet_service`. */
+  readonly type: string;
+  /** A `map` has verdicts. A `dynamic` set is filled by traffic. */
+  readonly kind: "set" | "map" | "dynamic";
+  /** Returns the keys that a workload contributes. Present only if the elements derive from all workloads. */
+  readonly keysOf?: (member: Member) => readonly string[];
+}
+
+/** A match or an action. */
+export interface Statement {
+  /** Identifies the statement in digests. */
+  readonly text: string;
+  readonly expressions: readonly Write[];
+  /** The objects that must exist as long as the statement does. */
+  readonly chain?: Chain;
+  readonly set?: TableSet;
+}
+
+export type TableRule = readonly Statement[];
+
+export interface Hook {
+  readonly type: "filter" | "nat";
+  readonly hook: "input" | "forward" | "output" | "postrouting";
+  readonly priority: number;
+}
+
+export interface Chain {
+  readonly name: string;
+  readonly hook?: Hook;
+  readonly rules: readonly TableRule[];
+}
+
+/** An element that a workload or a policy requires. */
+export interface Entry {
+  readonly set: TableSet;
+  /** Hexadecimal, in the kernel's format. */
+  readonly key: string;
+  /** The chain to which a map element leads. A map element without a chain accepts the packet. */
+  readonly chain?: Chain;
+}
+
+/** The verdict of a map element without a chain. No chain has this name. */
+export const ACCEPT = "accept";
+
+export interface ElementChanges {
+  readonly set: TableSet;
+  readonly removed: readonly string[];
+  /** Keys with their verdicts: a chain name or {@link ACCEPT}. Only maps use the verdict. */
+  readonly added: readonly (readonly [key: string, verdict: string])[];
+}
+
+/** The difference between two states of the table. */
+export interface TableChange {
+  readonly addedSets: readonly TableSet[];
+  readonly addedChains: readonly Chain[];
+  readonly elements: readonly ElementChanges[];
+  readonly removedChains: readonly string[];
+  readonly removedSets: readonly string[];
+}
+
+/** 96 bits make it infeasible to craft a selector or a rule that takes the place of another one. */
+const DIGEST_DIGITS = 24;
+
+export function nameByContent(prefix: string, content: string): string {
+  return `${prefix}_${Bun.CryptoHasher.hash("sha256", content, "hex").slice(0, DIGEST_DIGITS)}`;
+}
+
+/** Returns a chain that is named after its rules. */
+export function sharedChain(prefix: string, rules: readonly TableRule[]): Chain {
+  const content = rules.map((rule) => rule.map(({ text }) => text).join(" ")).join("\n");
+  return { name: nameByContent(prefix, content), rules };
+}

@@ -1,0 +1,82 @@
+import type { Family } from "../../lib/address.ts";
+import type { Direction, PolicyProtocol, Selector } from "../model.ts";
+import { selects } from "../selector.ts";
+import { portKey } from "./keys.ts";
+import type { HostPort, Member } from "./member.ts";
+import { nameByContent, type TableSet } from "./objects.ts";
+
+export type FamilySets = Readonly<Record<Family, TableSet>>;
+
+const NO_KEYS: readonly string[] = [];
+const SERVICE = "ADDRESS . inet_proto . inet_service";
+
+/** Defines one set per address family. `ADDRESS` in `type` stands for the family's address type. */
+export function defineSets(
+  name: string,
+  kind: TableSet["kind"],
+  type: string,
+  keysOf?: (member: Member, family: Family) => readonly string[],
+): FamilySets {
+  const define = (family: Family): TableSet => ({
+    name: `${name}${family}`,
+    kind,
+    type: type.replaceAll("ADDRESS", `ipv${family}_addr`),
+    ...(keysOf && { keysOf: (member: Member) => keysOf(member, family) }),
+  });
+  return { 4: define(4), 6: define(6) };
+}
+
+function defineLinkSet(name: string): TableSet {
+  return { name, kind: "set", type: "ifname" };
+}
+
+function perDirection<T>(define: (direction: Direction) => T): Readonly<Record<Direction, T>> {
+  return { ingress: define("ingress"), egress: define("egress") };
+}
+
+export const BRIDGES = defineLinkSet("bridges");
+export const TUNNELS = defineLinkSet("tunnels");
+/** The bridges on which an enforced policy could select a container. Containers without an identity are closed. */
+export const GUARDED = perDirection((direction) => defineLinkSet(`guarded_${direction}`));
+/** The bridges on which an enforced policy selects a container. Link-local and multicast traffic is closed. */
+export const RESTRICTED = perDirection((direction) => defineLinkSet(`restricted_${direction}`));
+
+export const NODES = defineSets("nodes", "set", "ADDRESS");
+export const DNS = defineSets("dns", "set", "ADDRESS");
+/** Pairs each local address with itself, because nftables cannot compare two fields. */
+export const SELF = defineSets("self", "set", "ADDRESS . ADDRESS");
+/** The addresses of all workloads. */
+export const KNOWN = defineSets("known", "set", "ADDRESS", ({ keys }, family) => keys[family]);
+/** The host ports of all workloads on other nodes. */
+export const HOST_PORTS = defineHostPortSets("host_ports", () => true);
+
+/** Leads from the address of a local workload to its rules. */
+export const LOCAL = perDirection((direction) => defineSets(`local_${direction}`, "map", "ADDRESS"));
+/** Lead from an address or a host port of a remote workload to its rules for clients that this node masquerades. */
+export const REMOTE = defineSets("remote_ingress", "map", "ADDRESS");
+export const REMOTE_HOST_PORTS = defineSets("remote_host_ports", "map", SERVICE);
+
+export function defineSelectorSets(selector: Selector): FamilySets {
+  const name = `${nameByContent("tasks", JSON.stringify(selector))}_`;
+  return defineSets(name, "set", "ADDRESS", ({ keys, workload }, family) =>
+    keys[family].length > 0 && selects(selector, workload) ? keys[family] : NO_KEYS,
+  );
+}
+
+/** The sets contain `address . port` for each workload that has the named port. */
+export function defineNamedPortSets(protocol: PolicyProtocol, portName: string): FamilySets {
+  const name = `${nameByContent(`named_${protocol}`, portName)}_`;
+  return defineSets(name, "set", "ADDRESS . inet_service", ({ keys, workload }, family) =>
+    workload.ports
+      .filter((port) => port.name === portName && port.protocol === protocol)
+      .flatMap(({ container }) => keys[family].map((key) => key + portKey(container))),
+  );
+}
+
+export function defineHostPortSets(name: string, includes: (member: Member, port: HostPort) => boolean): FamilySets {
+  return defineSets(name, "set", SERVICE, (member, family) =>
+    member.hostPorts.length === 0
+      ? NO_KEYS
+      : member.hostPorts.filter((port) => port.family === family && includes(member, port)).map(({ key }) => key),
+  );
+}

@@ -1,0 +1,26 @@
+import type { Ip, Prefix } from "../../lib/address.ts";
+
+/** The properties of the cluster that the fixed rules depend on. A change rebuilds the table. */
+export interface Site {
+  /** This node's ID. */
+  readonly node: string;
+  readonly networks: readonly SiteNetwork[];
+  /** The names of the tunnel devices, which need not exist. */
+  readonly tunnels: readonly string[];
+  /** The addresses at which containers reach this node's DNS server. */
+  readonly dns: readonly Ip[];
+}
+
+/** An overlay. */
+export interface SiteNetwork {
+  readonly name: string;
+  readonly bridges: readonly string[];
+  /** The cluster-wide ranges. */
+  readonly ranges: readonly Prefix[];
+}
+
+export interface NodeAddresses {
+  /** The underlay and tunnel addresses, at which other nodes reach the node's host ports. */
+  readonly own: readonly Ip[];
+  readonly gateways: readonly Ip[];
+}
