@@ -13,6 +13,7 @@ import { dockerFeature } from "./docker/feature.ts";
 import type { Feature } from "./feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { hostMetadataFeature } from "./host-metadata/feature.ts";
+import { isolationFeature } from "./isolation/feature.ts";
 import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
@@ -38,6 +39,7 @@ export const FEATURES: readonly Feature[] = [
   shortNamesFeature,
   dcosRulesFeature,
   hostMetadataFeature,
+  isolationFeature,
   l4lbFeature,
   l7lbFeature,
   overlayFeature,

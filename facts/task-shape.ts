@@ -56,7 +56,11 @@ const portFields = object<TaskPort>({
   container: maybe(portNumber),
   name: maybe(interned(label)),
   vips: textSet(label, LIMIT.vips),
-  balance: maybe(interned(object<PortBalance>({ scheduler: maybe(word), affinity: maybe(word), weight: maybe(word) }))),
+  balance: maybe(
+    interned(
+      object<PortBalance>({ scheduler: maybe(word), affinity: maybe(word), weight: maybe(word), shared: maybe(word) }),
+    ),
+  ),
 });
 
 const port: Parser<TaskPort> = (value, at) => {

@@ -44,6 +44,8 @@ export interface PortBalance {
   readonly affinity?: string;
   /** Label `L4LB_WEIGHT`: the task's relative weight. */
   readonly weight?: string;
+  /** Label `L4LB_SHARED`: `true` or `false`. See {@link isSharedPort}. */
+  readonly shared?: string;
 }
 
 /**
@@ -62,6 +64,7 @@ const BALANCE_LABELS = [
   ["scheduler", "L4LB_SCHEDULER"],
   ["affinity", "L4LB_AFFINITY"],
   ["weight", "L4LB_WEIGHT"],
+  ["shared", "L4LB_SHARED"],
 ] as const;
 
 /** A port merged from mappings, resources and discovery information. At least one of `host` and `container` is set. */
@@ -76,6 +79,15 @@ export interface TaskPort {
   readonly vips: readonly string[];
   /** Absent if no load balancing label is set. */
   readonly balance?: PortBalance;
+}
+
+/**
+ * Returns true if other networks can use the port's virtual IPs even though the task is on an isolated overlay. A port
+ * that is mapped to a host port is always shared: it is open to all networks, and other nodes use that host port as
+ * the backend.
+ */
+export function isSharedPort({ protocol, vips, host, balance }: TaskPort): boolean {
+  return protocol !== "sctp" && vips.length > 0 && (host !== undefined || balance?.shared === "true");
 }
 
 /** Builds a port with canonical field order, so that gossip need not retain an encoded copy of the task. */

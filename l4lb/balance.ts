@@ -24,7 +24,9 @@ export function readBalance(
   onProblem: (label: string, problem: string) => void,
 ): BalanceOptions {
   if (labels === undefined) return DEFAULT_OPTIONS;
-  const { scheduler, affinity, weight } = labels;
+  const { scheduler, affinity, weight, shared } = labels;
+  if (shared !== undefined && shared !== "true" && shared !== "false")
+    onProblem("L4LB_SHARED", `${JSON.stringify(shared)} is not true or false`);
   const validScheduler = SCHEDULERS.find((name) => name === scheduler);
   if (scheduler !== undefined && validScheduler === undefined)
     onProblem("L4LB_SCHEDULER", `${JSON.stringify(scheduler)} is not one of ${SCHEDULERS.join(", ")}`);

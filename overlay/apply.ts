@@ -13,6 +13,7 @@ import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
+import { omitServiceSets, type ServiceSets } from "./service-sets.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
 import { guardTunnelSwap } from "./tunnel-swap.ts";
@@ -29,6 +30,8 @@ export interface OverlayOptions {
   readonly narrow?: () => ReadonlyMap<string, number>;
   /** Returns the current scope. By default, no other program manages a part of the overlay. */
   readonly scope?: () => OverlayScope;
+  /** The elements of the isolation table that change with the tasks. By default, no service is shared. */
+  readonly serviceSets?: ServiceSets;
 }
 
 /** The result of one reconciliation pass. */
@@ -90,7 +93,9 @@ class Reconciler implements OverlayReconciler {
 
   constructor(options: OverlayOptions) {
     this.#options = options;
-    this.#listIsolationTable = createTableReader(options.kernel, ISOLATION_TABLE);
+    const listTable = createTableReader(options.kernel, ISOLATION_TABLE);
+    const omitElements = memoLast(omitServiceSets);
+    this.#listIsolationTable = () => omitElements(listTable());
   }
 
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
@@ -184,7 +189,7 @@ class Reconciler implements OverlayReconciler {
     try {
       const listing = this.#listIsolationTable();
       if (listing === undefined) return "absent";
-      return this.#isolation.listing === listing ? "fits" : "differs";
+      return this.#isolation.listing === listing && !this.#options.serviceSets?.hasDrift() ? "fits" : "differs";
     } catch {
       // The attempt to set up the table reports the error.
       return "differs";
@@ -226,8 +231,13 @@ class Reconciler implements OverlayReconciler {
   }
 
   #isolate(plan: Plan, desired: DesiredState): void {
-    const { kernel } = this.#options;
-    if (plan.isolation.length > 0) kernel.nftables.run(plan.isolation);
+    const { kernel, serviceSets } = this.#options;
+    const isNeeded = desired.isolation.length > 0;
+    if (!isNeeded) serviceSets?.clear();
+    if (plan.isolation.length > 0) {
+      const elements = isNeeded ? serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) : undefined;
+      kernel.nftables.run([...plan.isolation, ...(elements ?? [])]);
+    }
     const commands = desired.isolation.join("\n");
     if (plan.isolation.length === 0 && this.#isolation?.commands === commands) return;
     this.#isolation = {

@@ -1,27 +1,39 @@
 import type { Overlay } from "./cluster.ts";
-import { ADDRESS_TYPE, addChain, addSet, listBridges, listRanges } from "./filter-commands.ts";
-
-const FAMILIES = [4, 6] as const;
+import {
+  ACCEPT_ICMP_ERRORS,
+  ADDRESS_TYPE,
+  addChain,
+  addSet,
+  type Direction,
+  FAMILIES,
+  listBridges,
+  listRanges,
+  MID_STREAM,
+  matchVip,
+  perFamily,
+  REPLY,
+  REQUEST,
+} from "./filter-commands.ts";
 
 /**
  * Returns the sets and chains that enforce closed and internal overlays, or an empty list if there are none. The rules
- * also use the sets `bridges`, `own4` and `own6` and the chains `refuse` and `from_isolated` of overlay/isolation.ts.
+ * also use the common sets and chains of overlay/isolation.ts.
  */
-export function buildClosedCommands(overlays: readonly Overlay[], tunnel: string): string[] {
+export function buildClosedCommands(overlays: readonly Overlay[]): string[] {
   const closed = overlays.filter((overlay) => overlay.closed === true);
   if (closed.length === 0) return [];
   const internal = closed.filter((overlay) => overlay.internal === true);
-  const loops = closed.flatMap(listBridges).map((bridge) => `${bridge} . ${bridge}`);
   return [
     addSet("closed_bridges", "ifname", false, closed.flatMap(listBridges)),
     addSet("internal_bridges", "ifname", false, internal.flatMap(listBridges)),
-    addSet("same_bridge", "ifname . ifname", false, loops),
     ...FAMILIES.flatMap((family) => [
       addSet(`closed${family}`, ADDRESS_TYPE[family], true, listRanges(family, closed)),
       addSet(`overlays${family}`, ADDRESS_TYPE[family], true, listRanges(family, overlays)),
     ]),
-    ...buildForwardChains(tunnel),
-    ...buildMasqueradeChain(tunnel),
+    // An open TCP connection would survive an ICMP error.
+    ...addChain("prohibit", ["tcp flags & syn == 0 goto send_reset", "reject with icmpx type admin-prohibited"]),
+    ...buildForwardChains(),
+    ...buildMasqueradeChain(),
     ...(internal.length === 0 ? [] : buildInternalChains()),
   ];
 }
@@ -31,29 +43,43 @@ export function buildClosedCommands(overlays: readonly Overlay[], tunnel: string
  * used a virtual IP. Packets from the tunnel have therefore been checked already. Host processes and IPVS do not use
  * the forward hook of their own node.
  */
-function buildForwardChains(tunnel: string): string[] {
+function buildForwardChains(): string[] {
   return [
-    ...addChain("from_closed", [
-      "iifname . ip daddr @own4 accept",
-      "iifname . ip6 daddr @own6 accept",
-      // With br_netfilter, this hook also sees bridged packets, such as neighbor discovery and multicast.
-      "iifname . oifname @same_bridge accept",
-      "iifname @internal_bridges goto refuse",
-      "ip daddr @overlays4 goto refuse",
-      "ip6 daddr @overlays6 goto refuse",
-    ]),
+    ...[REQUEST, REPLY].flatMap(buildDirectionChains),
     ...addChain(
       "closed_forward",
       [
-        "ct state established,related accept",
+        // With br_netfilter, this hook also sees bridged packets, such as neighbor discovery and multicast.
+        "iifname . oifname @same_bridge accept",
+        ...perFamily("iifname . IP daddr @own# accept"),
+        ...perFamily("iifname @tunnels oifname . IP saddr @own# accept"),
         "ct status dnat accept",
-        "iifname @closed_bridges goto from_closed",
-        `iifname "${tunnel}" accept`,
-        "ip daddr @closed4 goto refuse",
-        "ip6 daddr @closed6 goto refuse",
+        ACCEPT_ICMP_ERRORS,
+        "ct direction reply goto closed_reply",
+        `iifname @closed_bridges ${MID_STREAM} goto prohibit`,
+        "goto closed_request",
       ],
       "type filter hook forward priority filter - 5",
     ),
+  ];
+}
+
+function buildDirectionChains(direction: Direction): string[] {
+  const { name, clientLink, server } = direction;
+  const deny = `deny_${name}`;
+  return [
+    // IPVS sets no status, and only its replies use this hook.
+    ...addChain(deny, [...(direction === REPLY ? matchVip("accept") : []), "goto prohibit"]),
+    ...addChain(`from_closed_${name}`, [
+      ...perFamily(`${clientLink} . ${server} @own# accept`),
+      `${clientLink} @internal_bridges goto ${deny}`,
+      ...perFamily(`${server} @overlays# goto ${deny}`),
+    ]),
+    ...addChain(`closed_${name}`, [
+      `${clientLink} @closed_bridges goto from_closed_${name}`,
+      `${clientLink} @tunnels accept`,
+      ...perFamily(`${server} @closed# goto ${deny}`),
+    ]),
   ];
 }
 
@@ -63,7 +89,7 @@ function buildForwardChains(tunnel: string): string[] {
  * container on several overlays would reply through another one. Outside clients of a published port keep their
  * address. The chain runs between the source NAT of virtual IPs (90) and that of host ports (99).
  */
-function buildMasqueradeChain(tunnel: string): string[] {
+function buildMasqueradeChain(): string[] {
   return addChain(
     "closed_postrouting",
     [
@@ -75,7 +101,7 @@ function buildMasqueradeChain(tunnel: string): string[] {
       "ip saddr @closed4 masquerade",
       "ip6 saddr @closed6 masquerade",
       "oifname != @closed_bridges return",
-      `iifname "${tunnel}" masquerade`,
+      "iifname @tunnels masquerade",
       "oifname @internal_bridges masquerade",
       "ip saddr @overlays4 masquerade",
       "ip6 saddr @overlays6 masquerade",
@@ -92,10 +118,26 @@ function buildInternalChains(): string[] {
       ["iifname != @internal_bridges return", "dnat ip to ip daddr", "dnat ip6 to ip6 daddr"],
       "type nat hook prerouting priority -105",
     ),
-    // With IPVS, virtual IPs are local addresses. IPVS (99) and its firewall (110) consume their packets first.
+    ...addChain("from_internal", [
+      ACCEPT_ICMP_ERRORS,
+      "ct direction reply accept",
+      "jump host_request",
+      "goto prohibit",
+    ]),
+    ...addChain("to_internal", [
+      "ct direction reply jump host_reply",
+      "ct direction reply goto prohibit",
+      `${MID_STREAM} goto prohibit`,
+    ]),
+    ...addChain(
+      "internal_output",
+      ["oifname @internal_bridges goto to_internal"],
+      "type filter hook output priority filter - 5",
+    ),
+    // IPVS (99) and its firewall (110) consume their packets first.
     ...addChain(
       "internal_input",
-      ["iifname @internal_bridges goto from_isolated"],
+      ["iifname @internal_bridges goto from_internal"],
       "type filter hook input priority 115",
     ),
   ];

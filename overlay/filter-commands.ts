@@ -5,6 +5,7 @@ import { bridgeName, overlayRange } from "./subnet.ts";
 /** The overlay's nftables table. dcos-net owns all of its contents. */
 export const ISOLATION_TABLE = "dcos_overlay";
 
+export const FAMILIES = [4, 6] as const;
 export const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
 
 /** Returns the quoted names of an overlay's two bridges: the Mesos and CNI bridge, and the Docker bridge. */
@@ -30,3 +31,59 @@ export function addChain(name: string, rules: readonly string[], hook?: string):
     ...rules.map((rule) => `add rule ${chain} ${rule}`),
   ];
 }
+
+/**
+ * Returns a rule for each address family. In `rule`, `IP` stands for the family's keyword and `#` for its number, as in
+ * `IP daddr @own#`.
+ */
+export function perFamily(rule: string): string[] {
+  return [rule.replaceAll("IP", "ip").replaceAll("#", "4"), rule.replaceAll("IP", "ip6").replaceAll("#", "6")];
+}
+
+/**
+ * Where a packet has the client and the server of its connection. Both directions are filtered, so that a change of the
+ * rules also ends open connections. The filter hooks run between DNAT and SNAT, where the addresses in a packet are
+ * those of the real client and the real server.
+ */
+export interface Direction {
+  readonly name: "request" | "reply";
+  readonly clientLink: string;
+  readonly client: string;
+  readonly server: string;
+  /** The server's address, protocol and port. */
+  readonly service: string;
+}
+
+export const REQUEST: Direction = {
+  name: "request",
+  clientLink: "iifname",
+  client: "IP saddr",
+  server: "IP daddr",
+  service: "IP daddr . meta l4proto . th dport",
+};
+
+export const REPLY: Direction = {
+  name: "reply",
+  clientLink: "oifname",
+  client: "IP daddr",
+  server: "IP saddr",
+  service: "IP saddr . meta l4proto . th sport",
+};
+
+/**
+ * Returns the rules that apply `verdict` to connections whose client addressed a virtual IP. nft needs the protocol to
+ * determine the type of the original port.
+ */
+export function matchVip(verdict: string): string[] {
+  return ["tcp", "udp"].flatMap((protocol) =>
+    perFamily(`meta l4proto ${protocol} ct original IP daddr . meta l4proto . ct original proto-dst @vips# ${verdict}`),
+  );
+}
+
+/**
+ * Matches a TCP connection that conntrack first saw in mid-stream. Conntrack takes the first sender for the client, so
+ * a forbidden connection could pass as a permitted one in the opposite direction.
+ */
+export const MID_STREAM = "ct state new tcp flags & (syn | ack) != syn";
+
+export const ACCEPT_ICMP_ERRORS = "ct state related meta l4proto { icmp, ipv6-icmp } accept";

@@ -167,7 +167,7 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
     sysctls: overlays.length > 0 ? buildSysctls(dev, bridged, v6) : [],
-    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, dev),
+    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, [dev], cluster.nodes),
     networks: own
       .filter(({ enabled }) => enabled)
       .map((overlay) => buildLocalNetwork(overlay, listExclusions(overlay), self, mtu.mtu)),

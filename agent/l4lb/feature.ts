@@ -2,6 +2,7 @@ import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { dnsFeature } from "../dns/feature.ts";
 import type { Feature } from "../feature.ts";
+import { isolationFeature } from "../isolation/feature.ts";
 import { VIP_FINDINGS } from "./findings.ts";
 import { VIP_METRICS } from "./metrics.ts";
 import { vipRoutes } from "./routes.ts";
@@ -13,7 +14,8 @@ export const l4lbFeature: Feature = {
   async start(context) {
     const dns = context.find(dnsFeature);
     const { RunningVips } = await import("./start.ts");
-    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, dns });
+    const isolation = context.get(isolationFeature).services;
+    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, isolation, dns });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
     return { state: { vips: () => vips }, reload: (config) => vips.reload(config), stop: () => vips.stop() };

@@ -21,6 +21,7 @@ import type { Files } from "../../lib/files.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { RunningDns } from "../dns/start.ts";
+import type { IsolationServices } from "../isolation/services.ts";
 import { createViewReadiness } from "../view-readiness.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
@@ -39,6 +40,7 @@ export interface VipDependencies {
   readonly source: ClusterSource;
   /** Serves virtual IP names. Undefined if the DNS server is disabled. */
   readonly dns: RunningDns | undefined;
+  readonly isolation?: Pick<IsolationServices, "follow">;
 }
 
 type RemovalDependencies = Omit<VipDependencies, "source" | "dns">;
@@ -142,7 +144,7 @@ export class RunningVips implements VipState {
     const { kind } = chosen.dataplane;
     log.info("data plane of virtual IPs", { dataplane: kind, reason: chosen.reason });
     return new Vips({
-      chosen,
+      chosen: { ...chosen, dataplane: this.#dependencies.isolation?.follow(chosen.dataplane) ?? chosen.dataplane },
       settings: this.#settings,
       node: source.self.id,
       addresses: source.self.addresses,

@@ -12,6 +12,7 @@ import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
+import type { ServiceSets } from "../../overlay/service-sets.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { followContainerServices } from "./container-services.ts";
 
@@ -55,6 +56,7 @@ export interface OverlayOptions
     | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
+  readonly serviceSets?: ServiceSets;
 }
 
 type OverlayStatus = Pick<
@@ -99,6 +101,7 @@ export class RunningOverlay implements RunningFeature {
       services: followContainerServices(config),
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
+      ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();

@@ -39,7 +39,7 @@ export function containerPorts(map: PortMap, reachable: (hostIp: string) => bool
  * - `VIP_<x>=<name or address>:<port>` declares a virtual IP.
  * - `VIP_<x>.port=8080/tcp` selects the container port for that virtual IP. The default is the container's only port.
  *   If the container has no port or several ports, the default is the virtual IP's port number.
- * - `L4LB_SCHEDULER`, `L4LB_AFFINITY` and `L4LB_WEIGHT` configure load balancing for all ports.
+ * - `L4LB_SCHEDULER`, `L4LB_AFFINITY`, `L4LB_WEIGHT` and `L4LB_SHARED` configure load balancing for all ports.
  * - `dcos.port.8080/tcp=<name>` names a port. `/tcp` is optional.
  */
 export function applyPortLabels(ports: readonly ContainerPort[], labels: Readonly<Record<string, string>>): TaskPort[] {

@@ -1,4 +1,5 @@
 import {
+  flag,
   integer,
   ipText,
   list,
@@ -43,6 +44,7 @@ interface PortDefinition {
   /** Seconds. */
   readonly affinity?: number;
   readonly weight?: number;
+  readonly shared?: boolean;
 }
 
 interface TaskDefinition {
@@ -102,6 +104,7 @@ const port = object<PortDefinition>(
     scheduler: maybe(oneOf("wlc", "rr", "sh", "mh")),
     affinity: maybe(integer(0, 86_400)),
     weight: maybe(integer(0, 65_535)),
+    shared: maybe(flag),
   },
   "strict",
 );
@@ -205,8 +208,8 @@ function buildPort(definition: PortDefinition, mode: NetworkMode, at: string): T
   });
 }
 
-function buildPortBalance({ scheduler, affinity, weight }: PortDefinition): PortBalance | undefined {
-  const configured = Object.entries({ scheduler, affinity, weight }).filter(([, value]) => value !== undefined);
+function buildPortBalance({ scheduler, affinity, weight, shared }: PortDefinition): PortBalance | undefined {
+  const configured = Object.entries({ scheduler, affinity, weight, shared }).filter(([, value]) => value !== undefined);
   return configured.length === 0
     ? undefined
     : Object.fromEntries(configured.map(([name, value]) => [name, String(value)]));

@@ -23,10 +23,12 @@ export class QemuHost extends Host {
     this.#shell = shell;
   }
 
-  static async start(deb: string): Promise<QemuHost> {
+  /** `files` maps additional paths in the virtual machine to their contents. */
+  static async start(deb: string, files: Readonly<Record<string, Blob>> = {}): Promise<QemuHost> {
     const sandbox = await startSandbox("qemu");
     try {
       await Bun.write(sandbox.path("/dcos-net.deb"), Bun.file(deb));
+      for (const [path, content] of Object.entries(files)) await Bun.write(sandbox.path(path), content);
       await sandbox.write("/qemu-init", `#!/bin/bash\n${readScript("qemu-init.sh")}${SERIAL_SHELL_SCRIPT}`);
       await sandbox.script(`chmod 755 /qemu-init\n${readScript("qemu-disk.sh")}`, { timeoutMs: HANG_MS });
       void sandbox.run(["bash", "-c", `exec ${QEMU}`], { timeoutMs: MAX_UPTIME_MS });

@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { parsePrefix } from "../../lib/address.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type Container, type OverlayNetwork, openOverlayNetwork } from "../support/overlay-network.ts";
 import { testCluster } from "../support/overlay-suite.ts";
@@ -79,23 +78,9 @@ describe("overlay traffic", () => {
     for (const address of closedThere.addresses) expect(closedHere.ping(address), address).to.equal(true);
   });
 
-  it("is blocked from an isolated overlay to other overlays on any node", () => {
-    expect(closedHere.probeTcp("9.0.0.2", 80)).to.equal("filtered");
-    expect(closedHere.probeTcp("9.0.1.2", 80)).to.equal("filtered");
+  it("is blocked for pings from an isolated overlay, except to its gateway", () => {
+    expect(closedHere.ping(first(closedHere).replace(/\.2$/, ".1"))).to.equal(true);
     expect(closedHere.ping(first(there6), undefined, PROBE_SECONDS)).to.equal(false);
-  });
-
-  it("is blocked from an isolated overlay to nodes and the gateway, except for gateway pings", () => {
-    expect(closedHere.probeTcp("10.0.0.1", 22)).to.equal("filtered");
-    expect(closedHere.probeTcp("10.0.0.2", 22)).to.equal("filtered");
-    const gateway = first(closedHere).replace(/\.2$/, ".1");
-    expect(closedHere.probeTcp(gateway, 22)).to.equal("filtered");
-    expect(closedHere.ping(gateway)).to.equal(true);
-  });
-
-  it("is blocked from other overlays to an isolated overlay", () => {
-    expect(here.probeTcp(first(closedHere), 80)).to.equal("filtered");
-    expect(here.probeTcp(first(closedThere), 80)).to.equal("filtered");
   });
 
   it("flows between non-isolated overlays", () => {
@@ -105,24 +90,6 @@ describe("overlay traffic", () => {
   it("flows from the local node to an isolated container, for health checks", () => {
     expect(network.node(1).ping(first(closedHere))).to.equal(true);
     expect(network.node(2).ping(first(closedHere))).to.equal(true);
-  });
-
-  it("flows from an isolated overlay to the DNS addresses on the DNS port only", () => {
-    const { kernel } = network.node(1);
-    kernel.apply([{ do: "address.add", address: { dev: "lo", address: parsePrefix("198.51.100.1/32") } }]);
-    expect(closedHere.probeTcp("198.51.100.1", 53)).to.equal("refused");
-    expect(closedHere.probeTcp("198.51.100.1", 22)).to.equal("filtered");
-  });
-
-  it("flows from an isolated overlay to virtual IP backends, including remote ones", () => {
-    const { kernel } = network.node(1);
-    kernel.nftables.run([
-      "add table ip vip",
-      "add chain ip vip prerouting { type nat hook prerouting priority dstnat ; }",
-      "add rule ip vip prerouting ip daddr 11.0.0.1 tcp dport 80 dnat to 9.0.1.2:8080",
-    ]);
-    expect(closedHere.probeTcp("11.0.0.1", 80)).to.equal("refused");
-    expect(closedHere.probeTcp("9.0.1.2", 8080)).to.equal("filtered");
   });
 
   it("resumes after reconciliation restores deleted tunnel entries", () => {

@@ -71,7 +71,7 @@ describe("virtual IPs on nftables alongside other dcos-net tables", () => {
     network.node.apply([{ do: "link.set", dev: "m-shut", set: { up: true } }]);
     const v4 = { subnet: parsePrefix("10.77.0.0/16"), nodeLength: 24 };
     const overlay: Overlay = { name: "shut", enabled: true, isolated: true, v4, v6: undefined };
-    network.node.nftables.run(buildIsolationCommands([overlay], "vtep1024"));
+    network.node.nftables.run(buildIsolationCommands([overlay], ["vtep1024"], []));
     want(service("tcp 11.0.0.1:80", [FAR]));
     expect(await isolated.probe({ address: FAR, port: BACKEND_PORT }, 1), "directly").to.not.have.property(FAR);
     expect(await isolated.probe({ address: "11.0.0.1", port: 80 }, 3)).to.deep.equal({ [FAR]: 3 });

@@ -7,6 +7,7 @@ import type { Cluster } from "../../overlay/cluster.ts";
 import { overlayRange } from "../../overlay/subnet.ts";
 import {
   type Container,
+  type NodeOptions,
   type OverlayNetwork,
   openOverlayNetwork,
   plug,
@@ -16,16 +17,19 @@ import { testCluster } from "./overlay-suite.ts";
 import { setBridgedFirewall } from "./vip-network.ts";
 import { REPLY_MS, retry } from "./wait.ts";
 
-const RESTRICTIONS: Readonly<Record<string, object>> = {
+/** The keys that restrict each overlay, by overlay name. */
+export type Restrictions = Readonly<Record<string, object>>;
+
+const RESTRICTIONS: Restrictions = {
   dcos: {},
   front: { closed: true },
   back: { closed: true },
   inner: { closed: true, internal: true },
 };
 
-/** Two nodes with the dual-stack overlays `dcos` (open), `front` and `back` (closed) and `inner` (internal). */
-function buildClosedCluster(): Cluster {
-  const overlays = Object.keys(RESTRICTIONS).map((name, at) => ({
+/** Returns two nodes with dual-stack overlays. Overlay number N has 10.(64 + N).0.0/16 and fd01:(N + 1)::/64. */
+export function buildRestrictedCluster(restrictions: Restrictions): Cluster {
+  const overlays = Object.keys(restrictions).map((name, at) => ({
     name,
     subnet: `10.${64 + at}.0.0/16`,
     prefix: 24,
@@ -33,16 +37,21 @@ function buildClosedCluster(): Cluster {
     prefix6: 80,
   }));
   const cluster = testCluster(2, { overlays });
-  return { ...cluster, overlays: cluster.overlays.map((overlay) => ({ ...overlay, ...RESTRICTIONS[overlay.name] })) };
+  return { ...cluster, overlays: cluster.overlays.map((overlay) => ({ ...overlay, ...restrictions[overlay.name] })) };
 }
 
-/** The hosts of {@link buildClosedCluster}. Every container has an IPv4 and an IPv6 address, in that order. */
+/**
+ * Two hosts, by default with the overlays `dcos` (open), `front` and `back` (closed) and `inner` (internal). Every
+ * container has an IPv4 and an IPv6 address, in that order.
+ */
 export class ClosedNetwork {
-  readonly cluster = buildClosedCluster();
-  readonly hosts: OverlayNetwork = openOverlayNetwork(this.cluster);
+  readonly cluster: Cluster;
+  readonly hosts: OverlayNetwork;
   readonly #containers = new Map<string, Container>();
 
-  constructor() {
+  constructor(restrictions = RESTRICTIONS, optionsOf?: NodeOptions) {
+    this.cluster = buildRestrictedCluster(restrictions);
+    this.hosts = openOverlayNetwork(this.cluster, optionsOf);
     for (const number of [1, 2]) {
       const { kernel } = this.hosts.node(number);
       kernel.apply(addAddresses("eth0", [`fd00::${number}/64`]));
@@ -101,15 +110,15 @@ export class ClosedNetwork {
     return this.#addOutsider("machine", this.hosts.fabric, "switch", ["10.0.0.", "fd00::"]);
   }
 
-  /** Creates a container on a bridge `docker0` of node 1. */
-  addBridgeContainer(): Container {
-    const node = this.hosts.node(1);
+  /** Creates a container on a bridge `docker0` of a node. */
+  addBridgeContainer(number = 1): Container {
+    const node = this.hosts.node(number);
     node.kernel.setSysctl("net/ipv6/conf/default/accept_dad", "0");
     node.kernel.apply([
       { do: "link.add", link: { kind: "bridge", name: "docker0", up: true } },
       ...addAddresses("docker0", ["172.17.0.1/24", "fd17::1/64"]),
     ]);
-    return this.#addOutsider("bridged", node, "docker0", ["172.17.0.", "fd17::"]);
+    return this.#addOutsider(`bridged${number}`, node, "docker0", ["172.17.0.", "fd17::"]);
   }
 
   #addOutsider(name: string, at: TestNamespace, bridge: string, [v4, v6]: readonly [string, string]): Container {

@@ -5,7 +5,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { formatIp, type Ip, offsetIp, parsePrefix } from "../../lib/address.ts";
-import { createOverlayReconciler } from "../../overlay/apply.ts";
+import { createOverlayReconciler, type OverlayOptions, type OverlayReport } from "../../overlay/apply.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import type { DesiredState } from "../../overlay/table.ts";
@@ -40,12 +40,17 @@ export interface OverlayNetwork {
   namespace(name: string): TestNamespace;
   /** The namespace with the underlay's bridge, `switch`. */
   readonly fabric: TestNamespace;
-  /** Runs one reconciliation pass on a node. */
-  reconcile(number: number): void;
+  /** Runs one reconciliation pass on a node, by default with the initial cluster. */
+  reconcile(number: number, cluster?: Cluster): OverlayReport;
+  /** Replaces a node's reconciler, as a restart of its agent does. */
+  restart(number: number): void;
   close(): void;
 }
 
-export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
+/** Returns additional options for a new reconciler of a node. */
+export type NodeOptions = (number: number, kernel: Kernel) => Partial<OverlayOptions>;
+
+export function openOverlayNetwork(cluster: Cluster, optionsOf: NodeOptions = () => ({})): OverlayNetwork {
   const directory = mkdtempSync(join(tmpdir(), "overlay-network-"));
   const machine = openLinux();
   const namespaces = new Namespaces(machine, directory);
@@ -61,7 +66,7 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
   };
   try {
     const fabric = createLocation("fabric");
-    const nodes = buildNodes(cluster, fabric, createLocation);
+    const nodes = buildNodes(cluster, fabric, createLocation, optionsOf);
     const node = (number: number) => nodes[number - 1] ?? missing(`node ${number}`);
     const container = (number: number, overlay: string, index: number) =>
       attach(node(number), createLocation(`c-${overlay}-${number}-${index}`), overlay, index);
@@ -70,7 +75,8 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
       container,
       namespace: createLocation,
       fabric,
-      reconcile: (number) => node(number).reconcile(),
+      reconcile: (number, changed) => node(number).reconcile(changed),
+      restart: (number) => node(number).restart(),
       close,
     };
   } catch (error) {
@@ -79,27 +85,38 @@ export function openOverlayNetwork(cluster: Cluster): OverlayNetwork {
   }
 }
 
-type NodeRoom = TestNamespace & { readonly desired: DesiredState; reconcile(): void };
+type NodeRoom = TestNamespace & {
+  readonly desired: DesiredState;
+  reconcile(cluster?: Cluster): OverlayReport;
+  restart(): void;
+};
 
 function buildNodes(
   cluster: Cluster,
   fabric: TestNamespace,
   createLocation: (name: string) => TestNamespace,
+  optionsOf: NodeOptions,
 ): NodeRoom[] {
   fabric.kernel.apply([{ do: "link.add", link: { kind: "bridge", name: "switch", up: true } }]);
-  return cluster.nodes.map(({ name, address }) => {
+  return cluster.nodes.map(({ name, address }, index) => {
     const location = createLocation(name);
     plug(fabric, name, location, "eth0", "switch");
     location.kernel.apply([{ do: "address.add", address: { dev: "eth0", address: { ip: address, length: 24 } } }]);
     const { kernel } = location;
-    const reconciler = createOverlayReconciler({
-      kernel,
-      files: linuxFiles,
-      metrics: newOverlayMetrics(),
-      cni: undefined,
-    });
-    const reconcile = () => reconciler.reconcile(cluster, name);
-    return { ...location, desired: reconcile().desired, reconcile };
+    const start = () =>
+      createOverlayReconciler({
+        kernel,
+        files: linuxFiles,
+        metrics: newOverlayMetrics(),
+        cni: undefined,
+        ...optionsOf(index + 1, kernel),
+      });
+    let reconciler = start();
+    const restart = () => {
+      reconciler = start();
+    };
+    const reconcile = (changed = cluster) => reconciler.reconcile(changed, name);
+    return { ...location, desired: reconcile().desired, reconcile, restart };
   });
 }
 

@@ -14,19 +14,19 @@ function overlay(index: number, isolated: boolean): Overlay {
   };
 }
 
-const TUNNEL = "vtep1024";
+const TUNNELS = ["vtep1024"];
 
 const rules = (commands: readonly string[]) => commands.filter((command) => command.startsWith("add rule"));
 
 describe("isolation", () => {
   it("needs no table when no overlay is isolated", () => {
-    expect(buildIsolationCommands([overlay(1, false), overlay(2, false)], TUNNEL)).to.deep.equal([]);
+    expect(buildIsolationCommands([overlay(1, false), overlay(2, false)], TUNNELS, [])).to.deep.equal([]);
   });
 
   it("has the same rules for two overlays and for sixty: only sets grow", () => {
     const many = Array.from({ length: 60 }, (_, index) => overlay(index, index % 3 === 0));
-    expect(rules(buildIsolationCommands(many, TUNNEL))).to.deep.equal(
-      rules(buildIsolationCommands([overlay(1, true), overlay(2, false)], TUNNEL)),
+    expect(rules(buildIsolationCommands(many, TUNNELS, []))).to.deep.equal(
+      rules(buildIsolationCommands([overlay(1, true), overlay(2, false)], TUNNELS, [])),
     );
   });
 
@@ -37,13 +37,13 @@ describe("isolation", () => {
         closed: true,
         internal: at % 2 === 1,
       }));
-      return rules(buildIsolationCommands(overlays, TUNNEL));
+      return rules(buildIsolationCommands(overlays, TUNNELS, []));
     };
     expect(build(250)).to.deep.equal(build(3)).and.not.be.empty;
   });
 
   it("covers both bridges of every overlay", () => {
-    const commands = buildIsolationCommands([overlay(1, true), overlay(2, false)], TUNNEL).join("\n");
+    const commands = buildIsolationCommands([overlay(1, true), overlay(2, false)], TUNNELS, []).join("\n");
     expect(commands).to.include('bridges { type ifname ; elements = { "m-o1", "d-o1", "m-o2", "d-o2" } ; }');
     expect(commands).to.include('isolated_bridges { type ifname ; elements = { "m-o1", "d-o1" } ; }');
     expect(commands).to.include('"d-o1" . 10.1.0.0/16');
@@ -51,7 +51,7 @@ describe("isolation", () => {
 
   it("replaces or removes the table whether or not it exists", () => {
     const { nftables } = openFake();
-    const commands = buildIsolationCommands([overlay(1, true)], TUNNEL);
+    const commands = buildIsolationCommands([overlay(1, true)], TUNNELS, []);
     nftables.run(commands);
     const first = nftables.table("inet", ISOLATION_TABLE);
     nftables.run(commands);

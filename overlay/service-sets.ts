@@ -1,0 +1,159 @@
+import type { Nftables } from "../kernel/nft/nftables.ts";
+import { formatIp, type Ip } from "../lib/address.ts";
+import type { Overlay } from "./cluster.ts";
+import { ADDRESS_TYPE, addSet, FAMILIES, ISOLATION_TABLE } from "./filter-commands.ts";
+
+/**
+ * The sets of the isolation table whose elements change with the tasks. Each has an IPv4 and an IPv6 variant.
+ * - `vips`: the services of this node's data plane.
+ * - `shared`: the backends in isolated overlays that other networks can use.
+ * - `direct`: the backends of the socket data plane, to which clients connect without NAT.
+ */
+const KINDS = ["vips", "shared", "direct"] as const;
+export type ServiceSetKind = (typeof KINDS)[number];
+
+export interface ServiceEntry {
+  readonly kind: ServiceSetKind;
+  readonly ip: Ip;
+  readonly protocol: string;
+  readonly port: number;
+}
+
+/** Supplies the elements. `start` runs before each creation of the table, and `stop` if the table is not needed. */
+export interface ServiceSource {
+  start(overlays: readonly Overlay[]): void;
+  stop(): void;
+}
+
+const SET_NAMES = KINDS.flatMap((kind) => FAMILIES.map((family) => `${kind}${family}`));
+const SET_BLOCK = new RegExp(`\\bset (?:${SET_NAMES.join("|")}) \\{(?:[^{}]|\\{[^{}]*\\})*\\}`, "g");
+/** Maximum elements per command. nft parses long commands slowly. */
+const MAX_ELEMENTS = 1000;
+
+export function buildServiceSets(): string[] {
+  return KINDS.flatMap((kind) =>
+    FAMILIES.map((family) =>
+      addSet(`${kind}${family}`, `${ADDRESS_TYPE[family]} . inet_proto . inet_service`, false, []),
+    ),
+  );
+}
+
+/** Removes the service sets from a listing of the table, so that listings differ only if the rules do. */
+export function omitServiceSets(listing: string | undefined): string | undefined {
+  return listing?.replace(SET_BLOCK, "");
+}
+
+/**
+ * Keeps the elements of the service sets, and writes changes incrementally. An element stays in its set while any owner
+ * lists it. Internally, an element is the text `SET ADDRESS . PROTOCOL . PORT`.
+ */
+export class ServiceSets {
+  readonly #nftables: Nftables;
+  readonly #source: ServiceSource;
+  readonly #owners = new Map<string, readonly string[]>();
+  readonly #counts = new Map<string, number>();
+  /** The elements to add (true) or to delete (false). */
+  readonly #pending = new Map<string, boolean>();
+  #state: "unused" | "filling" | "written" | "failed" = "unused";
+  #checkedGeneration: number | undefined;
+
+  constructor(nftables: Nftables, source: ServiceSource) {
+    this.#nftables = nftables;
+    this.#source = source;
+  }
+
+  /** Replaces an owner's elements. Call {@link commit} to write the change. */
+  put(owner: string, entries: readonly ServiceEntry[]): void {
+    const format = ({ kind, ip, protocol, port }: ServiceEntry) =>
+      `${kind}${ip.family} ${formatIp(ip)} . ${protocol} . ${port}`;
+    this.#replace(owner, entries.map(format));
+  }
+
+  /** Removes the elements of all owners whose name has the prefix. */
+  removeOwners(prefix: string): void {
+    for (const owner of this.#owners.keys()) if (owner.startsWith(prefix)) this.#replace(owner, []);
+  }
+
+  /** Releases the elements of a kind that the previous agent left in the table. */
+  releaseInherited(kind: ServiceSetKind): void {
+    this.#replace(`inherited ${kind}`, []);
+  }
+
+  /** Writes the pending changes. A failure counts as drift, so the next pass recreates the table or reports why. */
+  commit(): void {
+    if (this.#state !== "written" || this.#pending.size === 0) return;
+    const select = (isAdded: boolean) => [...this.#pending].flatMap(([element, is]) => (is === isAdded ? element : []));
+    try {
+      this.#nftables.run([...buildCommands("add", select(true)), ...buildCommands("delete", select(false))]);
+    } catch {
+      this.#state = "failed";
+    }
+    this.#pending.clear();
+  }
+
+  /**
+   * Returns the commands that fill the sets of a new table. They must run in the transaction that creates the table.
+   * The first call inherits the elements in the kernel, because an agent that has just started does not know all tasks.
+   */
+  fill(overlays: readonly Overlay[]): string[] {
+    if (this.#state === "unused") for (const kind of KINDS) this.#replace(`inherited ${kind}`, this.#read(kind));
+    this.#state = "filling";
+    this.#source.start(overlays);
+    this.#state = "written";
+    this.#pending.clear();
+    this.#checkedGeneration = undefined;
+    return buildCommands("add", [...this.#counts.keys()]);
+  }
+
+  /** Forgets all elements after the table was removed. */
+  clear(): void {
+    this.#source.stop();
+    this.#state = "unused";
+    for (const map of [this.#owners, this.#counts, this.#pending]) map.clear();
+  }
+
+  /** Returns true if the sets in the kernel have other elements. Reads them only after a change of the ruleset. */
+  hasDrift(): boolean {
+    if (this.#state !== "written") return this.#state !== "unused";
+    const generation = this.#nftables.generation();
+    if (generation === this.#checkedGeneration) return false;
+    const found = KINDS.flatMap((kind) => this.#read(kind));
+    if (found.length !== this.#counts.size || found.some((element) => !this.#counts.has(element))) return true;
+    this.#checkedGeneration = generation;
+    return false;
+  }
+
+  #read(kind: ServiceSetKind): string[] {
+    return FAMILIES.flatMap((family) => {
+      const elements = this.#nftables.elements("inet", ISOLATION_TABLE, `${kind}${family}`) ?? [];
+      return elements.map(({ key }) => `${kind}${family} ${key.join(" . ")}`);
+    });
+  }
+
+  #replace(owner: string, elements: readonly string[]): void {
+    for (const element of elements) this.#count(element, 1);
+    for (const element of this.#owners.get(owner) ?? []) this.#count(element, -1);
+    if (elements.length === 0) this.#owners.delete(owner);
+    else this.#owners.set(owner, elements);
+  }
+
+  #count(element: string, step: 1 | -1): void {
+    const before = this.#counts.get(element) ?? 0;
+    const after = before + step;
+    if (after === 0) this.#counts.delete(element);
+    else this.#counts.set(element, after);
+    // An addition and a deletion of the same element cancel each other.
+    if ((before === 0 || after === 0) && !this.#pending.delete(element)) this.#pending.set(element, after > 0);
+  }
+}
+
+function buildCommands(verb: "add" | "delete", elements: readonly string[]): string[] {
+  const commands: string[] = [];
+  for (const [set, members] of Map.groupBy(elements, (element) => element.slice(0, element.indexOf(" ")))) {
+    for (let start = 0; start < members.length; start += MAX_ELEMENTS) {
+      const keys = members.slice(start, start + MAX_ELEMENTS).map((element) => element.slice(set.length + 1));
+      commands.push(`${verb} element inet ${ISOLATION_TABLE} ${set} { ${keys.join(", ")} }`);
+    }
+  }
+  return commands;
+}

@@ -1,0 +1,216 @@
+import { expect } from "chai";
+import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
+import { isEmpty } from "../../overlay/plan.ts";
+import { addAddresses } from "../support/closed-network.ts";
+import { needsRoot } from "../support/needs-root.ts";
+import type { Container } from "../support/overlay-network.ts";
+import { TENANT_PORT, TENANTS, TenantNetwork } from "../support/tenant-network.ts";
+import { setBridgedFirewall } from "../support/vip-network.ts";
+import { type Peer, startPeer } from "../support/vip-peers.ts";
+import { PROBE_MS, until } from "../support/wait.ts";
+
+const UNRESTRICTED = { open: {}, red: {}, blue: {} };
+
+describe("isolated overlays", () => {
+  let network: TenantNetwork;
+  let stranger: Container;
+  let local: Container;
+  let routed: Container;
+  const peers: Peer[] = [];
+  const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
+  const peerIn = async ({ kernel }: Container) => {
+    const peer = await startPeer(kernel);
+    peers.push(peer);
+    return peer;
+  };
+
+  before(async function () {
+    needsRoot.call(this);
+    network = new TenantNetwork();
+    stranger = network.addMachine();
+    local = network.addBridgeContainer(1);
+    routed = network.addBridgeContainer(2, false);
+    await network.waitFor([
+      on(1, "red", 2),
+      ...[1, 2].flatMap((node) => Object.keys(TENANTS).map((name) => on(node, name))),
+    ]);
+  });
+  afterEach(async () => {
+    await Promise.all(peers.splice(0).map((peer) => peer.stop()));
+    network?.restrict(TENANTS);
+  });
+  after(() => network?.close());
+
+  for (const isBridgeFiltered of [false, true]) {
+    describe(`with bridge-nf-call-iptables and -ip6tables at ${Number(isBridgeFiltered)}`, () => {
+      before(() => {
+        for (const node of [1, 2]) setBridgedFirewall(network.node(node).kernel, isBridgeFiltered);
+      });
+
+      for (const node of [1, 2]) {
+        it(`admit only their own containers and the nodes on ${node === 1 ? "the same" : "another"} host`, () =>
+          network.expect({
+            "own overlay": [on(1, "red", 2), on(node, "red"), "passes"],
+            "host process": [network.node(1), on(node, "red"), "passes"],
+            "other isolated overlay": [on(1, "blue"), on(node, "red"), "refused"],
+            "open overlay": [on(1, "open"), on(node, "red"), "refused"],
+            "local network": [local, on(node, "red"), "refused"],
+            stranger: [stranger, on(node, "red"), "refused"],
+            "local network to an open overlay": [local, on(node, "open"), "passes"],
+          }));
+      }
+
+      it("let new neighbors find each other", async () => {
+        const index = isBridgeFiltered ? 10 : 12;
+        await network.waitFor([on(1, "red", index), on(1, "red", index + 1)]);
+        await network.expect({ neighbor: [on(1, "red", index), on(1, "red", index + 1), "passes"] });
+      });
+
+      it("keep their containers from the hosts, the outside and other networks", () =>
+        network.expect({
+          "own host": [on(1, "red"), network.node(1), "refused"],
+          gateway: [on(1, "red"), { addresses: ["10.65.0.1", "fd01:2::1"] }, "refused"],
+          "other host": [on(1, "red"), network.node(2), "refused"],
+          outside: [on(1, "red"), stranger, "refused"],
+          "local network": [on(1, "red"), local, "refused"],
+          "open overlay": [on(1, "red"), on(1, "open"), "refused"],
+          "open overlay on another host": [on(1, "red"), on(2, "open"), "refused"],
+        }));
+
+      it("serve published ports to every client that can reach the host", async () => {
+        const port = 8000 + Number(isBridgeFiltered);
+        const index = 3 + Number(isBridgeFiltered);
+        for (const node of [1, 2]) network.publish(node, on(node, "red", index), port);
+        await network.waitFor([on(1, "red", index), on(2, "red", index)]);
+        await network.expect({
+          "own overlay": [on(1, "red"), network.node(1), "passes", port],
+          "other isolated overlay": [on(1, "blue"), network.node(1), "passes", port],
+          "open overlay": [on(1, "open"), network.node(1), "passes", port],
+          "local network": [local, network.node(1), "passes", port],
+          stranger: [stranger, network.node(1), "passes", port],
+          "own overlay, other host": [on(1, "red"), network.node(2), "refused", port],
+          "other isolated overlay, other host": [on(1, "blue"), network.node(2), "refused", port],
+          "open overlay, other host": [on(1, "open"), network.node(2), "passes", port],
+          "local network, other host": [local, network.node(2), "passes", port],
+          "stranger, other host": [stranger, network.node(2), "passes", port],
+        });
+      });
+    });
+  }
+
+  it("reach the DNS addresses on the DNS port only", async () => {
+    const dns = { addresses: ["198.51.100.1", "fd01:d::c633:6401"] };
+    const { kernel } = network.node(1);
+    kernel.apply(addAddresses("lo", ["198.51.100.1/32", "fd01:d::c633:6401/128"]));
+    const server = kernel.enter(() => Bun.listen({ hostname: "::", port: 53, socket: { data() {} } }));
+    await network
+      .expect({ dns: [on(1, "red"), dns, "passes", 53], "another port": [on(1, "red"), dns, "refused"] })
+      .finally(() => server.stop(true));
+  });
+
+  it("refuse on the server's node what a node without the rules sends", async () => {
+    network.restrict(UNRESTRICTED, [2]);
+    // The refusal must reach a source that is not masqueraded.
+    const routes = [
+      ["172.17.0.99/32", "44.128.0.2"],
+      ["fd17::99/128", "fd01:a::2"],
+    ].map(([dst = "", gateway = ""]) => ({
+      dst: parsePrefix(dst),
+      gateway: parseIp(gateway),
+      dev: "vtep1024",
+    }));
+    network.node(1).kernel.apply(routes.map((route) => ({ do: "route.add", route })));
+    await network.expect({
+      "own overlay": [on(2, "red"), on(1, "red"), "passes"],
+      "host process": [network.node(2), on(1, "red"), "passes"],
+      "other isolated overlay": [on(2, "blue"), on(1, "red"), "refused"],
+      "open overlay": [on(2, "open"), on(1, "red"), "refused"],
+      "local network": [routed, on(1, "red"), "refused"],
+    });
+  });
+
+  it("drop datagrams whose source is forged to be in the overlay or of a node", async () => {
+    const server = await peerIn(on(1, "red"));
+    const target = { protocol: "udp", address: "10.65.0.2", port: 5000 } as const;
+    await server.serve(target);
+    const send = async ({ kernel, addresses }: Container, hostname: string) => {
+      if (!addresses.includes(hostname)) kernel.apply(addAddresses("lo", [`${hostname}/32`]));
+      const socket = await kernel.enter(() => Bun.udpSocket({ hostname }));
+      expect(socket.send("x", target.port, target.address)).to.equal(true);
+      socket.close();
+    };
+    for (const from of [stranger, local, on(1, "open", 5), on(1, "blue", 5), on(2, "open", 5)]) {
+      for (const source of ["10.65.1.77", "44.128.0.77"]) await send(from, source);
+    }
+    await send(on(2, "red"), "10.65.1.2");
+    await until(async () => (await server.count(target)) > 0, "the datagram from the own overlay");
+    expect(await server.count(target)).to.equal(1);
+  });
+
+  it("end forbidden connections, and only those, when they become isolated", async () => {
+    network.restrict(UNRESTRICTED);
+    const [red, open, server] = await Promise.all([on(1, "red"), on(1, "open"), on(2, "red")].map(peerIn));
+    const dial = (peer: Peer | undefined, { addresses }: Container) =>
+      Promise.all(addresses.map((address) => peer?.open("tcp", { address, port: TENANT_PORT })));
+    const kept = await dial(red, on(2, "red"));
+    const cut = [
+      await dial(open, on(2, "red")),
+      await dial(red, on(1, "blue")),
+      await dial(red, network.node(1)),
+    ].flat();
+    const target = { protocol: "udp", address: "10.65.1.2", port: 5001 } as const;
+    await server?.serve(target);
+    const flow = await open?.open("udp", target);
+    expect(await flow?.exchange("before")).to.include("before");
+    network.restrict(TENANTS);
+    for (const connection of cut) expect(await connection?.exchange("after")).to.equal("closed");
+    for (const connection of kept) expect(await connection?.exchange("after")).to.equal("after");
+    expect(await flow?.exchange("after", PROBE_MS)).to.equal("timeout");
+    expect(await server?.count(target)).to.equal(1);
+  });
+
+  for (const [kind, red] of Object.entries({
+    isolated: { isolated: true },
+    internal: { closed: true, internal: true },
+  })) {
+    it(`end connections after a repair even if the server sends first (${kind})`, async () => {
+      for (const socket of network.connections) socket.terminate();
+      await until(() => network.connections.size === 0, "the end of earlier connections");
+      network.restrict(UNRESTRICTED);
+      const [inside, outside] = await Promise.all([on(1, "red"), local].map(peerIn));
+      const dial = (peer: Peer | undefined, address: string) => peer?.open("tcp", { address, port: TENANT_PORT });
+      const tracked = [
+        await dial(outside, "10.65.0.2"),
+        await dial(inside, "10.64.0.2"),
+        await dial(inside, "10.0.0.1"),
+      ];
+      // Without its entry, conntrack takes the host for the client of this connection.
+      const untracked = await dial(inside, "10.65.0.1");
+      const forget = ["conntrack", "--delete", "--orig-dst", "10.65.0.1"];
+      expect(network.node(1).kernel.enter(() => Bun.spawnSync(forget)).success).to.equal(true);
+      network.restrict({ ...UNRESTRICTED, red });
+      expect(network.connections.size).to.equal(4);
+      for (const socket of network.connections) socket.write("secret\n");
+      await until(() => network.connections.size === 0, "resets for all servers");
+      for (const connection of [...tracked, untracked]) expect(await connection?.exchange("more")).to.equal("closed");
+    });
+  }
+
+  it("repair a changed set of shared services, and are otherwise left alone", () => {
+    const { nftables } = network.node(1).kernel;
+    network.setTask(on(1, "red"), { balance: { shared: "true" } });
+    const list = () => nftables.table("inet", ISOLATION_TABLE);
+    const listing = list();
+    expect(listing).to.include("10.65.0.2 . tcp . 8080").and.include("fd01:2::2 . tcp . 8080");
+    expect(isEmpty(network.hosts.reconcile(1).plan)).to.equal(true);
+    for (const damage of [
+      "flush set inet dcos_overlay shared6",
+      "add element inet dcos_overlay direct4 { 10.0.0.1 . tcp . 22 }",
+    ]) {
+      nftables.run([damage]);
+      network.hosts.reconcile(1);
+      expect(list()).to.equal(listing);
+    }
+  });
+});

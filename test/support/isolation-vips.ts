@@ -1,0 +1,184 @@
+import { expect } from "chai";
+import type { Kernel } from "../../kernel/kernel.ts";
+import type { Dataplane, DataplaneKind } from "../../l4lb/dataplane.ts";
+import { planServices } from "../../l4lb/plan.ts";
+import type { Service } from "../../l4lb/service.ts";
+import { parseIp } from "../../lib/address.ts";
+import { isEmpty } from "../../overlay/plan.ts";
+import type { Container, TestNamespace } from "./overlay-network.ts";
+import { type Destination, type Outcome, type Probe, TENANT_PORT, TENANTS, TenantNetwork } from "./tenant-network.ts";
+import { setBridgedFirewall } from "./vip-network.ts";
+import { type Peer, startPeer } from "./vip-peers.ts";
+import { service } from "./vip-services.ts";
+
+const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
+const HOST_PORT = 8000;
+
+export interface IsolationHarness {
+  readonly kind: DataplaneKind;
+  /** Skips the suite if the machine lacks the data plane. */
+  check?(context: Mocha.Context): void;
+  /** Opens the data plane of node 1. If it serves only the processes in a cgroup, also returns that cgroup. */
+  open(node: Kernel): { readonly plane: Dataplane; readonly cgroup?: string; close?(): void };
+}
+
+/** Declares the tests of virtual IPs and isolated overlays, which all data planes must pass. */
+export function isolationVipSuite(harness: IsolationHarness): void {
+  let network: TenantNetwork;
+  let opened: ReturnType<IsolationHarness["open"]> | undefined;
+  let plane: Dataplane;
+  let isComplete = true;
+  let local: Container;
+  let stranger: Container;
+  const peers = new Map<Kernel, Promise<Peer>>();
+  const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
+  const isSocket = harness.kind === "socket";
+
+  const peerIn = ({ kernel }: TestNamespace) => {
+    const peer = peers.get(kernel) ?? startPeer(kernel, opened?.cgroup);
+    peers.set(kernel, peer);
+    return peer;
+  };
+  const connectInCgroup = async (from: TestNamespace, address: string, port: number) => {
+    const greeting = await (await peerIn(from)).greeting({ address, port });
+    return greeting.startsWith("0 ") ? "passes" : greeting;
+  };
+  const check = (probes: Record<string, Probe>) => network.expect(probes, isSocket ? connectInCgroup : undefined);
+  const build = (port: number, backends: readonly Destination[], backendPort = TENANT_PORT): Service[] =>
+    VIP.addresses.map((vip, at) => {
+      const list = backends.map(({ addresses }) => ({
+        ip: parseIp(addresses[at] ?? ""),
+        port: backendPort,
+        weight: 1,
+      }));
+      return service(`tcp [${vip}]:${port}`, [], { backends: list, scheduler: "rr" });
+    });
+  const serve = (...services: Service[][]) =>
+    expect(plane.apply(planServices(plane.read(), services.flat())).filter(Boolean)).to.deep.equal([]);
+  const share = (container: Container, shared: boolean) =>
+    network.setTask(container, { balance: { shared: String(shared) } });
+  const fromEveryNetwork = (port: number, foreign: Outcome, hasStranger = true): Record<string, Probe> => ({
+    "own overlay": [on(1, "red"), VIP, "passes", port],
+    "host process": [network.node(1), VIP, "passes", port],
+    "other isolated overlay": [on(1, "blue"), VIP, foreign, port],
+    "open overlay": [on(1, "open"), VIP, foreign, port],
+    "local network": [local, VIP, foreign, port],
+    // The socket data plane does not serve other machines.
+    ...(!isSocket && hasStranger && { stranger: [stranger, VIP, foreign, port] }),
+  });
+
+  before(async function () {
+    harness.check?.(this);
+    network = new TenantNetwork(TENANTS, () => isComplete);
+    [local, stranger] = [network.addBridgeContainer(), network.addMachine()];
+    const servers = [1, 2].flatMap((node) => [on(node, "red", 2), on(node, "red", 3), on(node, "open", 2)]);
+    await network.waitFor([...servers, on(1, "red"), on(1, "blue"), on(1, "open"), on(2, "blue")]);
+    opened = harness.open(network.node(1).kernel);
+    plane = network.services(1).follow(opened.plane);
+    plane.prepare();
+  });
+  after(async () => {
+    await Promise.all([...peers.values()].map(async (peer) => (await peer).stop()));
+    opened?.plane.remove();
+    opened?.plane.close();
+    opened?.close?.();
+    network?.close();
+  });
+
+  for (const [node, isBridgeFiltered] of [
+    [1, false],
+    [1, true],
+    [2, true],
+  ] as const) {
+    const where = `node ${node}${isBridgeFiltered ? ", with bridge netfilter" : ""}`;
+
+    it(`admit other networks only while the service is shared (${where})`, async () => {
+      setBridgedFirewall(network.node(1).kernel, isBridgeFiltered);
+      const backend = on(node, "red", 2);
+      serve(build(1, [backend]));
+      await check(fromEveryNetwork(1, "refused"));
+      share(backend, true);
+      // A backend on another node would reply to the stranger directly, without the translation.
+      await check(fromEveryNetwork(1, "passes", node === 1));
+      await network.expect({
+        "directly from an open overlay": [on(1, "open"), backend, isSocket ? "passes" : "refused"],
+        "directly from a stranger": [stranger, backend, "refused"],
+        "directly to a neighbor": [on(1, "open"), on(node, "red", 3), "refused"],
+      });
+      share(backend, false);
+      await check(fromEveryNetwork(1, "refused"));
+    });
+
+    it(`lead out of an isolated overlay (${where})`, async () => {
+      serve(build(2, [on(node, "open", 2)]), build(3, [network.node(node)]));
+      await check({
+        "open overlay": [on(1, "red"), VIP, "passes", 2],
+        "host service": [on(1, "red"), VIP, "passes", 3],
+      });
+      const direct = (expected: Outcome) =>
+        network.expect({
+          "directly to the open overlay": [on(1, "red"), on(node, "open", 2), expected],
+          "directly to the host service": [on(1, "red"), network.node(node), expected],
+          "directly to another container": [on(1, "red"), on(1, "open"), "refused"],
+        });
+      await direct(isSocket ? "passes" : "refused");
+      serve();
+      await direct("refused");
+    });
+  }
+
+  it("treat a backend with a host port as shared", async () => {
+    for (const node of [1, 2]) {
+      network.publish(node, on(node, "red", 3), HOST_PORT);
+      network.setTask(on(node, "red", 3), { host: HOST_PORT });
+    }
+    serve(build(4, [on(1, "red", 3)]), build(5, [network.node(2)], HOST_PORT));
+    await check(fromEveryNetwork(4, "passes"));
+    await check(fromEveryNetwork(5, "passes"));
+  });
+
+  it("check each connection against the backend that it was given", async () => {
+    serve(build(6, [on(2, "open", 2), on(2, "red", 2)]));
+    const outcomes = async (overlay: string) =>
+      Object.keys(await (await peerIn(on(1, overlay))).probe({ address: "11.0.0.1", port: 6 }, 40)).sort();
+    expect(await outcomes("red")).to.deep.equal(["0"]);
+    expect(await outcomes("open")).to.deep.equal(["0", "refused"]);
+  });
+
+  it("keep a shared connection through a restart, and end it when the service is no longer shared", async () => {
+    const backend = on(2, "red", 2);
+    serve(build(7, [backend]));
+    share(backend, true);
+    const open = async (overlay: string) =>
+      (await peerIn(on(1, overlay))).open("tcp", { address: "11.0.0.1", port: 7 });
+    const [own, foreign] = [await open("red"), await open("blue")];
+    // The label changes while the agents are down, and they trust the table until their view is complete.
+    isComplete = false;
+    for (const node of [1, 2]) network.hosts.restart(node);
+    share(backend, false);
+    network.restrict(TENANTS);
+    expect(await foreign.exchange("restarted")).to.equal("restarted");
+    plane = network.services(1).follow(opened?.plane ?? plane);
+    plane.read();
+    expect(await foreign.exchange("followed")).to.equal("followed");
+    isComplete = true;
+    network.services(1).settle();
+    expect(await foreign.exchange("revoked")).to.equal("closed");
+    expect(await own.exchange("kept")).to.equal("kept");
+    expect(isEmpty(network.hosts.reconcile(1).plan)).to.equal(true);
+  });
+
+  if (!isSocket) {
+    it("still lead into and out of closed and internal networks", async () => {
+      network.restrict({ open: {}, red: { closed: true }, blue: { closed: true, internal: true } });
+      serve(build(8, [on(1, "red", 2)]), build(9, [on(2, "open", 2)]), build(10, [network.node(1)]));
+      await check(fromEveryNetwork(8, "passes"));
+      await check({
+        "closed to open": [on(1, "red"), VIP, "passes", 9],
+        "internal to open": [on(1, "blue"), VIP, "passes", 9],
+        "internal to a host service": [on(1, "blue"), VIP, "passes", 10],
+        "directly from open to closed": [on(1, "open"), on(1, "red", 2), "prohibited"],
+      });
+    });
+  }
+}
