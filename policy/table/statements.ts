@@ -11,7 +11,18 @@ import type { Chain, Statement, TableSet } from "./objects.ts";
 // linux/netfilter/nf_tables.h and nf_conntrack_common.h.
 
 const META = { iif: 4, iifname: 6, oifname: 7, nfproto: 15, l4proto: 16 } as const;
-const CT = { state: 0, direction: 1, sourcePort: 11, source4: 19, destination4: 20, source6: 21, destination6: 22 };
+const CT = {
+  state: 0,
+  direction: 1,
+  status: 2,
+  sourcePort: 11,
+  destinationPort: 12,
+  source4: 19,
+  destination4: 20,
+  source6: 21,
+  destination6: 22,
+} as const;
+const STATUS_DNAT = 0x20;
 const CT_STATE = { invalid: 1, established: 2, related: 4, new: 8, untracked: 64 } as const;
 const CT_DIRECTION = { original: 0, reply: 1 } as const;
 const HEADER = { network: 1, transport: 2 } as const;
@@ -24,6 +35,7 @@ const LOOKUP_INVERT = 1;
 const DYNSET_UPDATE = 1;
 const REJECT_TCP_RESET = 1;
 const NAT_SNAT = 0;
+const CHECKSUM = { none: 0, internet: 1, pseudoHeader: 1 } as const;
 const ICMPV6 = 58;
 const TCP_SYN = "02";
 const TCP_SYN_ACK = "12";
@@ -238,4 +250,27 @@ export const resetTcp: Statement = { text: "reset", expressions: [integerExpress
 export function keepSource(family: Family): Statement {
   const translate = integerExpression("nat", [NAT_SNAT, NFPROTO[family], REG_1]);
   return { text: `keep source${family}`, expressions: [...load([SOURCE[family]]), translate] };
+}
+
+/** Matches a translated TCP packet of one direction, and restores the destination to which it was sent. */
+export function restoreDestination(family: Family, direction: keyof typeof CT_DIRECTION): Statement[] {
+  const { bytes } = DESTINATION[family];
+  const write = (header: keyof typeof HEADER, offset: number, length: number, checksum: readonly number[]) =>
+    expression("payload", (data) => {
+      for (const [index, number] of [HEADER[header], offset, length, REG_1, ...checksum].entries()) {
+        u32(index + 2, number)(data);
+      }
+    });
+  const expressions = [
+    ...(DESTINATION[family].guard ?? []),
+    ...load([ctField("address", CT[`destination${family}`], bytes, direction)]),
+    family === 4
+      ? write("network", 16, bytes, [CHECKSUM.internet, 10, CHECKSUM.pseudoHeader])
+      : write("network", 24, bytes, [CHECKSUM.none, 0, CHECKSUM.pseudoHeader]),
+    ...load([ctField("port", CT.destinationPort, 2, direction)]),
+    write("transport", 2, 2, [CHECKSUM.internet, 16]),
+  ];
+  const isTranslated = masked(ctField("status", CT.status, 4), hostU32(STATUS_DNAT), hostU32(0), false);
+  const restore = { text: `restore ${direction}${family}`, expressions };
+  return [isProtocol("tcp"), isTranslated, hasDirection(direction), restore];
 }

@@ -21,6 +21,7 @@ import {
   notInSet,
   PROTOCOL,
   resetTcp,
+  restoreDestination,
   SERVER,
   SERVER_PORT,
 } from "./statements.ts";
@@ -77,7 +78,9 @@ export function buildVerdictChains(site: Site, direction: Direction): VerdictCha
  */
 function buildResetRules({ networks }: Site, direction: Direction): TableRule[] {
   const peer = PEER[direction];
-  const reset: Chain = { name: "reset_tcp", rules: [[isProtocol("tcp"), resetTcp], [drop]] };
+  // Within one bridge, the kernel sends the reset without reversing NAT, so its sender would be unknown to the socket.
+  const restore = FAMILIES.flatMap((family) => [restoreDestination(family, "original"), restoreDestination(family, "reply")]);
+  const reset: Chain = { name: "reset_tcp", rules: [...restore, [isProtocol("tcp"), resetTcp], [drop]] };
   return [
     ...[KNOWN, NODES].flatMap((sets) => FAMILIES.map((family) => [inSet([peer[family]], sets[family]), goto(reset)])),
     ...networks.flatMap(({ ranges }) => ranges.map((range) => [inRange(peer, rangeOf(range)), drop])),

@@ -1,0 +1,216 @@
+import { expect } from "chai";
+import type { EnforcementBody } from "../../api/policies.ts";
+import { contains, parseIp } from "../../lib/address.ts";
+import type { Workload } from "../../policy/model.ts";
+import { POLICY_TABLE } from "../../policy/table/objects.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { loadPolicyCases } from "../support/policy-cases.ts";
+import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
+import { type Attempt, attemptsTo, type Conversation } from "../support/policy-traffic.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
+
+const NODES = [1, 2];
+const FROM_A = { name: "from-a", tasks: { framework: "x", name: "a" }, ingress: [{ from: [{ name: "b" }] }] };
+const CLOSED = { ...FROM_A, ingress: [] };
+
+describeLab("network policy with real agents", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const cases = loadPolicyCases();
+  const initial = cases[0]?.steps[0]?.workloads ?? [];
+  const containers = new Map<string, LabContainer>();
+  let lab: PolicyLab;
+  let port = 2000;
+
+  const container = (id: string): LabContainer => containers.get(id) ?? expect.fail(`no container ${id}`);
+  const nft = (node: number, command: string) => lab.host(node).enter(() => Bun.spawnSync(["nft", command]));
+
+  /** Writes the task files, and waits until both agents have all of their contents. */
+  async function declare(workloads: readonly Workload[]): Promise<void> {
+    for (const [framework, tasks] of Map.groupBy(workloads, (workload) => workload.framework ?? "")) {
+      for (const node of NODES) {
+        const local = tasks.filter(({ id }) => container(id).node === node);
+        const toTask = ({ id, name, labels, ports }: Workload) => {
+          return { id: name, name, labels, ports, addresses: container(id).addresses };
+        };
+        lab.setTasks(node, framework, local.map(toTask));
+      }
+    }
+    type Task = { body: { framework: { name: string }; name: string; identity?: { labels?: object } } };
+    const expected = Object.fromEntries(workloads.map(({ id, labels }) => [id, labels]));
+    for (const node of NODES) {
+      await retry(async () => {
+        const { facts } = await lab.api<{ facts: Task[] }>(node, "/v1/facts?kind=task");
+        const seen = facts.map(({ body }) => [`${body.framework.name}/${body.name}`, body.identity?.labels ?? {}]);
+        expect(Object.fromEntries(seen)).to.deep.equal(expected);
+      });
+    }
+  }
+
+  before(async () => {
+    await sweepLabs();
+    lab = new PolicyLab();
+    await lab.up("--nodes", "2", "--overlay", "dcos=10.90.0.0/16,fd00:90::/64");
+    for (const { id, addresses } of initial) {
+      const node = NODES.find((number) => addresses.some((each) => contains(lab.gateway(number), parseIp(each))));
+      containers.set(id, await lab.attach(node ?? 0, addresses));
+      await lab.traffic.serve(container(id), [80, 81]);
+    }
+    await declare(initial);
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  after(() => lab.close());
+
+  /** `x/a` is the server. Under {@link FROM_A}, `x/b` on its bridge and `z/b` on the other node may connect. */
+  const expectFromA = () =>
+    lab.traffic.expect([
+      ...["x/b", "z/b"].flatMap((id) => attemptsTo(id, container(id), container("x/a"), 80, "passes")),
+      ...["x/c", "z/c"].flatMap((id) => attemptsTo(id, container(id), container("x/a"), 80, "refused")),
+    ]);
+
+  function converse(protocol: "tcp" | "udp", ...clients: string[]): Promise<Conversation[]> {
+    const { kernel, addresses } = container("x/a");
+    const open = (id: string, address: string) => lab.traffic.converse(protocol, container(id), { kernel, address, port: port++ });
+    return Promise.all(clients.flatMap((id) => addresses.map((address) => open(id, address))));
+  }
+
+  async function expectCarried(conversations: readonly Conversation[], isExpected: boolean): Promise<void> {
+    for (const sender of ["server", "client"] as const) {
+      const results = await Promise.all(conversations.map((each) => each.carries(sender, isExpected)));
+      expect(results, `from the ${sender}`).to.deep.equal(conversations.map(() => isExpected));
+    }
+  }
+
+  it("creates nothing without a policy, and keeps allowed connections when the first one arrives", async () => {
+    expect(NODES.map((node) => lab.hasTable(node))).to.deep.equal([false, false]);
+    const allowed = [...(await converse("tcp", "x/b", "z/b")), ...(await converse("udp", "x/b", "z/b"))];
+    const forbidden = [...(await converse("tcp", "x/c", "z/c")), ...(await converse("udp", "x/c", "z/c"))];
+    await lab.enforce([FROM_A, { name: "clients", tasks: { name: "b" }, ingress: [] }]);
+    await expectFromA();
+    await expectCarried(allowed, true);
+    await expectCarried(forbidden, false);
+    await lab.enforce([CLOSED]);
+    await expectCarried(allowed, false);
+  });
+
+  it("passes the cases of the Kubernetes end-to-end tests with real packets", async () => {
+    let declared = initial;
+    let count = 0;
+    for (const { name, steps } of cases) {
+      for (const [index, { documents, workloads, probes }] of steps.entries()) {
+        const isRelabeled = !Bun.deepEquals(workloads, declared);
+        if (isRelabeled) await declare(workloads);
+        declared = workloads;
+        await lab.enforce(documents);
+        const attempts = probes.map(({ client, server, protocol, port, allowed }): Attempt => {
+          if (protocol === "sctp") throw new Error("the test has no SCTP servers");
+          const [address = ""] = server.addresses;
+          return { from: container(client.id), address, protocol, port, expected: allowed ? "passes" : "refused" };
+        });
+        const check = () => lab.traffic.expect(attempts, `${name}, step ${index + 1}`);
+        // The revision covers only the policies, so a change of labels may still be on its way to the kernel.
+        await (isRelabeled ? retry(check) : check());
+        count += attempts.length;
+      }
+    }
+    await declare(initial);
+    expect(count).to.equal(3600);
+  });
+
+  it("keeps enforcing while an agent is stopped, and through its restart without a saved view", async () => {
+    await lab.enforce([FROM_A]);
+    await retry(expectFromA);
+    const open = await converse("tcp", "x/b", "z/b");
+    const { node } = container("x/a");
+    const other = container("z/b").node;
+    await lab.signal(other, "SIGKILL");
+    await lab.agree([node], 1, 1);
+    await expectFromA();
+    await lab.start(other);
+    await lab.waitForRevision();
+
+    await lab.signal(node, "SIGTERM");
+    lab.forgetView(node);
+    let isRestarting = true;
+    const traffic = async () => {
+      while (isRestarting) await expectFromA().then(() => Bun.sleep(20));
+    };
+    const restart = () => lab.start(node).then(() => lab.waitForRevision(undefined, [node, other]));
+    await Promise.all([traffic(), restart().finally(() => (isRestarting = false))]);
+    await expectFromA();
+    await expectCarried(open, true);
+  });
+
+  it("survives or repairs a flush of the ruleset", async () => {
+    const { node } = container("x/a");
+    nft(node, "flush ruleset");
+    await until(() => lab.hasTable(node), "the table");
+    await expectFromA();
+  });
+
+  it("admits no container after a reboot until the rules exist, even without the other node", async () => {
+    const { node } = container("x/a");
+    const other = container("z/b").node;
+    await Promise.all(NODES.map((number) => lab.signal(number, "SIGTERM")));
+    expect(nft(node, `delete table inet ${POLICY_TABLE}`).exitCode).to.equal(0);
+    const attaching = lab.attach(node).then(
+      () => lab.hasTable(node),
+      (error: Error) => error.message.includes("(code 11)"),
+    );
+    await lab.start(node);
+    expect(await attaching).to.equal(true);
+    await until(() => lab.hasTable(node), "the table");
+    await retry(expectFromA);
+    await lab.start(other);
+    await lab.waitForRevision();
+  });
+
+  it("gives the next holder of an address none of the previous holder's flows", async () => {
+    const server = container("z/c");
+    const [previous, address] = [container("x/c"), container("x/c").addresses[0] ?? ""];
+    await lab.enforce([{ name: "next", tasks: { framework: "next" }, ingress: [] }]);
+    const open = (host: LabContainer, received: string[]) =>
+      host.kernel.enter(() => Bun.udpSocket({ port: 3000, socket: { data: (_, data) => void received.push(`${data}`) } }));
+    const [atServer, atNext]: [string[], string[]] = [[], []];
+    const sockets = [await open(server, atServer), await open(previous, [])];
+    try {
+      sockets[1]?.send("hello", 3000, server.addresses[0] ?? "");
+      await until(() => atServer.length > 0, "the first datagram");
+      await previous.detach();
+      await declare(initial.filter(({ id }) => id !== "x/c"));
+      const next = await lab.attach(previous.node, [address]);
+      sockets.push(await open(next, atNext));
+      await lab.traffic.serve(next, [80]);
+      lab.setTasks(next.node, "next", [{ name: "next", addresses: next.addresses }]);
+      const flows = () => lab.host(next.node).conntrack.list(4);
+      await until(() => !flows().some(({ sourcePort }) => sourcePort === 3000), "the deletion of the flow");
+      await retry(() => lab.traffic.expect(attemptsTo("next", server, { addresses: [address] }, 80, "refused", ["tcp"])));
+      sockets[0]?.send("late", 3000, address);
+      await lab.traffic.expect(attemptsTo("next", next, server, 80, "passes"));
+      expect(atNext).to.deep.equal([]);
+    } finally {
+      for (const socket of sockets) socket.close();
+    }
+  });
+
+  it("reports a selected task on a local network as not enforced", async () => {
+    lab.setTasks(1, "local", [{ name: "legacy", addresses: ["172.17.0.2"], ports: [{ container: 80, host: 8080 }] }]);
+    await lab.api(1, "/v1/policies", { apply: [{ name: "local", tasks: { framework: "local" }, ingress: [] }] });
+    await retry(async () => {
+      const { nodes } = await lab.api<EnforcementBody>(2, "/v1/policy/nodes");
+      expect(nodes.map(({ problem }) => problem?.cause)).to.deep.equal([
+        "policies are enforced only on overlays, and these selected tasks are on another network: legacy",
+        undefined,
+      ]);
+    });
+  });
+
+  it("removes the table with the last policy, also on a node that was stopped at that time", async () => {
+    await lab.signal(2, "SIGTERM");
+    await lab.enforce([], [1]);
+    expect(NODES.map((node) => lab.hasTable(node))).to.deep.equal([false, true]);
+    await lab.start(2);
+    await until(() => !lab.hasTable(2), "the removal of the table");
+    await lab.traffic.expect(attemptsTo("open", container("z/c"), container("x/a"), 80, "passes"));
+  });
+});

@@ -1,0 +1,316 @@
+import { expect } from "chai";
+import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
+import { planServices } from "../../l4lb/plan.ts";
+import { formatIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { runSliced } from "../../lib/time-slice.ts";
+import { adoptBridgedConnections } from "../../policy/open-connections.ts";
+import { DENIAL_SET_SIZE } from "../../policy/table/denial-sets.ts";
+import { POLICY_TABLE } from "../../policy/table/objects.ts";
+import { addAddresses } from "../support/closed-network.ts";
+import { needsRoot } from "../support/needs-root.ts";
+import type { Container } from "../support/overlay-network.ts";
+import { DNS_ADDRESSES, PolicyNetwork, type TestTask } from "../support/policy-network.ts";
+import { type Attempt, attemptsTo, type Conversation, type Outcome } from "../support/policy-traffic.ts";
+import { TENANT_PORT } from "../support/tenant-network.ts";
+import { service } from "../support/vip-services.ts";
+import { retrySync, until } from "../support/wait.ts";
+
+const HOST_PORT = 31_000;
+const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
+const FROM_WEB = { tasks: { name: "db" }, ingress: [{ from: [{ name: "web" }] }] };
+const CLOSE_DB = { tasks: { name: "db" }, ingress: [] };
+
+describe("the policy table", () => {
+  let network: PolicyNetwork;
+  /** `db` runs on node 1. The other lists have a task on the same bridge and a task on node 2. */
+  let db: TestTask;
+  let webs: [TestTask, TestTask];
+  let blogs: [TestTask, TestTask];
+  let all: TestTask[];
+
+  async function setUp(this: Mocha.Context): Promise<void> {
+    needsRoot.call(this);
+    network = new PolicyNetwork({ open: {}, other: {}, front: { closed: true } });
+    const ports = [{ protocol: "tcp", container: TENANT_PORT, host: HOST_PORT, name: "sql" }] as const;
+    db = network.task(1, "open", 1, { name: "db", ports });
+    webs = [network.task(1, "open", 2, { name: "web" }), network.task(2, "open", 2, { name: "web" })];
+    blogs = [network.task(1, "open", 3, { name: "blog" }), network.task(2, "open", 3, { name: "blog" })];
+    all = [db, ...webs, ...blogs];
+    for (const task of all) await network.traffic.serve(task, [80]);
+    network.publish(1, db, HOST_PORT);
+    const { kernel } = network.node(1);
+    const bridgePorts = kernel.links().filter(({ bridgePort }) => bridgePort !== undefined);
+    kernel.apply(bridgePorts.map(({ name }) => ({ do: "bridge.port", dev: name, hairpin: true })));
+    await network.waitFor(all);
+  }
+  const check = (...attempts: Attempt[][]) => network.traffic.expect(attempts.flat());
+  const tcp = (name: string, from: Container, to: { addresses: readonly string[] }, port: number, outcome: Outcome) =>
+    attemptsTo(name, from, to, port, outcome, ["tcp"]);
+  const nft = (node: number, ...args: string[]) => {
+    const result = network.node(node).kernel.enter(() => Bun.spawnSync(["nft", ...args]));
+    expect(result.exitCode, result.stderr.toString()).to.equal(0);
+    return result.stdout.toString();
+  };
+
+  describe("for new connections", () => {
+    before(setUp);
+    after(() => network?.close());
+
+    it("allows the own node in, and only DNS and neighbor discovery out", async () => {
+      const node = network.node(1);
+      node.kernel.apply(
+        addAddresses(
+          "lo",
+          DNS_ADDRESSES.map((ip) => `${ip}/${ip.includes(":") ? 128 : 32}`),
+        ),
+      );
+      await network.traffic.serve({ ...node, addresses: [...DNS_ADDRESSES, ...node.addresses] }, [53]);
+      await network.enforce([{ tasks: { name: "db" }, ingress: [], egress: [] }], all);
+      for (const { kernel } of [db, node])
+        kernel.enter(() => Bun.spawnSync(["ip", "-6", "neighbor", "flush", "nud", "reachable"]));
+      await check(
+        attemptsTo("own node", node, db, 80, "passes"),
+        attemptsTo("other node", network.node(2), db, 80, "refused"),
+        attemptsTo("DNS", db, { addresses: DNS_ADDRESSES }, 53, "passes"),
+        attemptsTo("port 53 of the node", db, node, 53, "refused"),
+        tcp("another port of the DNS addresses", db, { addresses: DNS_ADDRESSES }, TENANT_PORT, "refused"),
+      );
+    });
+
+    it("matches ICMP only with a rule without ports, and counts it with port 0", async () => {
+      const [address = ""] = db.addresses;
+      const rules = [{ from: [{ name: "web" }] }, { from: [{ name: "blog" }], ports: ["tcp", "udp"] }];
+      await network.enforce([{ tasks: { name: "db" }, ingress: rules }], all);
+      expect(db.addresses.map((each) => webs[1].ping(each))).to.deep.equal([true, true]);
+      expect(blogs[0].ping(address, undefined, 0.1)).to.equal(false);
+      const counted = network.denials(1).find(({ protocol }) => protocol === 1);
+      const key = { client: blogs[0].addresses[0], server: address, protocol: 1, port: 0 };
+      expect(counted).to.deep.equal({ outcome: "refused", direction: "ingress", ...key, packets: 1 });
+    });
+
+    it("closes link-local addresses only on a bridge with a selected task", async () => {
+      const linkLocal = retrySync(() => {
+        const found = [db, blogs[0]].map(({ kernel }) =>
+          kernel.addresses("eth0").find(({ scope }) => scope === "link"),
+        );
+        expect(found.map((each) => each?.tentative)).to.deep.equal([false, false]);
+        return `${found[0] && formatIp(found[0].address.ip)}%eth0`;
+      });
+      await network.enforce([{ tasks: { name: "absent" }, ingress: [], egress: [] }], all);
+      expect(blogs[0].ping(linkLocal)).to.equal(true);
+      for (const document of [CLOSE_DB, { tasks: { name: "blog" }, egress: [] }]) {
+        await network.enforce([document], all);
+        expect(blogs[0].ping(linkLocal, undefined, 0.1)).to.equal(false);
+      }
+    });
+
+    it("closes a container without an identity only where a policy could select it", async () => {
+      const [unknown, elsewhere] = [network.container(1, "open", 9), network.container(1, "other", 9)];
+      await network.enforce([], all);
+      await network.waitFor([unknown, elsewhere]);
+      await network.enforce([{ tasks: { name: "x", network: "open" }, ingress: [], egress: [] }], all);
+      await check(
+        ...webs.map((web) => tcp("to unknown", web, unknown, TENANT_PORT, "dropped")),
+        ...[...webs, network.node(1)].map((to) => tcp("from unknown", unknown, to, TENANT_PORT, "dropped")),
+        tcp("health check", network.node(1), unknown, TENANT_PORT, "passes"),
+        tcp("to another network", webs[1], elsewhere, TENANT_PORT, "passes"),
+        tcp("from another network", elsewhere, webs[1], TENANT_PORT, "passes"),
+      );
+      await network.enforce([{ mode: "audit", tasks: {}, ingress: [], egress: [] }], all);
+      await check(tcp("under an audit", unknown, db, TENANT_PORT, "passes"));
+    });
+
+    it("lets a client connect whose identity arrives after its first packet", async () => {
+      const others = all.filter((task) => task !== webs[1]);
+      await network.enforce([FROM_WEB], all, [2]);
+      await network.enforce([FROM_WEB], others, [1]);
+      const connecting = check(tcp("early client", webs[1], db, 80, "passes"));
+      const isDropped = (address: string) => network.denials(1).some(({ client }) => client === address);
+      await until(() => webs[1].addresses.every(isDropped), "the first packets");
+      const [{ change } = { change: undefined }] = await network.enforce([FROM_WEB], all, [1]);
+      await connecting;
+      expect(change?.addedChains).to.deep.equal([]);
+    });
+
+    it("judges the real client of a virtual IP and of a host port", async () => {
+      const closedWeb = network.task(2, "front", 1, { name: "web" });
+      const closedBlog = network.task(2, "front", 2, { name: "blog" });
+      const tasks = [...all, closedWeb, closedBlog];
+      await network.enforce([], tasks);
+      await network.waitFor([closedWeb, closedBlog]);
+      const planes = [1, 2].map((number) => openNftablesDataplane(network.node(number).kernel, systemClock));
+      const services = VIP.addresses.map((vip, at) => service(`tcp [${vip}]:80`, db.addresses.slice(at, at + 1)));
+      // The test cluster has no tunnel route to the IPv6 addresses of its nodes.
+      const node = { addresses: network.node(1).addresses.slice(0, 1) };
+      const paths = (from: Container, outcome: Outcome) => [
+        ...tcp("virtual IP", from, VIP, 80, outcome),
+        ...tcp("host port", from, node, HOST_PORT, outcome),
+      ];
+      try {
+        for (const plane of planes) {
+          plane.prepare();
+          plane.apply(planServices(plane.read(), services));
+        }
+        const ingress = [{ from: [{ name: "web" }, "nodes"], ports: ["tcp/sql"] }];
+        await network.enforce([{ tasks: { name: "db" }, ingress }], tasks);
+        await check(
+          ...[...webs, closedWeb, db, network.node(2)].map((from) => paths(from, "passes")),
+          ...[...blogs, closedBlog].map((from) => paths(from, "refused")),
+        );
+        const toDb = { tasks: { name: "web" }, egress: [{ to: [{ name: "db" }], ports: [`tcp/${TENANT_PORT}`] }] };
+        await network.enforce([toDb, { tasks: { name: "blog" }, egress: [{ to: ["nodes"] }] }], tasks);
+        await check(
+          ...webs.flatMap((from) => [paths(from, "passes"), tcp("the node", from, node, TENANT_PORT, "refused")]),
+          ...blogs.flatMap((from) => [paths(from, "refused"), tcp("the node", from, node, TENANT_PORT, "passes")]),
+        );
+      } finally {
+        for (const plane of planes) {
+          plane.remove();
+          plane.close();
+        }
+      }
+    });
+
+    it("does not mistake a masqueraded container of a local network for its node", async () => {
+      const bridged = network.addBridgeContainer(2);
+      const node = { addresses: network.node(1).addresses.slice(0, 1) };
+      const paths = (outcome: Outcome) => [
+        ...tcp("direct", bridged, db, TENANT_PORT, outcome),
+        ...tcp("host port", bridged, node, HOST_PORT, outcome),
+      ];
+      const fromNodes = { tasks: { name: "db" }, ingress: [{ from: ["nodes"] }] };
+      await network.enforce([fromNodes], all);
+      await check(paths("dropped"), tcp("the node", network.node(2), db, TENANT_PORT, "passes"));
+      await network.enforce([fromNodes, { tasks: { name: "db" }, ingress: [{ ports: ["tcp/sql"] }] }], all);
+      await check(paths("passes"), attemptsTo("another port", bridged, db, 80, "dropped"));
+    });
+
+    it("still refuses when a denial set is full", async () => {
+      await network.enforce([CLOSE_DB], all);
+      const socket = await blogs[0].kernel.enter(() => Bun.udpSocket({ hostname: "0.0.0.0" }));
+      for (let port = 1000; port < 1100 + DENIAL_SET_SIZE; port++) socket.send("x", port, db.addresses[0] ?? "");
+      socket.close();
+      const counted = network
+        .denials(1)
+        .filter(({ direction, server }) => direction === "ingress" && !server.includes(":"));
+      expect(counted.length).to.be.within(DENIAL_SET_SIZE - 10, DENIAL_SET_SIZE + 10);
+      const late = network.task(2, "open", 20, { name: "late" });
+      await network.enforce([CLOSE_DB], [...all, late]);
+      await network.waitFor([late]);
+      await check(attemptsTo("a client that is not counted", late, db, 80, "refused"));
+    });
+  });
+
+  describe("for open connections", () => {
+    let port = 2000;
+    beforeEach(setUp);
+    afterEach(() => network?.close());
+
+    /** Opens one connection for each client, address, protocol and end that is to send next. */
+    function converseAll(clients: readonly Container[], { kernel, addresses }: Container) {
+      const kinds = (["tcp", "udp"] as const).flatMap((protocol) =>
+        (["client", "server"] as const).map((sender) => ({ protocol, sender })),
+      );
+      const open = async (from: Container, address: string, { protocol, sender }: (typeof kinds)[number]) => {
+        const name = `${protocol} from ${from.addresses[0]} to ${address}, ${sender} first`;
+        const conversation: Conversation = await network.traffic.converse(protocol, from, {
+          kernel,
+          address,
+          port: port++,
+        });
+        return { name, protocol, sender, conversation };
+      };
+      return Promise.all(
+        clients.flatMap((from) => addresses.flatMap((address) => kinds.map((kind) => open(from, address, kind)))),
+      );
+    }
+    type Open = Awaited<ReturnType<typeof converseAll>>;
+
+    async function expectAlive(connections: Open): Promise<void> {
+      const checks = connections.map(async ({ name, sender, conversation }) => {
+        expect(await conversation.carries(sender, true), name).to.equal(true);
+        expect(await conversation.carries(sender === "client" ? "server" : "client", true), name).to.equal(true);
+      });
+      await Promise.all(checks);
+    }
+
+    async function expectEnded(connections: Open): Promise<void> {
+      const checks = connections.map(async ({ name, protocol, sender, conversation }) => {
+        expect(await conversation.carries(sender, false), name).to.equal(false);
+        if (protocol === "tcp") await until(() => conversation.isClosed(sender), `a reset of ${name}`);
+        expect(await conversation.carries(sender === "client" ? "server" : "client", false), name).to.equal(false);
+      });
+      await Promise.all(checks);
+    }
+
+    it("ends revoked connections whichever end sends next, and keeps the others", async () => {
+      const toAll = { tasks: { name: "db" }, egress: [{}] };
+      await network.enforce([toAll], all);
+      const [kept, revoked] = [await converseAll(webs, db), await converseAll(blogs, db)];
+      const outgoing = [...(await converseAll([db], webs[1])), ...(await converseAll([db], network.node(1)))];
+      await network.enforce([toAll, FROM_WEB], all);
+      await Promise.all([expectEnded(revoked), expectAlive([...kept, ...outgoing])]);
+      await network.enforce([{ ...toAll, egress: [] }, FROM_WEB], all);
+      await Promise.all([expectEnded(outgoing), expectAlive(kept)]);
+      const relabeled = webs.map((web) => ({ ...web, workload: { ...web.workload, name: "blog" } }));
+      await network.enforce([FROM_WEB], [db, ...relabeled]);
+      await expectEnded(kept);
+    });
+
+    it("resets both ends of a revoked connection to a host port", async () => {
+      await network.enforce([FROM_WEB], all);
+      const [address = "", via = ""] = [db.addresses[0], network.node(1).addresses[0]];
+      const connections: Open = [];
+      for (const from of webs) {
+        for (const sender of ["client", "server"] as const) {
+          const target = { kernel: db.kernel, address, port: port++ };
+          const redirect = `ip daddr ${via} tcp dport ${target.port} dnat ip to ${address}`;
+          const chain = (name: string, priority: number, rule: string) =>
+            `chain ${name} { type nat hook ${name} priority ${priority}; ${rule}; };`;
+          const masquerade = chain("postrouting", 99, "ct status dnat iif 0 masquerade");
+          nft(1, `table inet p${target.port} { ${chain("prerouting", -100, redirect)} ${masquerade} }`);
+          const conversation = await network.traffic.converse("tcp", from, target, { ...target, address: via });
+          connections.push({ name: `${from.addresses[0]}, ${sender} first`, protocol: "tcp", sender, conversation });
+        }
+      }
+      await network.enforce([CLOSE_DB], all);
+      await expectEnded(connections);
+    });
+
+    it("judges connections that are older than the first policy in the right direction", async () => {
+      const [kept, revoked] = [await converseAll(webs, db), await converseAll(blogs, db)];
+      const adopted = await runSliced(adoptBridgedConnections(network.node(1).kernel, ["m-open"]), systemClock);
+      expect(adopted).to.equal((kept.length + revoked.length) / 2);
+      await network.enforce([FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
+      await Promise.all([expectAlive(kept), expectEnded(revoked)]);
+    });
+
+    it("keeps connections and counts through a restart, and repairs foreign changes", async () => {
+      await network.enforce([FROM_WEB], all);
+      const kept = await converseAll(webs, db);
+      await check(attemptsTo("blog", blogs[1], db, 80, "refused"));
+      const list = () => nft(1, "--stateless", "--terse", "list", "table", "inet", POLICY_TABLE).split("\n").sort();
+      const [listing, counts] = [list(), network.denials(1).length];
+      network.restart(1);
+      await network.enforce([FROM_WEB], all);
+      expect([list(), network.denials(1).length]).to.deep.equal([listing, counts]);
+      const table = `inet ${POLICY_TABLE}`;
+      for (const damage of [
+        `flush map ${table} local_ingress4`,
+        `insert rule ${table} forward_ingress ip saddr { 10.0.0.0/8, 11.0.0.1 } accept`,
+        `add table ${table} { flags dormant; }`,
+        `flush table ${table}; delete set ${table} refused_egress4; add set ${table} refused_egress4 { type mark; }`,
+        `delete table ${table}`,
+      ]) {
+        expect(network.table(1).hasDrift()).to.equal(false);
+        nft(1, damage);
+        expect(network.table(1).hasDrift(), damage).to.equal(true);
+        await network.enforce([FROM_WEB], all);
+        expect(list(), damage).to.deep.equal(listing);
+        await check(attemptsTo(damage, blogs[1], db, 80, "refused"));
+      }
+      await expectAlive(kept);
+    });
+  });
+});

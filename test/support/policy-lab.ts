@@ -1,0 +1,117 @@
+import { readFileSync, writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "chai";
+import type { EnforcementBody, PolicyChangeBody } from "../../api/policies.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { type Attachment, attach, buildPluginConfigs, detach, type PortMapping } from "../../lab/runtime.ts";
+import { type Prefix, parseIp } from "../../lib/address.ts";
+import { conflistFileName } from "../../overlay/cni-config.ts";
+import { addressKey } from "../../policy/table/keys.ts";
+import { POLICY_TABLE } from "../../policy/table/objects.ts";
+import { ClusterLab } from "./cluster-lab.ts";
+import { Namespaces } from "./namespaces.ts";
+import { type Host, PolicyTraffic } from "./policy-traffic.ts";
+import { retry } from "./wait.ts";
+
+export interface LabContainer extends Host {
+  readonly node: number;
+  detach(): Promise<void>;
+}
+
+/** Two hosts with real agents. The containers are namespaces that the CNI plugin attaches and this process uses. */
+export class PolicyLab extends ClusterLab {
+  readonly traffic = new PolicyTraffic();
+  readonly #machine = openLinux();
+  readonly #closers: (() => void)[] = [];
+  readonly #hosts = new Map<number, Kernel>();
+  #namespaces: Namespaces | undefined;
+  #containers = 0;
+
+  host(number: number): Kernel {
+    const known = this.#hosts.get(number);
+    if (known !== undefined) return known;
+    const netns = this.#machine.openNetns(this.path(number, "netns"));
+    if (netns === undefined) throw new Error(`the lab has no host n${number}`);
+    const kernel = this.#machine.within(netns);
+    this.#hosts.set(number, kernel);
+    this.#closers.push(kernel.close.bind(kernel), netns.close.bind(netns));
+    return kernel;
+  }
+
+  /** Returns the address of a host's CNI bridge with the length of its subnet. */
+  gateway(number: number): Prefix {
+    const found = this.host(number).addresses("m-dcos").find(({ address }) => address.ip.family === 4);
+    if (found === undefined) throw new Error(`n${number} has no bridge`);
+    return found.address;
+  }
+
+  async attach(node: number, ips: readonly string[] = [], portMappings: PortMapping[] = []): Promise<LabContainer> {
+    this.#namespaces ??= new Namespaces(this.#machine, this.labs.root);
+    const containerId = `c${this.#containers++}`;
+    const { kernel, path } = this.#namespaces.open(containerId);
+    const file = this.path(node, `cni/${conflistFileName("dcos")}`);
+    const plugins = buildPluginConfigs(readFileSync(file, "utf8"), file, [], this.path(node, "cni.log")).map(
+      (plugin) => ({ ...plugin, ...pickSettings(file), runtimeConfig: { ips, portMappings } }),
+    );
+    const attachment: Attachment = { containerId, netns: path, ifname: "eth0", plugins };
+    const host = { kernel: this.host(node), bin: join(this.labs.root, "lab", "bin") };
+    const result = await attach(host, attachment);
+    const addresses = (result.ips ?? []).map(({ address }) => address.replace(/\/\d+$/, ""));
+    return { kernel, addresses, node, detach: () => detach(host, attachment) };
+  }
+
+  /** Replaces one task file on a host. */
+  setTasks(node: number, framework: string, tasks: readonly object[]): void {
+    writeFileSync(this.path(node, `tasks/${framework}.json`), JSON.stringify({ framework, tasks }));
+  }
+
+  async api<T>(node: number, path: string, body?: object): Promise<T> {
+    const post = body === undefined ? [] : ["--json", JSON.stringify(body)];
+    const command = ["curl", "--silent", "--fail-with-body", ...post, `http://127.0.0.1:62080${path}`];
+    const child = this.host(node).enter(() => Bun.spawn(command));
+    const text = await child.stdout.text();
+    expect(await child.exited, text).to.equal(0);
+    return JSON.parse(text) as T;
+  }
+
+  /** Replaces all policies, and waits until the hosts report that they enforce them. */
+  async enforce(documents: readonly unknown[], nodes = [1, 2]): Promise<void> {
+    const [node = 1] = nodes;
+    const { revision } = await this.api<PolicyChangeBody>(node, "/v1/policies", { apply: documents, prune: true });
+    await this.waitForRevision(revision, nodes);
+  }
+
+  waitForRevision(wanted?: string, nodes = [1, 2]): Promise<void> {
+    return retry(async () => {
+      const body = await this.api<EnforcementBody>(nodes[0] ?? 1, "/v1/policy/nodes");
+      const states = body.nodes.filter(({ name }) => nodes.some((number) => name === `n${number}`));
+      const expected = nodes.map(() => `enforcing ${wanted ?? body.revision}`);
+      expect(states.map(({ state, revision, problem }) => `${state} ${problem?.cause ?? revision}`)).to.deep.equal(expected);
+    });
+  }
+
+  hasTable(node: number): boolean {
+    return this.host(node).nftables.outline("inet", POLICY_TABLE) !== undefined;
+  }
+
+  /** Returns true if a host's rules have a workload for an IPv4 address. */
+  knows(node: number, address: string): boolean {
+    const elements = this.host(node).nftables.rawElements("inet", POLICY_TABLE, "known4") ?? [];
+    return elements.some(({ key }) => key === addressKey(parseIp(address)));
+  }
+
+  async close(): Promise<void> {
+    this.traffic.close();
+    this.#namespaces?.close();
+    for (const close of this.#closers) close();
+    this.#machine.close();
+    await this.labs.clear();
+  }
+}
+
+/** The lab's runtime replaces the agent's settings for the plugin, which include the network's guard. */
+function pickSettings(file: string): object {
+  const { plugins } = JSON.parse(readFileSync(file, "utf8")) as { plugins: [{ dcosNet?: object }] };
+  return { dcosNet: plugins[0].dcosNet };
+}
