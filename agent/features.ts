@@ -11,6 +11,7 @@ import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
 import type { Feature } from "./feature.ts";
+import { guardFeature } from "./guard/feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { hostMetadataFeature } from "./host-metadata/feature.ts";
 import { isolationFeature } from "./isolation/feature.ts";
@@ -42,6 +43,7 @@ export const FEATURES: readonly Feature[] = [
   isolationFeature,
   l4lbFeature,
   l7lbFeature,
+  guardFeature,
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,

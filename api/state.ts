@@ -110,6 +110,8 @@ export interface FeatureState {
   readonly migration: () => MigrationReport | undefined;
   /** Connection counts for the listeners of the agent process. */
   readonly listeners: () => readonly ListenerReport[];
+  /** The addresses whose VXLAN packets were recently dropped. */
+  readonly droppedTunnelSources?: () => readonly string[];
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */

@@ -391,6 +391,10 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.publishProblems(problems);
   }
 
+  publishTunnelSources(sources: readonly string[] | undefined): void {
+    this.#ownFacts.publishTunnelSources(sources);
+  }
+
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
   }

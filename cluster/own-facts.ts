@@ -11,6 +11,7 @@ export interface NodeInfo {
   readonly role: NodeBody["role"];
   /** Canonical addresses in order of preference. */
   readonly addresses: readonly string[];
+  readonly tunnelSources?: readonly string[];
   readonly wish: OverlayRequest;
   readonly allocated?: boolean;
   readonly versions: Readonly<Record<string, string>>;
@@ -46,6 +47,13 @@ export class OwnFacts {
   /** Publishes a change of the host's name or addresses. */
   publishHost(host: Pick<NodeInfo, "name" | "addresses">): void {
     this.#info = { ...this.#info, ...host };
+    this.#publishNode();
+  }
+
+  publishTunnelSources(sources: readonly string[] | undefined): void {
+    const { tunnelSources, ...info } = this.#info;
+    if (Bun.deepEquals(tunnelSources, sources)) return;
+    this.#info = { ...info, ...(sources && { tunnelSources: sources }) };
     this.#publishNode();
   }
 

@@ -134,6 +134,8 @@ export interface ClusterSource {
   publishProblems(problems: readonly NodeProblem[]): void;
   /** Replaces the metadata in this node's fact. */
   publishMetadata(metadata: NodeMetadata): void;
+  /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
+  publishTunnelSources(sources: readonly string[] | undefined): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */

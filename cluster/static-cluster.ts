@@ -190,6 +190,10 @@ export class StaticCluster implements ClusterSource {
   /** A static cluster has no peers to notify. */
   publishProblems(): void {}
 
+  publishTunnelSources(sources: readonly string[] | undefined): void {
+    this.#ownFacts.publishTunnelSources(sources);
+  }
+
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
   }

@@ -1,4 +1,5 @@
 import type { Prefix } from "../lib/address.ts";
+import type { NetworkGuard } from "../lib/network-guard.ts";
 import type { Parser } from "../lib/shape.ts";
 import { parseArguments } from "./arguments.ts";
 import {
@@ -10,6 +11,7 @@ import {
   asPrefix,
   asText,
   type ConfigObject,
+  child,
   field,
   optional,
   readList,
@@ -52,6 +54,8 @@ export interface BridgeConfig {
   readonly ipam: { readonly type: string; readonly section: ConfigObject } | undefined;
   /** Overrides the IPAM plugin's DNS settings if any key is present, even with an empty list. */
   readonly dns: ResultDns | undefined;
+  /** dcos-net extension: set by the agent for overlays that are isolated, closed or under policy. */
+  readonly guard?: NetworkGuard;
 }
 
 const asMtu = asInteger(0, 65535);
@@ -67,6 +71,7 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
   optional(config, "ipMasqBackend", asKeyword(["iptables", "nftables"]));
   const isDefaultGateway = flag("isDefaultGateway");
   const mac = request.mac ?? parseMac(parseArguments(args, ["MAC", "IP", "GATEWAY"]).get("MAC"));
+  const guard = readGuard(config);
   const parsed: BridgeConfig = {
     bridge,
     isGateway: isDefaultGateway || flag("isGateway"),
@@ -87,9 +92,20 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
     mac,
     ipam: readIpam(config),
     dns: readDns(config),
+    ...(guard && { guard }),
   };
   rejectConflictingOptions(parsed);
   return parsed;
+}
+
+export function readGuard(config: ConfigObject): NetworkGuard | undefined {
+  const section = optional(child(config, "dcosNet"), "guard", asObject);
+  if (section === undefined) return undefined;
+  return {
+    tables: readList(section, "tables", asText),
+    bindAddresses: optional(section, "bindAddresses", asFlag) ?? false,
+    bridgeNetfilter: optional(section, "bridgeNetfilter", asFlag) ?? false,
+  };
 }
 
 function rejectConflictingOptions(config: BridgeConfig): void {

@@ -1,3 +1,4 @@
+import { buildBindingEntry } from "../firewall/address-binding.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, gcFirewall, removeFirewall } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
@@ -21,7 +22,7 @@ export interface FirewallRequest {
   readonly result: Result;
 }
 
-/** Installs the requested masquerading, host ports and MAC spoofing protection in one transaction. */
+/** Installs the requested masquerading, host ports and spoofing protection in one transaction. */
 export function addAttachmentFirewall(host: Host, request: FirewallRequest): void {
   const entries = buildFirewallEntries(request);
   if (entries.length === 0) return;
@@ -62,8 +63,11 @@ function buildFirewallEntries({ attachment, config, ports, result }: FirewallReq
   const entries = buildHostPortEntries({ owner, addresses, mappings: ports, ...DEFAULT_NAT_OPTIONS });
   if (config.ipMasq) entries.push(...buildMasqueradeEntries({ owner, addresses, excludes: config.ipMasqExclude }));
   const [, port, containerInterface] = result.interfaces;
-  if (config.macspoofchk && port !== undefined && containerInterface?.mac !== undefined) {
-    entries.push(buildMacSpoofEntry(owner, port.name, containerInterface.mac));
+  if (port === undefined || containerInterface?.mac === undefined) return entries;
+  if (config.macspoofchk) entries.push(buildMacSpoofEntry(owner, port.name, containerInterface.mac));
+  if (config.guard?.bindAddresses === true) {
+    const ips = addresses.map(({ ip }) => ip);
+    entries.push(buildBindingEntry(owner, port.name, containerInterface.mac, ips));
   }
   return entries;
 }

@@ -59,10 +59,11 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
   const lock = lockAttachment(host.files, call);
   const container = host.kernel().within(netns);
   try {
+    if (config.guard !== undefined) loadRare().awaitGuard(call, host, config.guard, config.bridge);
     const result = attach(call, host, container, config, undo, named);
     applyBandwidthLimit?.(host.kernel(), container, result);
     const request: FirewallRequest = { attachment: call, config, ports, result };
-    if (ports.length > 0 || config.ipMasq || config.macspoofchk) {
+    if (ports.length > 0 || config.ipMasq || config.macspoofchk || config.guard?.bindAddresses) {
       undo.push(() => loadRare().removeAttachmentFirewall(host, call));
       loadRare().addAttachmentFirewall(host, request);
     }
@@ -97,6 +98,7 @@ function attach(
   const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
   const earlyAllocation = allocatesAfterLink ? undefined : allocate();
   const bridge = ensureBridge(kernel, config);
+  if (config.guard !== undefined) loadRare().ensureBridgeNetfilter(kernel, config.guard, config.bridge);
   if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
@@ -237,6 +239,7 @@ function status(call: Call, host: Host): void {
   const config = readConfig(call);
   // Querying any table verifies that nftables works.
   if (config.ipMasq) host.kernel().nftables.chains("ip", "dcos_masquerade");
+  if (config.guard !== undefined) loadRare().awaitGuard(call, host, config.guard, config.bridge, 0);
   const link = host.kernel().link(config.bridge);
   if (link !== undefined && link.kind !== "bridge") ensureBridge(host.kernel(), config);
   if (config.ipam !== undefined) ipamStatus(call, host, config.ipam.type);

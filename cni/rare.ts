@@ -2,6 +2,7 @@
  * Code that a basic bridge ADD or DEL does not need, bundled as one lazily loaded chunk. Loading costs about 1 µs per
  * function and 50 µs per chunk.
  */
+export { ensureBridgeNetfilter } from "../firewall/guard.ts";
 export { removeLegacyMasquerade } from "../firewall/legacy-rules.ts";
 export { collectGarbage } from "../ipam/gc.ts";
 export { computeUsage } from "../ipam/usage.ts";
@@ -11,6 +12,7 @@ export { addAttachmentFirewall, removeAttachmentFirewall } from "./bridge-firewa
 export { gcBridge } from "./bridge-gc.ts";
 export { ensureVlanGateway } from "./bridge-vlan.ts";
 export { delegate, delegateAdd } from "./delegate.ts";
+export { awaitGuard } from "./guard.ts";
 export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";
 export { removeIptablesMappings, removeNftMappings } from "./mesos-host-ports.ts";

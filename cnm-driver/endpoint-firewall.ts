@@ -1,3 +1,4 @@
+import { ADDRESS_BINDING, buildBindingEntry } from "../firewall/address-binding.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
 import { addFirewall, checkFirewall, removeFirewall, type TableCache } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
@@ -9,7 +10,9 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import { hostVethName } from "./endpoint-link.ts";
 import { leaseNetwork } from "./lease.ts";
+import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
 /** The inputs for an endpoint's firewall entries. Traffic to `overlayRanges` is exempt from masquerading. */
@@ -17,9 +20,20 @@ export interface EndpointFirewallSpec {
   readonly network: NetworkRecord;
   readonly endpoint: EndpointRecord;
   readonly overlayRanges: readonly Prefix[];
+  /** Also binds the endpoint's addresses to its bridge port. */
+  readonly bindsAddresses?: boolean;
 }
 
-const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6]];
+const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], ADDRESS_BINDING];
+
+export function buildFirewallSpec(
+  network: NetworkRecord,
+  endpoint: EndpointRecord,
+  { overlayRanges, guard, bridge }: DockerOverlay,
+): EndpointFirewallSpec {
+  const bindsAddresses = guard?.bindAddresses === true && network.bridge === bridge;
+  return { network, endpoint, overlayRanges, bindsAddresses };
+}
 
 /** Replaces a joined endpoint's masquerading and host ports. Throws `conflict` if another container holds a port. */
 export function addEndpointFirewall(kernel: Kernel, files: Files, spec: EndpointFirewallSpec): void {
@@ -43,7 +57,7 @@ export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec, 
   }
 }
 
-/** Removes the endpoint's masquerading and host ports. */
+/** Removes the endpoint's masquerading, host ports and address binding. */
 export function removeEndpointFirewall(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
   flushUdpFlows(kernel, removeFirewall(kernel, files, TABLES, firewallOwner(overlay, endpoint)));
 }
@@ -58,8 +72,17 @@ function firewallOwner(overlay: string, endpoint: string): Owner {
   return { network: leaseNetwork(overlay, 4), containerId: endpoint, ifname: "docker" };
 }
 
-function buildFirewallEntries({ network, endpoint, overlayRanges }: EndpointFirewallSpec): FirewallEntry[] {
-  if (!endpoint.joined || network.internal) return [];
+function buildFirewallEntries(spec: EndpointFirewallSpec): FirewallEntry[] {
+  const { network, endpoint, bindsAddresses } = spec;
+  if (!endpoint.joined) return [];
+  const entries = network.internal ? [] : buildNatEntries(spec);
+  if (bindsAddresses !== true) return entries;
+  const owner = firewallOwner(network.overlay, endpoint.id);
+  const addresses = endpoint.addresses.map((address) => parsePrefix(address).ip);
+  return [...entries, buildBindingEntry(owner, hostVethName(endpoint.id), endpoint.mac, addresses)];
+}
+
+function buildNatEntries({ network, endpoint, overlayRanges }: EndpointFirewallSpec): FirewallEntry[] {
   const owner = firewallOwner(network.overlay, endpoint.id);
   const addresses = endpoint.addresses.map(parsePrefix);
   const mappings = endpoint.ports.map(({ protocol, hostPort, containerPort, hostIp }) => ({

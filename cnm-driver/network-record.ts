@@ -84,10 +84,11 @@ export function buildNetworkRecord(
 
 /** The packet filter recognizes a closed network by its bridge's name, so another bridge would not be filtered. */
 export function checkClosedBridge(overlay: DockerOverlay, bridge: string | undefined): void {
-  if (overlay.closed !== true || bridge === undefined || bridge === overlay.bridge) return;
+  const isGuarded = overlay.closed === true || overlay.guard?.bindAddresses === true;
+  if (!isGuarded || bridge === undefined || bridge === overlay.bridge) return;
   throw new NetError("invalid", {
     tried: `use bridge ${bridge} for overlay ${overlay.name}`,
-    said: `a closed network must use its own bridge, ${overlay.bridge}`,
+    said: `a ${overlay.closed === true ? "closed network" : "network with isolation or policies"} must use its own bridge, ${overlay.bridge}`,
     remedy: "omit com.docker.network.bridge.name",
   });
 }

@@ -1,4 +1,5 @@
 import type { ConfigObject } from "../cni/config.ts";
+import { ensureBridgeNetfilter } from "../firewall/guard.ts";
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
@@ -13,9 +14,10 @@ import {
   toFlatField,
 } from "./binding.ts";
 import { ensureBridge, removeBridge } from "./bridge.ts";
-import { addEndpointFirewall, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
+import { addEndpointFirewall, buildFirewallSpec, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields } from "./endpoint-routes.ts";
+import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
@@ -221,8 +223,10 @@ export class NetworkDriver {
   }
 
   async join(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
-    const { store, kernel, files, sandboxes } = this.#dependencies;
+    const { store, kernel, files, clock, sandboxes } = this.#dependencies;
     const request = readEndpointRequest(body);
+    const awaited = resolveOverlay(overlays, this.#requireNetwork(request));
+    if (awaited.guard !== undefined) await awaitGuard(kernel, clock, awaited);
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
     const overlay = resolveOverlay(overlays, network);
@@ -236,7 +240,8 @@ export class NetworkDriver {
     const joined = { ...joining, routes: routes.map(({ destination }) => destination) };
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
-    addEndpointFirewall(kernel, files, { network, endpoint: joined, overlayRanges: overlay.overlayRanges });
+    addEndpointFirewall(kernel, files, buildFirewallSpec(network, joined, overlay));
+    if (overlay.guard !== undefined) ensureBridgeNetfilter(kernel, overlay.guard, network.bridge);
     await sandboxes.joined(network, joined);
     return {
       InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },

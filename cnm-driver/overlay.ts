@@ -1,6 +1,7 @@
 import { formatPrefix, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { truncateList } from "../lib/log.ts";
+import type { NetworkGuard } from "../lib/network-guard.ts";
 import type { NetworkRecord } from "./record.ts";
 
 /** The standard Ethernet MTU. */
@@ -22,6 +23,7 @@ export interface DockerOverlay {
   readonly overlayRanges: readonly Prefix[];
   readonly closed?: boolean;
   readonly internal?: boolean;
+  readonly guard?: NetworkGuard;
   /** The Compose project that creates the overlay's Docker networks instead of the agent. */
   readonly project?: string;
 }

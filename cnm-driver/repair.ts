@@ -1,12 +1,17 @@
 import type { TableCache } from "../firewall/firewall.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
-import { formatPrefix, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { formatPrefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
-import { addEndpointFirewall, hasEndpointFirewall } from "./endpoint-firewall.ts";
+import {
+  addEndpointFirewall,
+  buildFirewallSpec,
+  type EndpointFirewallSpec,
+  hasEndpointFirewall,
+} from "./endpoint-firewall.ts";
 import { ensurePair, hasPair, hostVethName, isAttached } from "./endpoint-link.ts";
 import { buildBridgeSpec } from "./network.ts";
 import { type DockerOverlay, hasLostOverlay, resolveOverlay } from "./overlay.ts";
@@ -91,28 +96,21 @@ export class Repairer {
     { links, tables }: PassState,
   ): void {
     const { kernel, log } = this.#dependencies;
-    const { mtu, overlayRanges } = resolveOverlay(overlays, network);
+    const overlay = resolveOverlay(overlays, network);
     const { bridge, isolated } = network;
     const isInSync = isAttached(endpoint.id, links.get(hostVethName(endpoint.id)), links.get(bridge));
     // A missing veth pair means that the container is gone, so do not recreate it.
     if (!isInSync && !hasPair(kernel, endpoint.id)) return;
-    const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? mtu, isolated };
+    const spec = { endpoint: endpoint.id, bridge, mac: endpoint.mac, mtu: network.mtu ?? overlay.mtu, isolated };
     const linkRepaired = !isInSync && ensurePair(kernel, spec);
-    const firewallRepaired = this.#repairFirewall(network, endpoint, overlayRanges, rangesChanged, tables);
+    const firewallRepaired = this.#repairFirewall(buildFirewallSpec(network, endpoint, overlay), rangesChanged, tables);
     if (linkRepaired || firewallRepaired)
       log.warn("Docker endpoint repaired", { endpoint: endpoint.id.slice(0, 12), bridge });
   }
 
   /** Restores or updates the endpoint's firewall entries. Returns true if an entry was missing. */
-  #repairFirewall(
-    network: NetworkRecord,
-    endpoint: EndpointRecord,
-    overlayRanges: readonly Prefix[],
-    rangesChanged: boolean,
-    tables: TableCache,
-  ): boolean {
+  #repairFirewall(spec: EndpointFirewallSpec, rangesChanged: boolean, tables: TableCache): boolean {
     const { kernel, files } = this.#dependencies;
-    const spec = { network, endpoint, overlayRanges };
     const missing = !hasEndpointFirewall(kernel, spec, tables);
     if (missing) tables.clear();
     if (missing || rangesChanged) addEndpointFirewall(kernel, files, spec);

@@ -96,7 +96,7 @@ export function removeFirewall(
   tables: readonly FirewallTable[],
   owner: Owner,
 ): OwnedElement[] {
-  return removeWhere(kernel, files, tables, belongsTo(owner));
+  return removeFirewallWhere(kernel, files, tables, belongsTo(owner));
 }
 
 /** Removes and returns the elements on `network` whose owner is not in `valid`. */
@@ -107,7 +107,7 @@ export function gcFirewall(
   network: string,
   valid: readonly Omit<Owner, "network">[],
 ): OwnedElement[] {
-  return removeWhere(kernel, files, tables, staleOwnerFilter(network, valid));
+  return removeFirewallWhere(kernel, files, tables, staleOwnerFilter(network, valid));
 }
 
 /** The contents of the tables that have been read, for checking many containers. Clear it after any change. */
@@ -229,7 +229,7 @@ function endsWith(key: readonly string[], suffix: readonly string[]): boolean {
  * Removes the records and elements that match `isGone`. The records go first. If an interrupted call left a record
  * without its elements, the agent would restore the removed rules.
  */
-function removeWhere(
+export function removeFirewallWhere(
   kernel: Kernel,
   files: Files,
   tables: readonly FirewallTable[],

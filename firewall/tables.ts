@@ -1,3 +1,4 @@
+import { ADDRESS_BINDING } from "./address-binding.ts";
 import type { FirewallTable } from "./commands.ts";
 import { MAC_SPOOF } from "./macspoof.ts";
 import { MASQUERADE } from "./masquerade.ts";
@@ -10,4 +11,5 @@ export const CONTAINER_TABLES: readonly FirewallTable[] = [
   HOST_PORTS[4],
   HOST_PORTS[6],
   MAC_SPOOF,
+  ADDRESS_BINDING,
 ];

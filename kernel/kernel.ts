@@ -76,9 +76,11 @@ export interface Link {
     | undefined;
   /**
    * Set for bridges. `active` means that a port is operational (IF_OPER_UP). A new bridge is `running` even without
-   * ports.
+   * ports. For `callsNetfilter`, see {@link LinkChanges}.
    */
-  readonly bridge: { readonly vlanFiltering: boolean; readonly active: boolean } | undefined;
+  readonly bridge:
+    | { readonly vlanFiltering: boolean; readonly active: boolean; readonly callsNetfilter?: true }
+    | undefined;
   readonly bridgePort:
     | { readonly hairpin: boolean; readonly isolated: boolean; readonly forwarding: boolean }
     | undefined;
@@ -100,6 +102,8 @@ export interface LinkChanges {
    * set, even to the same value.
    */
   readonly arpNotify?: boolean;
+  /** Passes a bridge's IPv4 and IPv6 frames through the IP firewall, regardless of the sysctls. Needs br_netfilter. */
+  readonly callsNetfilter?: boolean;
 }
 
 /** Settings of a bridge port. */

@@ -1,6 +1,7 @@
+import { hasErrno } from "../lib/error.ts";
 import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
-import type { Netns } from "./kernel.ts";
-import { encodeLinkGet, type OpenNetns } from "./link.ts";
+import type { Mac, Netns } from "./kernel.ts";
+import { decodeLink, encodeLinkGet, type OpenNetns } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
@@ -19,10 +20,6 @@ const HEADER = 4;
 export function isPeerInNetns(index: number, netns: Netns): boolean {
   const socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "find the namespace of a link's peer";
-  const createU32Decoder = (header: number, type: number) => (message: Message) => {
-    const bytes = readAttributes(message.payload, header).get(type);
-    return bytes === undefined ? undefined : readU32(bytes);
-  };
   try {
     const peerNsid = socket.get(
       { message: encodeLinkGet(index), tried },
@@ -35,4 +32,30 @@ export function isPeerInNetns(index: number, netns: Netns): boolean {
   } finally {
     socket.close();
   }
+}
+
+/** Returns the MAC address of a veth's peer in any namespace, or undefined if the pair is gone. */
+export function readPeerMac(index: number): Mac | undefined {
+  const socket = Netlink.open(NETLINK_ROUTE);
+  const tried = () => "read the MAC address of a link's peer";
+  try {
+    const { peer, nsid } = socket.get({ message: encodeLinkGet(index), tried }, (message) => ({
+      peer: decodeLink(message).peer ?? index,
+      nsid: createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID)(message),
+    }));
+    return socket.get({ message: encodeLinkGet(peer, nsid), tried }, decodeLink).mac;
+  } catch (error) {
+    // EINVAL means that the peer's namespace is being deleted.
+    if (hasErrno(error, "ENODEV") || hasErrno(error, "EINVAL")) return undefined;
+    throw error;
+  } finally {
+    socket.close();
+  }
+}
+
+function createU32Decoder(header: number, type: number): (message: Message) => number | undefined {
+  return (message) => {
+    const bytes = readAttributes(message.payload, header).get(type);
+    return bytes === undefined ? undefined : readU32(bytes);
+  };
 }

@@ -26,11 +26,15 @@ const IPV4_DEVCONF_ARP_NOTIFY = 22;
 const AF_INET = 2;
 const IFLA_NET_NS_FD = 28;
 const IFLA_EXT_MASK = 29;
+const IFLA_TARGET_NETNSID = 46;
 const IFLA_INFO_KIND = 1;
 const IFLA_INFO_DATA = 2;
 const IFLA_INFO_SLAVE_KIND = 4;
 const IFLA_INFO_SLAVE_DATA = 5;
 const IFLA_BR_VLAN_FILTERING = 7;
+const IFLA_BR_NF_CALL_IPTABLES = 36;
+const IFLA_BR_NF_CALL_IP6TABLES = 37;
+const NF_CALL_ATTRIBUTES = [IFLA_BR_NF_CALL_IPTABLES, IFLA_BR_NF_CALL_IP6TABLES];
 const IFLA_BRPORT_STATE = 1;
 const IFLA_BRPORT_MODE = 4;
 const IFLA_BRPORT_ISOLATED = 33;
@@ -116,7 +120,17 @@ export function encodeLinkSet(index: number, changes: LinkChanges, master: numbe
   if (changes.alias !== undefined) writer.attribute(IFLA_IFALIAS, encodeAlias(changes.alias));
   if (changes.arpNotify !== undefined) writeInetSetting(writer, IPV4_DEVCONF_ARP_NOTIFY, changes.arpNotify ? 1 : 0);
   if (changes.netns !== undefined) writer.attributeU32(IFLA_NET_NS_FD, descriptorOf(changes.netns));
+  if (changes.callsNetfilter !== undefined) writeNetfilterCalls(writer, changes.callsNetfilter);
   return writer.finish();
+}
+
+function writeNetfilterCalls(writer: MessageWriter, isEnabled: boolean): void {
+  writer.nest(IFLA_LINKINFO, (info) => {
+    info.attributeText(IFLA_INFO_KIND, "bridge");
+    info.nest(IFLA_INFO_DATA, (data) => {
+      for (const type of NF_CALL_ATTRIBUTES) data.attributeU8(type, isEnabled ? 1 : 0);
+    });
+  });
 }
 
 /** Omits the NUL terminator, which would count against the 255-byte limit (IFALIASZ). */
@@ -155,10 +169,11 @@ export function encodeLinkDelete(link: number | string): Uint8Array {
   return writeLinkSelector(new MessageWriter(RTM_DELLINK, NLM_F_REQUEST), link).finish();
 }
 
-/** Encodes `ip link show` for one link. */
-export function encodeLinkGet(link: number | string): Uint8Array {
-  const writer = new MessageWriter(RTM_GETLINK, NLM_F_REQUEST);
-  return writeLinkSelector(writer, link).attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS).finish();
+/** Encodes `ip link show` for one link. `nsid` selects another namespace by its local ID (Linux 4.15). */
+export function encodeLinkGet(link: number | string, nsid?: number): Uint8Array {
+  const writer = writeLinkSelector(new MessageWriter(RTM_GETLINK, NLM_F_REQUEST), link);
+  if (nsid !== undefined) writer.attributeU32(IFLA_TARGET_NETNSID, nsid);
+  return writer.attributeU32(IFLA_EXT_MASK, RTEXT_FILTER_SKIP_STATS).finish();
 }
 
 /** Encodes `ip link show` for all links. */
@@ -184,7 +199,7 @@ const LINK_ATTRIBUTES = [
   IFLA_IFALIAS,
 ];
 const INFO_ATTRIBUTES = [IFLA_INFO_KIND, IFLA_INFO_DATA, IFLA_INFO_SLAVE_KIND, IFLA_INFO_SLAVE_DATA];
-const BRIDGE_ATTRIBUTES = [IFLA_BR_VLAN_FILTERING];
+const BRIDGE_ATTRIBUTES = [IFLA_BR_VLAN_FILTERING, ...NF_CALL_ATTRIBUTES];
 const PORT_ATTRIBUTES = [IFLA_BRPORT_MODE, IFLA_BRPORT_ISOLATED, IFLA_BRPORT_STATE];
 
 /** Decodes an RTM_NEWLINK message. */
@@ -209,20 +224,20 @@ export function decodeLink({ payload }: Message): Link {
     peer: optionalNumber(attributes.get(IFLA_LINK), readU32),
     vxlan: kind === "vxlan" ? decodeVxlan(readNested(info, IFLA_INFO_DATA)) : undefined,
     bridge:
-      kind === "bridge"
-        ? {
-            vlanFiltering:
-              optionalNumber(
-                readNested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES).get(IFLA_BR_VLAN_FILTERING),
-                readU8,
-              ) === 1,
-            active: operState === IF_OPER_UP,
-          }
-        : undefined,
+      kind === "bridge" ? decodeBridge(readNested(info, IFLA_INFO_DATA, BRIDGE_ATTRIBUTES), operState) : undefined,
     bridgePort:
       optionalString(info.get(IFLA_INFO_SLAVE_KIND)) === "bridge"
         ? decodePort(readNested(info, IFLA_INFO_SLAVE_DATA, PORT_ATTRIBUTES))
         : undefined,
+  };
+}
+
+function decodeBridge(data: Attributes, operState: number): NonNullable<Link["bridge"]> {
+  const isSet = (type: number) => optionalNumber(data.get(type), readU8) === 1;
+  return {
+    vlanFiltering: isSet(IFLA_BR_VLAN_FILTERING),
+    active: operState === IF_OPER_UP,
+    ...(NF_CALL_ATTRIBUTES.every(isSet) && { callsNetfilter: true }),
   };
 }
 

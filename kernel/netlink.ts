@@ -134,6 +134,11 @@ export class Netlink {
   /** Opens a socket in the current namespace and subscribes to the multicast `groups` bit mask. */
   static open(family: number, groups = 0): Netlink {
     const descriptor = systemCall("open a netlink socket", "socket", AF_NETLINK, SOCK_RAW | SOCK_CLOEXEC, family);
+    return Netlink.adopt(descriptor, family, groups);
+  }
+
+  /** Like {@link open}, for an existing socket. Takes ownership of the descriptor. */
+  static adopt(descriptor: number, family: number, groups = 0): Netlink {
     // Older kernels reject these options. Their errors then have no text, and echo the whole request.
     enableOption(descriptor, NETLINK_EXT_ACK);
     enableOption(descriptor, NETLINK_CAP_ACK);

@@ -1,5 +1,11 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
+import {
+  createProtectedTable,
+  hasTableOrCopy,
+  type ProtectedTable,
+  removeTable,
+} from "../kernel/nft/protected-table.ts";
+import { createTableReader } from "../kernel/nft/table-reader.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
@@ -7,6 +13,8 @@ import type { Cluster } from "./cluster.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
+import { buildReadyCommands } from "./guard/ready.ts";
+import { computeGuards, type GuardRequest, listFencedOverlays, withGuards } from "./guard/request.ts";
 import { occupiedRouteConflict } from "./host-routes.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
@@ -32,6 +40,10 @@ export interface OverlayOptions {
   readonly scope?: () => OverlayScope;
   /** The elements of the isolation table that change with the tasks. By default, no service is shared. */
   readonly serviceSets?: ServiceSets;
+  /** Returns the guards that other features need. */
+  readonly guards?: () => readonly GuardRequest[];
+  /** Returns true if other programs must not be able to change the isolation table. False by default. */
+  readonly protectsTable?: () => boolean;
 }
 
 /** The result of one reconciliation pass. */
@@ -63,6 +75,11 @@ export interface OverlayReconciler {
    * false before the first pass.
    */
   hasDrift(): boolean;
+  /**
+   * Turns a protected isolation table into a plain one. Call this before the process exits: the protection ends anyway,
+   * and neither earlier releases nor nft 1.0.6 can handle the table's flags.
+   */
+  releaseTable(): void;
 }
 
 export function createOverlayReconciler(options: OverlayOptions): OverlayReconciler {
@@ -89,6 +106,9 @@ class Reconciler implements OverlayReconciler {
    */
   #lastApplied: DesiredState | undefined;
   readonly #listIsolationTable: () => string | undefined;
+  readonly #table: ProtectedTable;
+  /** The value of `protectsTable` when the table was last replaced. */
+  #protectedTable: boolean | undefined;
   readonly #cniFiles = memoLast(generateCniFiles);
 
   constructor(options: OverlayOptions) {
@@ -96,6 +116,12 @@ class Reconciler implements OverlayReconciler {
     const listTable = createTableReader(options.kernel, ISOLATION_TABLE);
     const omitElements = memoLast(omitServiceSets);
     this.#listIsolationTable = () => omitElements(listTable());
+    this.#table = createProtectedTable(options.kernel.nftables, ISOLATION_TABLE, () => this.#protectedTable === true);
+  }
+
+  releaseTable(): void {
+    const commands = this.#isolation?.commands ?? "";
+    if (commands !== "" && this.#table.isProtected()) this.#table.release(this.#withServices(commands.split("\n")));
   }
 
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
@@ -159,9 +185,11 @@ class Reconciler implements OverlayReconciler {
     const input = collectDesiredStateInput(cluster, name, hostNetwork);
     const { nodes: narrow, text } = this.#readPathMtus();
     const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope]);
+    const requests = this.#options.guards?.() ?? [];
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      this.#desiredCache = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow, scope }) };
+      const desired = addGuards(computeDesiredState({ ...input, narrow, scope }), cluster, requests);
+      this.#desiredCache = { key, narrow: text, cluster, desired };
     }
     return this.#desiredCache.desired;
   }
@@ -183,9 +211,10 @@ class Reconciler implements OverlayReconciler {
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     if (desired.scope.isTunnelOnly) return "absent";
     const wanted = desired.isolation.join("\n");
-    if (wanted === "") return hasTable(this.#options.kernel, ISOLATION_TABLE) ? "differs" : "absent";
+    if (wanted === "") return hasTableOrCopy(this.#options.kernel.nftables, ISOLATION_TABLE) ? "differs" : "absent";
     // A listing is expensive with hundreds of overlays, and cannot match if the commands have changed.
-    if (this.#isolation?.commands !== wanted) return "differs";
+    if (this.#isolation?.commands !== wanted || this.#protectedTable !== this.#options.protectsTable?.())
+      return "differs";
     try {
       const listing = this.#listIsolationTable();
       if (listing === undefined) return "absent";
@@ -232,18 +261,24 @@ class Reconciler implements OverlayReconciler {
 
   #isolate(plan: Plan, desired: DesiredState): void {
     const { kernel, serviceSets } = this.#options;
-    const isNeeded = desired.isolation.length > 0;
-    if (!isNeeded) serviceSets?.clear();
-    if (plan.isolation.length > 0) {
-      const elements = isNeeded ? serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) : undefined;
-      kernel.nftables.run([...plan.isolation, ...(elements ?? [])]);
-    }
+    if (desired.isolation.length === 0) serviceSets?.clear();
     const commands = desired.isolation.join("\n");
+    if (plan.isolation.length > 0) {
+      // If the replacement fails, the next pass must not mistake the table for being in sync.
+      this.#isolation = undefined;
+      this.#protectedTable = this.#options.protectsTable?.();
+      if (commands === "") removeTable(kernel.nftables, ISOLATION_TABLE);
+      else this.#table.replace(this.#withServices(plan.isolation));
+    }
     if (plan.isolation.length === 0 && this.#isolation?.commands === commands) return;
     this.#isolation = {
       commands,
       listing: commands === "" ? undefined : this.#listIsolationTable(),
     };
+  }
+
+  #withServices(commands: readonly string[]): string[] {
+    return [...commands, ...(this.#options.serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) ?? [])];
   }
 
   #updateMetrics(cluster: Cluster, desired: DesiredState, plan: Plan, failures: readonly FailedStep[]): void {
@@ -259,6 +294,14 @@ class Reconciler implements OverlayReconciler {
     metrics.overlays = desired.networks.length;
     metrics.mtu = desired.mtu.mtu;
   }
+}
+
+/** Makes new containers wait for the tables that their network needs, and lets the isolation table end that wait. */
+function addGuards(desired: DesiredState, { overlays }: Cluster, requests: readonly GuardRequest[]): DesiredState {
+  const guards = computeGuards(overlays, requests);
+  if (guards.size === 0 || desired.scope.isTunnelOnly) return desired;
+  const ready = desired.isolation.length === 0 ? [] : buildReadyCommands(ISOLATION_TABLE, listFencedOverlays(overlays));
+  return { ...desired, networks: withGuards(desired.networks, guards), isolation: [...desired.isolation, ...ready] };
 }
 
 /** Drops all deletions from a plan. `hasIsolation` is true if the isolation table is needed. */

@@ -1,4 +1,5 @@
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
+import type { NetworkGuard } from "../lib/network-guard.ts";
 
 /** The parameters for attaching local containers to an overlay. */
 export interface LocalNetwork {
@@ -14,6 +15,7 @@ export interface LocalNetwork {
   readonly isDockerOnly?: true;
   /** Set for a closed network. An internal network is also closed. */
   readonly access?: "closed" | "internal";
+  readonly guard?: NetworkGuard;
 }
 
 /** The node's services that containers use. */
@@ -69,7 +71,8 @@ export function generateCniFiles(
     const plugin = buildPluginConfig(network, dataDir, services?.ranges ?? []);
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
     const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
-    files.set(`${network.name}.conf`, formatJson({ name: network.name, ...mesosPlugin, ...OWNERSHIP_MARKER }));
+    const dcosNet = { ...OWNERSHIP_MARKER.dcosNet, ...plugin.dcosNet };
+    files.set(`${network.name}.conf`, formatJson({ name: network.name, ...mesosPlugin, dcosNet }));
     // Disable GC: runtimes share this network and would collect each other's containers.
     files.set(
       conflistFileName(network.name),
@@ -84,10 +87,13 @@ export function generateCniFiles(
   return files;
 }
 
-function buildNameSettings({ access }: LocalNetwork, { recordDirectory: directory, nameservers }: ContainerServices) {
+function buildNameSettings(
+  { access, guard }: LocalNetwork,
+  { recordDirectory: directory, nameservers }: ContainerServices,
+) {
   return {
     capabilities: { ...CAPABILITIES, aliases: true },
-    dcosNet: { names: { directory, nameservers }, ...(access && { closed: true }) },
+    dcosNet: { names: { directory, nameservers }, ...(access && { closed: true }), ...(guard && { guard }) },
   };
 }
 
@@ -103,7 +109,7 @@ function buildRoutes({ ranges, overlayRanges, access }: LocalNetwork, serviceRan
 }
 
 function buildPluginConfig(network: LocalNetwork, dataDir: string | undefined, serviceRanges: readonly Prefix[]) {
-  const { bridge, mtu, ranges, overlayRanges } = network;
+  const { bridge, mtu, ranges, overlayRanges, guard } = network;
   return {
     type: "dcos",
     bridge,
@@ -118,6 +124,7 @@ function buildPluginConfig(network: LocalNetwork, dataDir: string | undefined, s
       ranges: ranges.map(({ subnet, gateway }) => [{ subnet: formatPrefix(subnet), gateway: formatIp(gateway) }]),
       routes: buildRoutes(network, serviceRanges),
     },
+    ...(guard && { dcosNet: { guard } }),
   };
 }
 

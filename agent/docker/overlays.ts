@@ -24,12 +24,13 @@ export function buildDockerOverlays(
       subnet !== undefined && families.has(subnet.ip.family) ? buildDockerPool(overlay, subnet) : [],
     );
     if (pools.length === 0) return [];
-    const { name, mtu, overlayRanges } = network;
+    const { name, mtu, overlayRanges, guard } = network;
     const { closed, internal, project } = overlay;
     const access = {
       ...(closed === true && { closed }),
       ...(internal === true && { internal }),
       ...(project !== undefined && { project }),
+      ...(guard && { guard }),
     };
     return [{ name, bridge: bridgeName("d", name), cniBridge: network.bridge, mtu, pools, overlayRanges, ...access }];
   });

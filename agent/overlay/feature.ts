@@ -1,6 +1,7 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
+import { guardFeature } from "../guard/feature.ts";
 import { isolationFeature } from "../isolation/feature.ts";
 import { releasePreviousCniDirs } from "./cni-dir.ts";
 import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
@@ -16,7 +17,13 @@ export const overlayFeature: Feature<RunningOverlay> = {
       await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
     }
     const serviceSets = context.get(isolationFeature).services.sets;
-    return new RunningOverlay({ ...context, serviceSets, source: context.get(clusterFeature).source });
+    const guard = context.get(guardFeature);
+    return new RunningOverlay({
+      ...context,
+      serviceSets,
+      source: context.get(clusterFeature).source,
+      guards: () => guard.requests(),
+    });
   },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),
   routes: overlayRoutes,

@@ -3,8 +3,9 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { describeOperation } from "../../kernel/encode.ts";
+import { removeTable } from "../../kernel/nft/protected-table.ts";
 import { recordDirectory } from "../../lib/container-records.ts";
-import { buildIsolationRemoval, ISOLATION_TABLE } from "../../overlay/isolation.ts";
+import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { releaseTunnel } from "../../overlay/release.ts";
 import { listPreviousCniFiles } from "./cni-dir.ts";
@@ -34,7 +35,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
       }),
     ),
     ...(isolation
-      ? [{ what: `table inet ${ISOLATION_TABLE}`, remove: () => kernel.nftables.run(buildIsolationRemoval()) }]
+      ? [{ what: `table inet ${ISOLATION_TABLE}`, remove: () => removeTable(kernel.nftables, ISOLATION_TABLE) }]
       : []),
   ];
 }

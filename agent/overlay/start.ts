@@ -10,6 +10,7 @@ import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
+import type { GuardRequest } from "../../overlay/guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { ServiceSets } from "../../overlay/service-sets.ts";
@@ -57,6 +58,8 @@ export interface OverlayOptions
   > {
   readonly source: ClusterSource;
   readonly serviceSets?: ServiceSets;
+  /** Returns the same object until a request changes. */
+  readonly guards?: () => readonly GuardRequest[];
 }
 
 type OverlayStatus = Pick<
@@ -84,6 +87,7 @@ export class RunningOverlay implements RunningFeature {
   #appliedCluster: KnownCluster | undefined;
   #lastSuccess: string | undefined;
   #lastSeenCluster: KnownCluster | undefined;
+  #lastSeenGuards: readonly GuardRequest[] | undefined;
   #repaired: AgentStatus["repaired"] = [];
   readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
@@ -102,6 +106,8 @@ export class RunningOverlay implements RunningFeature {
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
+      guards: () => dependencies.guards?.() ?? [],
+      protectsTable: () => config.protect_tables === "on",
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
@@ -124,8 +130,11 @@ export class RunningOverlay implements RunningFeature {
     const previous = this.#lastSeenCluster?.cluster;
     // Nodes with different tunnel settings cannot reach each other, so all nodes must switch at the same time.
     const hasTunnelChanged = known?.cluster.port !== previous?.port || known?.cluster.vni !== previous?.vni;
+    const guards = this.#dependencies.guards?.();
+    const haveGuardsChanged = guards !== this.#lastSeenGuards;
+    this.#lastSeenGuards = guards;
     if (known !== undefined && this.#loop === undefined) this.#loop = this.#startLoop();
-    else if (hasTunnelChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
+    else if (hasTunnelChanged || haveGuardsChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
     else if (known !== this.#lastSeenCluster) this.#loop?.request();
     this.#lastSeenCluster = known;
   }
@@ -148,6 +157,7 @@ export class RunningOverlay implements RunningFeature {
   async stop(): Promise<void> {
     this.#stopPolling();
     await this.#loop?.stop();
+    this.#reconciler.releaseTable();
   }
 
   status(): OverlayStatus {

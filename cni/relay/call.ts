@@ -1,4 +1,6 @@
+import { findMissingTable } from "../../firewall/guard.ts";
 import { executeCall, STDIN_LIMIT } from "../answer.ts";
+import { readGuard } from "../bridge-config.ts";
 import { asFlag, asObject, asText, type ConfigObject, child, optional, parseConfig } from "../config.ts";
 import { isExternalIpam } from "../ipam.ts";
 import { isPluginName } from "../names.ts";
@@ -19,7 +21,7 @@ const PROCESS_RELATIVE_PATH = /^[^/]|\/(?:self|thread-self)\/|^\/+dev\/+(?:fd|st
  */
 export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   const { name, env, stdin } = call;
-  if (!isPluginName(name) || !canRunInServer(call)) return DECLINED;
+  if (!isPluginName(name) || !canRunInServer(call, shared)) return DECLINED;
   const printed = { stdout: "", stderr: "" };
   const status = serve(
     { name, via: "server", load: () => ({ plugin: pluginFor(name), answer: executeCall }) },
@@ -38,10 +40,11 @@ export function serveRelayed(call: RelayedCall, shared: SharedHost): Outcome {
   return { status, ...printed };
 }
 
-function canRunInServer({ env, stdin }: RelayedCall): boolean {
+function canRunInServer({ env, stdin }: RelayedCall, shared: SharedHost): boolean {
   if (stdin.length > STDIN_LIMIT || PROCESS_RELATIVE_PATH.test(env["CNI_NETNS"] ?? "")) return false;
   try {
-    return !needsOwnProcess(parseConfig(stdin).config);
+    const { config } = parseConfig(stdin);
+    return !needsOwnProcess(config) && !(env["CNI_COMMAND"] === "ADD" && mustWaitForAgent(config, shared));
   } catch {
     // Let the standalone plugin report the error.
     return false;
@@ -61,4 +64,13 @@ function needsOwnProcess(config: ConfigObject): boolean {
   const delegate = optional(config, "delegate", asObject);
   if (delegate === undefined) return false;
   return !["bridge", "dcos"].includes(optional(delegate, "type", asText) ?? "") || needsOwnProcess(delegate);
+}
+
+/** An ADD that waits for the agent's rules would delay the calls for all other networks. */
+function mustWaitForAgent(config: ConfigObject, shared: SharedHost): boolean {
+  const delegate = optional(config, "delegate", asObject);
+  if (delegate !== undefined) return mustWaitForAgent(delegate, shared);
+  const guard = readGuard(config);
+  if (guard === undefined) return false;
+  return findMissingTable(shared.kernel(), guard, optional(config, "bridge", asText) ?? "") !== undefined;
 }

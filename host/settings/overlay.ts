@@ -55,4 +55,15 @@ export const OVERLAY_SETTINGS = {
   overlay_mtu: integer(0, "bytes", 0, 65_535, "MTU of bridges and containers. 0 derives it from the underlay link."),
   vxlan_vni: integer(1024, "number", 1, 16_777_215, "VXLAN network identifier. Must match on all nodes."),
   vxlan_port: integer(64_000, "port", 1, 65_535, "VXLAN UDP port. Must match on all nodes."),
+  vxlan_filter: choice(
+    ["auto", "on", "off"],
+    "auto",
+    "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
+  ),
+  vxlan_extra_sources: subnetList("Subnets from which VXLAN is accepted in addition to the members' addresses."),
+  protect_tables: choice(
+    ["on", "off"],
+    "on",
+    "Keep other programs from changing or flushing the isolation rules while the agent runs. Needs Linux 6.9.",
+  ),
 } as const satisfies Readonly<Record<string, Setting>>;

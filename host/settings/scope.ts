@@ -12,6 +12,8 @@ const CLUSTER_DEFAULT_KEYS: readonly Key[] = [
   "dns_forward_zones",
   "log_level",
   "network_pool",
+  "vxlan_filter",
+  "vxlan_extra_sources",
 ];
 
 export const CLUSTER_KEYS: readonly Key[] = [...UNIFORM_KEYS, ...CLUSTER_DEFAULT_KEYS];

@@ -20,7 +20,10 @@ const NEWSETELEM = 12;
 const DELSETELEM = 14;
 const BATCH_BEGIN = 0x10;
 const BATCH_END = 0x11;
-const TABLE_IS_OWNED = 0x2;
+/** Only the creating socket may change the table, which disappears when that socket closes (Linux 5.12). */
+export const TABLE_IS_OWNED = 0x2;
+/** An owned table stays after its socket closes (Linux 6.9). */
+export const TABLE_IS_PERSISTENT = 0x4;
 const SET_IS_MAP = 0x8;
 const VERDICT_TYPE = 0xffffff00;
 
@@ -149,9 +152,14 @@ export function encodeRule(family: string, table: string, chain: string, express
   return { message: encodeRuleMessage({ family, table, name: chain }, expressions), tried };
 }
 
-/** Encodes the creation of a table that the kernel removes when the sending socket closes (Linux 5.12). */
-export function encodeOwnedTable(family: string, table: string): Request {
-  const attributes = [textAttribute(1, table), u32(2, TABLE_IS_OWNED)];
+export function encodeTableRemoval(family: string, table: string): Request {
+  const tried = () => `delete nftables table ${family} ${table}`;
+  return { message: message(DELTABLE, 0, { family, table, name: "" }, [textAttribute(1, table)]), tried };
+}
+
+/** Encodes the creation of a table with `TABLE_IS_…` flags. */
+export function encodeTable(family: string, table: string, flags: number): Request {
+  const attributes = [textAttribute(1, table), u32(2, flags)];
   const tried = () => `add nftables table ${family} ${table}`;
   return { message: message(NEWTABLE, 0, { family, table, name: "" }, attributes), tried };
 }

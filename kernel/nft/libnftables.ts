@@ -53,11 +53,26 @@ const MAX_DIRECT_COMMANDS = 100;
 export function openNftables(enter: <T>(action: () => T) => T): Nftables & { close(): void } {
   let session: LibrarySession | undefined;
   let socket: Netlink | undefined;
-  const library = () => {
+  let isSocketShared = false;
+  const library = (): LibrarySession => {
+    if (isSocketShared) socket?.drain();
     session ??= openContext(enter);
     return session;
   };
+  const close = () => {
+    if (session !== undefined) session.library.freeContext(session.context);
+    socket?.close();
+    [session, socket, isSocketShared] = [undefined, undefined, false];
+  };
+  const shareSocket = () => {
+    close();
+    const { captureLibrarySocket } = require("./library-socket.ts") as typeof import("./library-socket.ts");
+    socket = Netlink.adopt(captureLibrarySocket(library), NETLINK_NETFILTER);
+    isSocketShared = true;
+  };
   const getSocket = () => {
+    // Each user of a shared socket numbers its own requests, and would misread the other's leftover replies.
+    if (isSocketShared) socket?.drain();
     socket ??= enter(() => Netlink.open(NETLINK_NETFILTER));
     return socket;
   };
@@ -69,6 +84,10 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
       const requests = commands.length > MAX_DIRECT_COMMANDS ? undefined : encodeCommands(commands, typesOf);
       if (requests === undefined) runText(library(), `${commands.join("\n")}\n`);
       else getSocket().transaction(requests, encodeBatchFrame());
+    },
+    transaction(requests) {
+      if (!isSocketShared) shareSocket();
+      getSocket().transaction(requests, encodeBatchFrame());
     },
     elements: (family, table, set) =>
       ignoreMissing(() => {
@@ -89,12 +108,7 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
     rules: (family, table, chain) =>
       ignoreMissing(() => readChainRules(getSocket(), familyNumber(family), table, chain)) ?? [],
     outline: (family, table) => ignoreMissing(() => readOutline(getSocket(), familyNumber(family), table)),
-    close() {
-      if (session !== undefined) session.library.freeContext(session.context);
-      socket?.close();
-      session = undefined;
-      socket = undefined;
-    },
+    close,
   };
 }
 

@@ -1,3 +1,5 @@
+import type { Request } from "../netlink.ts";
+
 /** Access to nftables in one namespace. Commands use nft(8) syntax. */
 export interface Nftables {
   /**
@@ -5,6 +7,11 @@ export interface Nftables {
    * for creating an existing object, ENOENT for deleting a missing object, or EBUSY for an object in use.
    */
   run(commands: readonly string[]): void;
+  /**
+   * Runs encoded requests as one transaction. From the first call on, all methods share one socket, so all of them can
+   * change a table that this socket owns.
+   */
+  transaction(requests: readonly Request[]): void;
   /** Lists the elements of a set or map. Returns undefined if the table or set is missing. */
   elements(family: string, table: string, set: string): NftElement[] | undefined;
   /**

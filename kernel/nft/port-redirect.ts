@@ -1,7 +1,7 @@
 import { type Ip, ipBytes } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { NETLINK_NETFILTER, Netlink, type Request } from "../netlink.ts";
-import { encodeBatchFrame, encodeCommands, encodeOwnedTable, encodeRule } from "./batch.ts";
+import { encodeBatchFrame, encodeCommands, encodeRule, encodeTable, TABLE_IS_OWNED } from "./batch.ts";
 import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "./expression.ts";
 
 // Constants are from linux/netfilter/nf_tables.h.
@@ -96,7 +96,7 @@ function encodeRedirect({ table, ip, port, to, bypassMark }: PortRedirectSpec, i
   return [
     // Replace a table that a dead process left behind.
     ...encode(`add table ip ${table}`, `delete table ip ${table}`),
-    ...(isOwned ? [encodeOwnedTable("ip", table)] : encode(`add table ip ${table}`)),
+    ...(isOwned ? [encodeTable("ip", table, TABLE_IS_OWNED)] : encode(`add table ip ${table}`)),
     ...encode(addChain("requests"), addChain("replies")),
     ...(["udp", "tcp"] as const).flatMap((protocol) => [
       encodeRule("ip", table, "requests", [

@@ -13,6 +13,8 @@ const MAIN_OVERLAY = { name: "dcos", subnet: "9.0.0.0/8", prefix: 24, subnet6: "
 const SECOND_OVERLAY = { name: "blue", subnet: "10.64.0.0/12", prefix: 24 };
 const CNI_DIRS = ["/etc/cni/net.d", "/etc/cni/other.d"];
 const MIN_IPV6_MTU = 1280;
+/** Lets the tests damage the isolation table, as any program can on a kernel before 6.9. */
+const UNPROTECTED = { protect_tables: ["off"] };
 
 async function readState(host: Host): Promise<string[]> {
   const network = await readNetwork(host);
@@ -63,7 +65,7 @@ function renderNodesFile({ overlays, index, second, peer, port, vni, overlay_mtu
 
 const staticCluster: Model = {
   name: "overlay in a static cluster",
-  settings: { cni_dir: CNI_DIRS, data_dir: [undefined, "/var/lib/leases"] },
+  settings: { cni_dir: CNI_DIRS, data_dir: [undefined, "/var/lib/leases"], ...UNPROTECTED },
   resources: {
     overlays: ["on"],
     index: [0, 5],
@@ -144,6 +146,7 @@ const gossipCluster: Model = {
     overlay_subnets: ["yes"],
     overlay_network_file: [NETWORK_FILE],
     cni_dir: CNI_DIRS,
+    ...UNPROTECTED,
     vxlan_port: [64_000, 4789],
     vxlan_vni: [1024, 7],
     overlay_mtu: [undefined, 1300, 1200],

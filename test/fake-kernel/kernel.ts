@@ -94,6 +94,10 @@ export class FakeKernel implements Kernel {
           () => `run nft ${commands.join("; ")}`,
           () => stack.nftables.run(commands),
         ),
+      // Like a kernel before 6.9, which has no protected tables.
+      transaction() {
+        throw new NetError("unsupported", { tried: "run encoded nftables requests", errno: "EOPNOTSUPP" });
+      },
       elements: (family, table, set) => stack.nftables.elements(family, table, set),
       chains: (family, table) => stack.nftables.chains(family, table),
       table: (family, table) => stack.nftables.table(family, table),

@@ -9,6 +9,7 @@ import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = SettingsObservations &
@@ -17,6 +18,7 @@ type Example = SettingsObservations &
   Observations &
   DefinitionObservations &
   CniServerObservations &
+  TunnelFilterObservations &
   ListenerObservations &
   DnsObservations &
   VipObservations &
@@ -323,6 +325,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "migration-outdated": [{ migration: { isOutdated: true } }],
   "cni-server-replaced": [{ cniServer: { restarts: 1, recentFailure: "the process did not respond for 10 s" } }],
   "cni-server-bypassed": [{ cniServer: { restarts: 0, recentIsolatedCaller: "/system.slice/shop.service" } }],
+  "tunnel-source-dropped": [{ droppedTunnelSources: ["192.168.7.99"] }],
   "dns-address": [
     { dns: { ...DNS, unboundAddresses: [{ address: "198.51.100.1:53", holder: { pid: 812, program: "dnsmasq" } }] } },
     {

@@ -65,6 +65,7 @@ export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
 function failingNftables(nftables: Nftables, decide: Decide): Nftables {
   return {
     run: (commands) => withFailure(decide, () => nftables.run(commands)),
+    transaction: (requests) => withFailure(decide, () => nftables.transaction(requests)),
     elements: (...set) => withFailure(decide, () => nftables.elements(...set)),
     chains: (...table) => withFailure(decide, () => nftables.chains(...table)),
     table: (...table) => withFailure(decide, () => nftables.table(...table)),

@@ -4,6 +4,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { type Agent, startAgent } from "../../../agent/agent.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { guardFeature } from "../../../agent/guard/feature.ts";
+import { isolationFeature } from "../../../agent/isolation/feature.ts";
 import { overlayFeature } from "../../../agent/overlay/feature.ts";
 import { statusFeature } from "../../../agent/status/feature.ts";
 import { readConfig } from "../../../host/config.ts";
@@ -60,7 +62,7 @@ describe("the agent", () => {
       retries,
       isStatic: true,
     };
-    return startAgent(environment, [clusterFeature, overlayFeature, statusFeature]);
+    return startAgent(environment, [clusterFeature, isolationFeature, guardFeature, overlayFeature, statusFeature]);
   }
 
   const writeNodes = (nodes: readonly object[]) =>

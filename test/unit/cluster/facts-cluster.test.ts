@@ -145,7 +145,7 @@ describe("a flat network", () => {
     if (cluster === undefined || self === undefined) throw new Error("n1 has an assignment");
     const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
     return [...computeDesiredState({ cluster, self, underlay, ipv6: true }).routes.values()]
-      .filter(({ table }) => table === undefined)
+      .filter(({ table, unreachable }) => table === undefined && !unreachable)
       .map(
         ({ dst, gateway }) => `${formatPrefix(dst)} ${gateway === undefined ? "link" : `n${gateway.value & 0xffn}`}`,
       );

@@ -1,0 +1,26 @@
+import { TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
+import { TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature, FeatureFindings } from "../feature.ts";
+import { RunningGuard } from "./start.ts";
+
+const FINDINGS: FeatureFindings<TunnelFilterObservations> = {
+  rules: TUNNEL_FILTER_RULES,
+  observe: (state) => ({ droppedTunnelSources: state.droppedTunnelSources?.() }),
+};
+
+/**
+ * Makes source addresses trustworthy: binds containers' addresses to their bridge ports, and accepts VXLAN only from
+ * members. To make a request before the overlay's first pass, start between this feature and the overlay.
+ */
+export const guardFeature: Feature<RunningGuard> = {
+  name: "guard",
+  start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
+  async resources({ config, kernel: { nftables } }) {
+    if (isDcosMode(config) || !hasTableOrCopy(nftables, TUNNEL_TABLE)) return [];
+    return [{ what: `table inet ${TUNNEL_TABLE}`, remove: () => removeTable(nftables, TUNNEL_TABLE) }];
+  },
+  findings: FINDINGS,
+};

@@ -1,0 +1,197 @@
+import { isGuestBridge, usableAddresses } from "../../cluster/own-address.ts";
+import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
+import { LIMIT } from "../../facts/limit.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { parseNetworkPool } from "../../host/settings/overlay.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import {
+  createProtectedTable,
+  hasTableOrCopy,
+  type ProtectedTable,
+  removeTable,
+} from "../../kernel/nft/protected-table.ts";
+import { formatIp, parseIp } from "../../lib/address.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { computeGuards, type GuardRequest } from "../../overlay/guard/request.ts";
+import {
+  buildTunnelFilter,
+  chooseTunnelSources,
+  DROPPED_SETS,
+  SOURCE_SETS,
+  TUNNEL_TABLE,
+} from "../../overlay/guard/tunnel-filter.ts";
+import { overlayScopeOf } from "../../overlay/scope.ts";
+import type { FeatureContext } from "../feature.ts";
+
+const OPERATION = "accept VXLAN from members only";
+const POLL_INTERVAL_MS = 2000;
+/** Each change rebuilds the table, which takes about 10 µs per member. */
+const MIN_GAP_MS = 200;
+const FIRST_RETRY_MS = 1000;
+const MAX_RETRY_MS = 30_000;
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "random" | "retries"> & {
+  readonly source: ClusterSource;
+};
+
+/** Keeps the VXLAN filter in sync with the cluster's members, and announces this node's own source addresses. */
+export class TunnelGuard {
+  /** The addresses whose packets the filter has recently dropped. */
+  droppedSources: readonly string[] = [];
+  readonly #dependencies: Dependencies;
+  readonly #requests: () => readonly GuardRequest[];
+  readonly #table: ProtectedTable;
+  readonly #loop: Loop;
+  readonly #cancellations: readonly Cancel[];
+  /** Undefined while there is no filter. */
+  #applied: { readonly key: string; readonly shape: string; generation: number } | undefined;
+  #hasTenants = false;
+  #seen: readonly [KnownCluster | undefined, readonly GuardRequest[]] | undefined;
+  #seenAddresses: string | undefined;
+
+  constructor(dependencies: Dependencies, requests: () => readonly GuardRequest[]) {
+    const { config, kernel, clock, random, source } = dependencies;
+    this.#dependencies = dependencies;
+    this.#requests = requests;
+    // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
+    const isProtected = () => this.#hasTenants && config.protect_tables === "on";
+    this.#table = createProtectedTable(kernel.nftables, TUNNEL_TABLE, isProtected);
+    this.announceSources();
+    this.#loop = startLoop({
+      run: () => this.#reconcile(),
+      clock,
+      random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error) => this.#report(messageOf(error)),
+    });
+    this.#cancellations = [
+      every(clock, POLL_INTERVAL_MS, () => this.#poll()),
+      source.facts.view.subscribe(({ nodes: { added, changed, removed } }) => {
+        const hasMoved = ({ before, after }: (typeof changed)[number]) =>
+          !Bun.deepEquals(before.fact.body.tunnelSources, after.fact.body.tunnelSources);
+        if (added.length + removed.length > 0 || changed.some(hasMoved)) this.request();
+      }),
+    ];
+  }
+
+  request(): void {
+    this.#loop.request();
+  }
+
+  followChanges(): void {
+    const [known, requests] = [this.#dependencies.source.current(), this.#requests()];
+    if (this.#seen?.[0] === known && this.#seen?.[1] === requests) return;
+    // The first filter must exist before the overlay's first pass creates the tunnel.
+    if (this.#seen?.[0] === undefined) this.#loop.requestUrgently();
+    else this.request();
+    this.#seen = [known, requests];
+  }
+
+  /** Publishes every address that the kernel can choose as the source of this node's tunnel packets. */
+  announceSources(): void {
+    const { kernel, source } = this.#dependencies;
+    const addresses = kernel.addresses().filter(({ scope }) => scope === "global");
+    const key = addresses.map(({ dev, address, tentative }) => `${dev} ${address.ip.value} ${tentative}`).join();
+    if (key === this.#seenAddresses) return;
+    this.#seenAddresses = key;
+    // A host that gets its routes from a routing daemon often has its address on the loopback interface.
+    const candidates = [...usableAddresses(kernel), ...addresses.filter(({ dev }) => dev === "lo")];
+    const { family } = parseIp(source.self.addresses[0] ?? "0.0.0.0");
+    const usable = candidates.filter(({ dev, address }) => address.ip.family === family && !isGuestBridge(kernel, dev));
+    const sources = [...new Set(usable.map(({ address }) => formatIp(address.ip)))].sort();
+    source.publishTunnelSources(sources.length > LIMIT.addresses ? undefined : sources);
+  }
+
+  /**
+   * Without tenants, the filter is removed. An earlier release would not update it, and would cut off every node that
+   * joins later.
+   */
+  async stop(): Promise<void> {
+    for (const cancel of this.#cancellations) cancel();
+    await this.#loop.stop();
+    if (this.#applied === undefined) return;
+    if (!this.#hasTenants) removeTable(this.#dependencies.kernel.nftables, TUNNEL_TABLE);
+    else if (this.#table.isProtected()) this.#table.release(this.#applied.key.split("\n").slice(1));
+  }
+
+  #reconcile(): void {
+    const { config, kernel, retries, source, log } = this.#dependencies;
+    const known = source.current();
+    if (known === undefined) return;
+    const { cluster, isComplete } = known;
+    const guards = [...computeGuards(cluster.overlays, this.#requests()).values()];
+    this.#hasTenants = guards.some(({ bindAddresses }) => bindAddresses);
+    const sources = chooseTunnelSources({
+      cluster,
+      mode: config.vxlan_filter,
+      extraSources: parseNetworkPool(config.vxlan_extra_sources) ?? [],
+      announced: listAnnouncedSources(source.facts.view.snapshot()),
+      isComplete: isComplete && !overlayScopeOf(config).isShared,
+      hasTenants: this.#hasTenants,
+    });
+    if (sources !== undefined) this.#apply(buildTunnelFilter({ port: cluster.port, vni: cluster.vni, sources }));
+    else if (hasTableOrCopy(kernel.nftables, TUNNEL_TABLE)) {
+      removeTable(kernel.nftables, TUNNEL_TABLE);
+      log.info("VXLAN filter removed");
+    }
+    if (sources === undefined) [this.#applied, this.droppedSources] = [undefined, []];
+    retries.note(OPERATION, undefined);
+  }
+
+  /** A host without nftables is healthy as long as neither a tenant nor the operator requires the filter. */
+  #report(problem: string): void {
+    const { config, retries, log } = this.#dependencies;
+    const isRequired = this.#hasTenants || config.vxlan_filter === "on";
+    retries.note(OPERATION, isRequired ? problem : undefined, "hosts outside the cluster can send into its overlays");
+    if (!isRequired && this.#loop.status().failuresInARow === 1) log.warn("VXLAN filter unavailable", { problem });
+  }
+
+  #apply(commands: readonly string[]): void {
+    const { config, kernel, log } = this.#dependencies;
+    const key = [`${this.#hasTenants} ${config.protect_tables}`, ...commands].join("\n");
+    const isUnchanged = this.#applied?.key === key;
+    if (isUnchanged && !this.#hasDrift()) return;
+    this.#table.replace(commands);
+    if (isUnchanged) log.warn("VXLAN filter restored");
+    this.#applied = { key, generation: kernel.nftables.generation(), shape: readShape(kernel) };
+    this.droppedSources = [];
+  }
+
+  #hasDrift(): boolean {
+    const { kernel } = this.#dependencies;
+    const generation = kernel.nftables.generation();
+    if (this.#applied === undefined || this.#applied.generation === generation) return false;
+    if (!this.#table.isProtected() && this.#applied.shape !== readShape(kernel)) return true;
+    this.#applied.generation = generation;
+    return false;
+  }
+
+  #poll(): void {
+    if (this.#applied === undefined) return;
+    const { nftables } = this.#dependencies.kernel;
+    try {
+      if (this.#hasDrift()) this.request();
+      const dropped = Object.values(DROPPED_SETS).flatMap((set) => nftables.elements("inet", TUNNEL_TABLE, set) ?? []);
+      this.droppedSources = dropped.flatMap(({ key }) => key).sort();
+    } catch {
+      // The pass reports the error.
+      this.request();
+    }
+  }
+}
+
+function listAnnouncedSources({ nodes }: Snapshot) {
+  return new Map([...nodes].map(([id, { fact }]) => [id, fact.body.tunnelSources?.map(parseIp)]));
+}
+
+/** Describes the table without the sets that traffic updates. */
+function readShape({ nftables }: Kernel): string {
+  const sources = Object.values(SOURCE_SETS).flatMap((set) => nftables.rawElements("inet", TUNNEL_TABLE, set) ?? []);
+  return JSON.stringify([nftables.outline("inet", TUNNEL_TABLE), sources.map(({ key }) => key).sort()]);
+}

@@ -1,0 +1,108 @@
+import { hasErrno } from "../../lib/error.ts";
+import type { Request } from "../netlink.ts";
+import { encodeTable, encodeTableRemoval, TABLE_IS_OWNED, TABLE_IS_PERSISTENT } from "./batch.ts";
+import type { Nftables } from "./nftables.ts";
+
+/**
+ * An inet table that other programs cannot change or flush while this process runs, and that stays in effect after the
+ * process exits. This needs the table flags `owner` and `persist` (Linux 6.9). On older kernels the table is a plain
+ * table. Make incremental changes through the same `Nftables` object, because its socket is the owner.
+ */
+export interface ProtectedTable {
+  /**
+   * Replaces the table's contents without a moment in which no rules apply. Ignores `add table` and `delete table`.
+   * Every other command must have the form `VERB OBJECT inet NAME …`.
+   */
+  replace(commands: readonly string[]): void;
+  /** Like {@link replace}, for encoded requests. Uses one transaction. */
+  replaceRaw(requests: readonly Request[]): void;
+  /** Returns true if the last replacement made this process the owner. */
+  isProtected(): boolean;
+  /** Replaces the table with a plain table, which any program or release can replace. */
+  release(commands: readonly string[]): void;
+}
+
+const PROTECTED = TABLE_IS_OWNED | TABLE_IS_PERSISTENT;
+const TABLE_COMMAND = /^(add|delete) table /;
+
+export function createProtectedTable(nftables: Nftables, name: string, isEnabled: () => boolean): ProtectedTable {
+  let isSupported: boolean | undefined;
+  let isOwner = false;
+  const canProtect = (): boolean => {
+    if (!isEnabled()) return false;
+    isSupported ??= supportsProtection(nftables, `${name}_probe`);
+    return isSupported;
+  };
+  const recreate = (flags: number, requests: readonly Request[]): void => {
+    const removal = exists(nftables, name) ? [encodeTableRemoval("inet", name)] : [];
+    nftables.transaction([...removal, encodeTable("inet", name, flags), ...requests]);
+    isOwner = flags === PROTECTED;
+  };
+  const release = (commands: readonly string[]): void => {
+    nftables.run([...buildRemoval(nftables, name), `add table inet ${name}`, ...listContents(commands)]);
+    isOwner = false;
+  };
+  return {
+    replace(commands) {
+      if (!canProtect()) return release(commands);
+      // The flags cannot be added to an existing table, and libnftables cannot set them. A temporary copy therefore
+      // enforces the new rules while the table is recreated and filled in two transactions.
+      const contents = listContents(commands);
+      const copy = copyName(name);
+      const reference = new RegExp(`^(\\S+ \\S+ inet) ${name} `);
+      nftables.run([
+        ...(exists(nftables, copy) ? [`delete table inet ${copy}`] : []),
+        `add table inet ${copy}`,
+        ...contents.map((command) => command.replace(reference, `$1 ${copy} `)),
+      ]);
+      recreate(PROTECTED, []);
+      nftables.run([...contents, `add table inet ${copy}`, `delete table inet ${copy}`]);
+    },
+    replaceRaw: (requests) => recreate(canProtect() ? PROTECTED : 0, requests),
+    isProtected: () => isOwner,
+    release,
+  };
+}
+
+/** Removes an inet table that may be protected or missing. Fails with EPERM if another running process owns it. */
+export function removeTable(nftables: Nftables, name: string): void {
+  nftables.run(buildRemoval(nftables, name));
+}
+
+/** Returns true if the table exists, or the temporary copy that an interrupted replacement has left behind. */
+export function hasTableOrCopy(nftables: Nftables, name: string): boolean {
+  try {
+    return buildRemoval(nftables, name).length > 0;
+  } catch {
+    // A host without nftables has no tables.
+    return false;
+  }
+}
+
+/** The usual `add table` before `delete table` does not work, because the kernel refuses to clear the flags. */
+function buildRemoval(nftables: Nftables, name: string): string[] {
+  return [name, copyName(name)].filter((each) => exists(nftables, each)).map((each) => `delete table inet ${each}`);
+}
+
+function copyName(name: string): string {
+  return `${name}_next`;
+}
+
+function exists(nftables: Nftables, name: string): boolean {
+  return nftables.chains("inet", name) !== undefined;
+}
+
+function listContents(commands: readonly string[]): string[] {
+  return commands.filter((command) => !TABLE_COMMAND.test(command));
+}
+
+/** Kernels before 5.12 reject unknown table flags with EINVAL, and later ones with EOPNOTSUPP. */
+function supportsProtection(nftables: Nftables, probe: string): boolean {
+  try {
+    nftables.transaction([encodeTable("inet", probe, PROTECTED), encodeTableRemoval("inet", probe)]);
+    return true;
+  } catch (error) {
+    if (hasErrno(error, "EOPNOTSUPP") || hasErrno(error, "EINVAL")) return false;
+    throw error;
+  }
+}
