@@ -136,6 +136,8 @@ export interface ClusterSource {
   publishMetadata(metadata: NodeMetadata): void;
   /** Publishes the state of network policy on this node. */
   publishEnforcement(enforcement: Enforcement | undefined): void;
+  /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
+  publishTunnelSources(sources: readonly string[] | undefined): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */
