@@ -41,7 +41,7 @@ describe("the policy table", () => {
     network.publish(1, db, HOST_PORT);
     const { kernel } = network.node(1);
     const bridgePorts = kernel.links().filter(({ bridgePort }) => bridgePort !== undefined);
-    kernel.apply(bridgePorts.map(({ name }) => ({ do: "bridge.port", dev: name, hairpin: true })));
+    kernel.apply(bridgePorts.map(({ name }) => ({ do: "port.set", dev: name, set: { hairpin: true } })));
     await network.waitFor(all);
   }
   const check = (...attempts: Attempt[][]) => network.traffic.expect(attempts.flat());
