@@ -65,7 +65,7 @@ export function buildPluginConfigs(
       cniVersion: list.cniVersion,
       name: list.name,
       ...(passesPorts ? { runtimeConfig: { portMappings } } : {}),
-      dcosNet: { logFile },
+      dcosNet: { logFile, guard: (plugin["dcosNet"] as { guard?: unknown } | undefined)?.guard },
     };
   });
 }

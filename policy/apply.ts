@@ -1,17 +1,20 @@
 import type { Request } from "../kernel/netlink.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
+import { createProtectedTable, type ProtectedTable, removeTable } from "../kernel/nft/protected-table.ts";
 import { TableWatcher } from "../kernel/nft/table-watcher.ts";
 import type { Clock } from "../lib/clock.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import type { Workload } from "./model.ts";
 import { type CompilerInput, TableCompiler } from "./table/compiler.ts";
-import { encode, encodeChange, encodeClearing } from "./table/encode.ts";
+import { encodeChange, encodeClearing } from "./table/encode.ts";
 import { POLICY_TABLE, type TableChange } from "./table/objects.ts";
 import type { Site } from "./table/site.ts";
 
 export interface PolicyTableOptions {
   readonly nftables: Nftables;
   readonly clock: Clock;
+  /** Returns true if other programs must not change the table, on kernels that can prevent it. */
+  readonly isProtectionEnabled: () => boolean;
 }
 
 export interface AppliedChange {
@@ -25,19 +28,24 @@ export interface AppliedChange {
 /** Keeps the kernel's policy table equal to the compiled policies. Each change is one atomic transaction. */
 export class PolicyTable {
   readonly #options: PolicyTableOptions;
+  readonly #table: ProtectedTable;
   readonly #watcher: TableWatcher;
+  #wasProtectionEnabled = false;
   #compiler: TableCompiler | undefined;
   /** The watcher's epoch at which the kernel had the compiled contents. Undefined if the contents are unknown. */
   #epoch: number | undefined;
 
   constructor(options: PolicyTableOptions) {
     this.#options = options;
+    this.#table = createProtectedTable(options.nftables, POLICY_TABLE, options.isProtectionEnabled);
     this.#watcher = new TableWatcher(options.nftables, POLICY_TABLE);
   }
 
   /** Calls must not overlap. If a call fails, the kernel keeps its previous table and the next call rebuilds it. */
   async apply(site: Site, input: CompilerInput): Promise<AppliedChange> {
-    const { clock } = this.#options;
+    const { clock, nftables, isProtectionEnabled } = this.#options;
+    if (isProtectionEnabled() !== this.#wasProtectionEnabled) this.#epoch = undefined;
+    this.#wasProtectionEnabled = isProtectionEnabled();
     const isRepair = this.hasDrift();
     const previous = this.#compiler?.site === site ? this.#compiler : undefined;
     const compiler = previous ?? new TableCompiler(site);
@@ -49,18 +57,20 @@ export class PolicyTable {
     this.#compiler = compiler;
     const change = compiler.takeChange(isRebuilt);
     const requests = await runSliced(encodeChange(change), clock);
-    // A foreign change during the computation leaves the epoch behind, which causes a repair.
-    const nextEpoch = isRebuilt ? this.#watcher.epoch() : epoch;
     const size = change.elements.reduce((sum, { added, removed }) => sum + added.length + removed.length, 0);
-    if (isRebuilt) this.#rebuild(change, requests);
-    else if (requests.length > 0) this.#commit(requests, size + requests.length);
-    this.#epoch = nextEpoch;
+    if (isRebuilt) this.#epoch = this.#rebuild(change, requests);
+    else {
+      if (this.#table.isProtected()) nftables.transaction(requests);
+      else if (requests.length > 0) this.#watcher.change(size + requests.length, () => nftables.transaction(requests));
+      // A foreign change during the computation has advanced the watcher's epoch, which causes a repair.
+      this.#epoch = epoch;
+    }
     return { change, isRebuilt, isRepair };
   }
 
   /** Returns true if another program has changed the table since the last successful {@link apply}. */
   hasDrift(): boolean {
-    return this.#epoch !== undefined && this.#watcher.epoch() !== this.#epoch;
+    return this.#epoch !== undefined && !this.#table.isProtected() && this.#watcher.epoch() !== this.#epoch;
   }
 
   listUnenforced(): Workload[] {
@@ -69,8 +79,7 @@ export class PolicyTable {
 
   remove(): void {
     this.#epoch = undefined;
-    const { nftables } = this.#options;
-    if (nftables.outline("inet", POLICY_TABLE) !== undefined) nftables.run([`delete table inet ${POLICY_TABLE}`]);
+    removeTable(this.#options.nftables, POLICY_TABLE);
   }
 
   /** Leaves the table in the kernel. */
@@ -78,22 +87,23 @@ export class PolicyTable {
     this.#watcher.close();
   }
 
-  #rebuild({ addedSets }: TableChange, requests: readonly Request[]): void {
-    const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
-    const create = () => encode([`add table inet ${POLICY_TABLE}`]);
-    if (outline !== undefined && !outline.dormant) {
-      try {
-        this.#commit([...encodeClearing(outline, addedSets), ...requests]);
-        return;
-      } catch {
-        // Foreign objects can prevent the clearing. Replacing the table loses only the denial counts.
-      }
-    }
-    const removal = outline === undefined ? [] : encode([`delete table inet ${POLICY_TABLE}`]);
-    this.#commit([...removal, ...create(), ...requests]);
+  /** Returns the watcher's epoch for the new contents. */
+  #rebuild({ addedSets }: TableChange, requests: readonly Request[]): number {
+    // The kernel would send one notification for each element.
+    this.#watcher.close();
+    if (!this.#refill(addedSets, requests)) this.#table.replaceRaw(requests);
+    return this.#table.isProtected() ? 0 : this.#watcher.epoch();
   }
 
-  #commit(requests: readonly Request[], size = Number.POSITIVE_INFINITY): void {
-    this.#watcher.change(size, () => this.#options.nftables.transaction(requests));
+  /** Unlike a new table, a refilled table keeps its denial counts. Foreign objects or flags can prevent the refill. */
+  #refill(sets: TableChange["addedSets"], requests: readonly Request[]): boolean {
+    const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
+    if (outline === undefined || outline.dormant) return false;
+    try {
+      this.#table.claim([...encodeClearing(outline, sets), ...requests]);
+      return true;
+    } catch {
+      return false;
+    }
   }
 }

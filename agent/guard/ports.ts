@@ -14,7 +14,7 @@ import type { FeatureContext } from "../feature.ts";
 
 const MAX_LISTED = 5;
 /** Exists only while the br_netfilter module is loaded. */
-const BRIDGE_NETFILTER_SYSCTL = "net/bridge/bridge-nf-call-iptables";
+export const BRIDGE_NETFILTER_SYSCTL = "net/bridge/bridge-nf-call-iptables";
 const OVERLAY_BRIDGE_ALIAS = /^dcos-net (overlay|docker) /;
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "retries">;

@@ -27,6 +27,8 @@ export function startEnforcer(
   const unsubscribe = policies.subscribe(update);
   update();
   return {
+    reload: () => reconciler?.request(),
+    overlayApplied: () => reconciler?.overlayApplied(),
     stateChanged: () => reconciler?.followCluster(),
     async stop() {
       unsubscribe();

@@ -10,12 +10,15 @@ import { truncateList } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { PolicyTable } from "../../policy/apply.ts";
-import type { PolicySet, Workload } from "../../policy/model.ts";
+import type { Policy, PolicySet, Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { FeatureContext } from "../feature.ts";
+import { guardFeature } from "../guard/feature.ts";
+import { BRIDGE_NETFILTER_SYSCTL } from "../guard/ports.ts";
 import { overlayFeature } from "../overlay/feature.ts";
 import { ConnectionTracker } from "./connections.ts";
+import { listGuardRequests } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
 import { describeTopology, type Topology } from "./table-input.ts";
 import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
@@ -25,6 +28,12 @@ const MIN_GAP_MS = 20;
 const FIRST_RETRY_MS = 200;
 const MAX_RETRY_MS = 4000;
 const MAX_LISTED_TASKS = 3;
+const NO_BRIDGE_NETFILTER = {
+  cause: "the kernel module br_netfilter is not loaded, so policies do not apply between containers on one bridge",
+  remedy: "run `modprobe br_netfilter` on the node, and list the module in /etc/modules-load.d",
+};
+/** Stands for the policies of an inherited table until they are known again. */
+const ANY_POLICY: Policy = { name: "", mode: "enforce", tasks: {}, tests: [] };
 const OPERATION = "enforce the network policies";
 
 export interface ReconcilerOptions {
@@ -52,6 +61,10 @@ export class PolicyReconciler {
   /** True while the kernel has the table of the agent's previous run. */
   #isInherited: boolean;
   #isWaiting = true;
+  /** The policies for which the guards were last requested. */
+  #guarded: readonly Policy[] | undefined;
+  /** True until the overlay's next pass has applied the requested guards. */
+  #areGuardsPending = false;
   #cluster: Cluster | undefined;
   #topology: Topology | undefined;
   /** Undefined after a change of the workloads. */
@@ -67,7 +80,11 @@ export class PolicyReconciler {
     this.#hasSavedView = files.stat(snapshotPath(config.state_dir)) !== undefined;
     this.#isAgentStarting = context.find(overlayFeature) === undefined;
     this.#isInherited = hasTable(kernel, POLICY_TABLE);
-    this.#table = new PolicyTable({ nftables: kernel.nftables, clock });
+    this.#table = new PolicyTable({
+      nftables: kernel.nftables,
+      clock,
+      isProtectionEnabled: () => config.protect_tables === "on",
+    });
     this.#connections = new ConnectionTracker(context, this.#source.self.id);
     this.#lease = workloads.acquire();
     this.#loop = startLoop({
@@ -86,10 +103,17 @@ export class PolicyReconciler {
       this.request();
     });
     this.#cancels = [unsubscribe, every(clock, config.kernel_poll_ms, () => this.#poll())];
+    // The overlay's first pass would otherwise remove the guards of the previous run.
+    if (this.#isAgentStarting) this.#requestGuards(policies.current().policies);
   }
 
   request(): void {
     this.#loop.request();
+  }
+
+  overlayApplied(): void {
+    this.#areGuardsPending = false;
+    this.request();
   }
 
   followCluster(): void {
@@ -116,6 +140,7 @@ export class PolicyReconciler {
   async #reconcile({ revision, policies }: PolicySet): Promise<void> {
     const { context, onRemoved } = this.#options;
     if (policies.length === 0 && this.#options.policies.isComplete()) {
+      this.#requestGuards(policies);
       this.#table.remove();
       context.log.info("network policy rules removed");
       context.retries.note(OPERATION, undefined);
@@ -131,11 +156,25 @@ export class PolicyReconciler {
     const input = { policies, workloads: this.#workloads, nodes: topology.nodes };
     const { isRepair } = await this.#table.apply(topology.site, input);
     this.#isInherited = false;
+    this.#requestGuards(policies);
     if (isRepair) context.log.warn("foreign change repaired", { count: 1, objects: [`table inet ${POLICY_TABLE}`] });
-    if (revision !== this.#enforcement.revision) context.log.info("network policies applied", { revision });
     context.retries.note(OPERATION, undefined);
-    const problem = describeUnenforced(this.#table.listUnenforced());
+    if (this.#areGuardsPending) return;
+    if (revision !== this.#enforcement.revision) context.log.info("network policies applied", { revision });
+    const hasBridgeNetfilter = context.kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) !== undefined;
+    const problem = hasBridgeNetfilter ? describeUnenforced(this.#table.listUnenforced()) : NO_BRIDGE_NETFILTER;
     this.#report({ revision, ...(problem && { problem }) });
+  }
+
+  #requestGuards(policies: readonly Policy[]): void {
+    const isUnknown = policies.length === 0 && !this.#options.policies.isComplete();
+    if (policies === this.#guarded) return;
+    this.#guarded = isUnknown ? undefined : policies;
+    const guard = this.#options.context.get(guardFeature);
+    const before = guard.requests();
+    for (const [owner, request] of Object.entries(listGuardRequests(isUnknown ? [ANY_POLICY] : policies)))
+      guard.request(owner, request);
+    this.#areGuardsPending ||= guard.requests() !== before;
   }
 
   #readTopology(): Topology | undefined {

@@ -16,6 +16,11 @@ export interface ProtectedTable {
   replace(commands: readonly string[]): void;
   /** Like {@link replace}, for encoded requests. Uses one transaction. */
   replaceRaw(requests: readonly Request[]): void;
+  /**
+   * Changes the existing table in one transaction, and takes over a table that a previous process protected. Throws if
+   * the table's protection differs from the wanted one.
+   */
+  claim(requests: readonly Request[]): void;
   /** Returns true if the last replacement made this process the owner. */
   isProtected(): boolean;
   /** Replaces the table with a plain table, which any program or release can replace. */
@@ -59,6 +64,11 @@ export function createProtectedTable(nftables: Nftables, name: string, isEnabled
       nftables.run([...contents, `add table inet ${copy}`, `delete table inet ${copy}`]);
     },
     replaceRaw: (requests) => recreate(canProtect() ? PROTECTED : 0, requests),
+    claim(requests) {
+      const flags = canProtect() ? PROTECTED : 0;
+      nftables.transaction([encodeTable("inet", name, flags), ...requests]);
+      isOwner = flags === PROTECTED;
+    },
     isProtected: () => isOwner,
     release,
   };

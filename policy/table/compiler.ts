@@ -6,7 +6,7 @@ import { TableContents } from "./contents.ts";
 import { addressKey, FAMILIES, linkKey } from "./keys.ts";
 import { type Member, resolveMember } from "./member.ts";
 import type { Entry, TableChange } from "./objects.ts";
-import { BRIDGES, DNS, GUARDED, NODES, TUNNELS } from "./sets.ts";
+import { BRIDGES, DNS, GUARDED, NODES, READY, TUNNELS } from "./sets.ts";
 import type { NodeAddresses, Site } from "./site.ts";
 import { buildVerdictChains } from "./verdict-chains.ts";
 import { affectsOtherNodes, WorkloadEntries } from "./workload-entries.ts";
@@ -172,6 +172,7 @@ function buildGuardEntries({ networks }: Site, policies: readonly Policy[]): Ent
     const enforced = policies.filter((policy) => policy.mode === "enforce" && policy[direction] !== undefined);
     return networks
       .filter(({ name }) => enforced.some(({ tasks }) => couldSelectOn(tasks, name)))
-      .flatMap(({ bridges }) => bridges.map((bridge) => ({ set: GUARDED[direction], key: linkKey(bridge) })));
+      .flatMap(({ bridges }) => bridges.map(linkKey))
+      .flatMap((key) => [GUARDED[direction], READY].map((set) => ({ set, key })));
   });
 }

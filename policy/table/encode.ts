@@ -57,7 +57,7 @@ export function encodeClearing({ chains, sets }: NftOutline, next: readonly Tabl
   ];
 }
 
-export function encode(commands: readonly string[]): Request[] {
+function encode(commands: readonly string[]): Request[] {
   const requests = encodeCommands(commands, () => undefined);
   if (requests === undefined) throw new Error(`cannot encode the commands for table ${TABLE}`);
   return requests;

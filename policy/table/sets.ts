@@ -1,4 +1,5 @@
 import type { Family } from "../../lib/address.ts";
+import { READY_SET } from "../../lib/network-guard.ts";
 import type { Direction, PolicyProtocol, Selector } from "../model.ts";
 import { selects } from "../selector.ts";
 import { portKey } from "./keys.ts";
@@ -40,6 +41,9 @@ export const TUNNELS = defineLinkSet("tunnels");
 export const GUARDED = perDirection((direction) => defineLinkSet(`guarded_${direction}`));
 /** The bridges on which an enforced policy selects a container. Link-local and multicast traffic is closed. */
 export const RESTRICTED = perDirection((direction) => defineLinkSet(`restricted_${direction}`));
+
+/** The guarded bridges of both directions. A container waits to attach to a guarded bridge until it is listed. */
+export const READY = defineLinkSet(READY_SET);
 
 export const NODES = defineSets("nodes", "set", "ADDRESS");
 export const DNS = defineSets("dns", "set", "ADDRESS");

@@ -79,7 +79,10 @@ export function buildVerdictChains(site: Site, direction: Direction): VerdictCha
 function buildResetRules({ networks }: Site, direction: Direction): TableRule[] {
   const peer = PEER[direction];
   // Within one bridge, the kernel sends the reset without reversing NAT, so its sender would be unknown to the socket.
-  const restore = FAMILIES.flatMap((family) => [restoreDestination(family, "original"), restoreDestination(family, "reply")]);
+  const restore = FAMILIES.flatMap((family) => [
+    restoreDestination(family, "original"),
+    restoreDestination(family, "reply"),
+  ]);
   const reset: Chain = { name: "reset_tcp", rules: [...restore, [isProtocol("tcp"), resetTcp], [drop]] };
   return [
     ...[KNOWN, NODES].flatMap((sets) => FAMILIES.map((family) => [inSet([peer[family]], sets[family]), goto(reset)])),

@@ -83,7 +83,7 @@ class LargeCluster {
     const real = listContainers(network).map(({ addresses }, at) =>
       this.#buildFact(at === 2 ? TASKS_PER_NODE : at, Math.min(at, 1), addresses),
     );
-    for (const facts of [tasks, real]) this.#view.apply(facts.map((put) => ({ put })));
+    for (const facts of [tasks, real]) this.#view.apply(facts.map((fact) => ({ type: "put", fact })));
     const overlays = network.cluster.overlays.flatMap(({ name, v4, v6 }) =>
       [v4, v6].flatMap((range) => (range ? { name, prefix: range.subnet } : [])),
     );
@@ -91,7 +91,7 @@ class LargeCluster {
   }
 
   setService(task: number, service: number): void {
-    this.#view.apply([{ put: this.#buildFact(task, service % SERVICES) }]);
+    this.#view.apply([{ type: "put", fact: this.#buildFact(task, service % SERVICES) }]);
     this.#workloads = undefined;
   }
 
@@ -166,7 +166,11 @@ async function measureTraffic(networks: readonly PolicyNetwork[], runs: number):
     };
     measurements.push(
       { name: `connect ${path}`, unit: "µs", ...(await compare(runs, measureConnects)), budget: { ratio: 1.1 } },
-      { name: `throughput ${path}`, unit: "Gbit/s", ...(await compare(Math.min(runs, THROUGHPUT_RUNS), measureStream)) },
+      {
+        name: `throughput ${path}`,
+        unit: "Gbit/s",
+        ...(await compare(Math.min(runs, THROUGHPUT_RUNS), measureStream)),
+      },
     );
   }
   return measurements;

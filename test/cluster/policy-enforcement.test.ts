@@ -70,7 +70,8 @@ describeLab("network policy with real agents", function () {
 
   function converse(protocol: "tcp" | "udp", ...clients: string[]): Promise<Conversation[]> {
     const { kernel, addresses } = container("x/a");
-    const open = (id: string, address: string) => lab.traffic.converse(protocol, container(id), { kernel, address, port: port++ });
+    const open = (id: string, address: string) =>
+      lab.traffic.converse(protocol, container(id), { kernel, address, port: port++ });
     return Promise.all(clients.flatMap((id) => addresses.map((address) => open(id, address))));
   }
 
@@ -170,7 +171,9 @@ describeLab("network policy with real agents", function () {
     const [previous, address] = [container("x/c"), container("x/c").addresses[0] ?? ""];
     await lab.enforce([{ name: "next", tasks: { framework: "next" }, ingress: [] }]);
     const open = (host: LabContainer, received: string[]) =>
-      host.kernel.enter(() => Bun.udpSocket({ port: 3000, socket: { data: (_, data) => void received.push(`${data}`) } }));
+      host.kernel.enter(() =>
+        Bun.udpSocket({ port: 3000, socket: { data: (_, data) => void received.push(`${data}`) } }),
+      );
     const [atServer, atNext]: [string[], string[]] = [[], []];
     const sockets = [await open(server, atServer), await open(previous, [])];
     try {
@@ -184,7 +187,9 @@ describeLab("network policy with real agents", function () {
       lab.setTasks(next.node, "next", [{ name: "next", addresses: next.addresses }]);
       const flows = () => lab.host(next.node).conntrack.list(4);
       await until(() => !flows().some(({ sourcePort }) => sourcePort === 3000), "the deletion of the flow");
-      await retry(() => lab.traffic.expect(attemptsTo("next", server, { addresses: [address] }, 80, "refused", ["tcp"])));
+      await retry(() =>
+        lab.traffic.expect(attemptsTo("next", server, { addresses: [address] }, 80, "refused", ["tcp"])),
+      );
       sockets[0]?.send("late", 3000, address);
       await lab.traffic.expect(attemptsTo("next", next, server, 80, "passes"));
       expect(atNext).to.deep.equal([]);

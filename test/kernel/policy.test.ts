@@ -290,11 +290,17 @@ describe("the policy table", () => {
       await network.enforce([FROM_WEB], all);
       const kept = await converseAll(webs, db);
       await check(attemptsTo("blog", blogs[1], db, 80, "refused"));
-      const list = () => nft(1, "--stateless", "--terse", "list", "table", "inet", POLICY_TABLE).split("\n").sort();
+      const list = () =>
+        nft(1, "--stateless", "--terse", "list", "table", "inet", POLICY_TABLE)
+          .split("\n")
+          .filter((line) => !/^\tflags |^table |^$/.test(line))
+          .sort();
       const [listing, counts] = [list(), network.denials(1).length];
       network.restart(1);
       await network.enforce([FROM_WEB], all);
       expect([list(), network.denials(1).length]).to.deep.equal([listing, counts]);
+      network.isProtected = false;
+      await network.enforce([FROM_WEB], all);
       const table = `inet ${POLICY_TABLE}`;
       for (const damage of [
         `flush map ${table} local_ingress4`,

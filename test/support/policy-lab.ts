@@ -4,10 +4,9 @@ import { expect } from "chai";
 import type { EnforcementBody, PolicyChangeBody } from "../../api/policies.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
-import { type Attachment, attach, buildPluginConfigs, detach, type PortMapping } from "../../lab/runtime.ts";
-import { type Prefix, parseIp } from "../../lib/address.ts";
+import { type Attachment, attach, buildPluginConfigs, detach } from "../../lab/runtime.ts";
+import type { Prefix } from "../../lib/address.ts";
 import { conflistFileName } from "../../overlay/cni-config.ts";
-import { addressKey } from "../../policy/table/keys.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { ClusterLab } from "./cluster-lab.ts";
 import { Namespaces } from "./namespaces.ts";
@@ -41,18 +40,20 @@ export class PolicyLab extends ClusterLab {
 
   /** Returns the address of a host's CNI bridge with the length of its subnet. */
   gateway(number: number): Prefix {
-    const found = this.host(number).addresses("m-dcos").find(({ address }) => address.ip.family === 4);
+    const found = this.host(number)
+      .addresses("m-dcos")
+      .find(({ address }) => address.ip.family === 4);
     if (found === undefined) throw new Error(`n${number} has no bridge`);
     return found.address;
   }
 
-  async attach(node: number, ips: readonly string[] = [], portMappings: PortMapping[] = []): Promise<LabContainer> {
+  async attach(node: number, ips: readonly string[] = []): Promise<LabContainer> {
     this.#namespaces ??= new Namespaces(this.#machine, this.labs.root);
     const containerId = `c${this.#containers++}`;
     const { kernel, path } = this.#namespaces.open(containerId);
     const file = this.path(node, `cni/${conflistFileName("dcos")}`);
     const plugins = buildPluginConfigs(readFileSync(file, "utf8"), file, [], this.path(node, "cni.log")).map(
-      (plugin) => ({ ...plugin, ...pickSettings(file), runtimeConfig: { ips, portMappings } }),
+      (plugin) => ({ ...plugin, runtimeConfig: { ips } }),
     );
     const attachment: Attachment = { containerId, netns: path, ifname: "eth0", plugins };
     const host = { kernel: this.host(node), bin: join(this.labs.root, "lab", "bin") };
@@ -87,18 +88,14 @@ export class PolicyLab extends ClusterLab {
       const body = await this.api<EnforcementBody>(nodes[0] ?? 1, "/v1/policy/nodes");
       const states = body.nodes.filter(({ name }) => nodes.some((number) => name === `n${number}`));
       const expected = nodes.map(() => `enforcing ${wanted ?? body.revision}`);
-      expect(states.map(({ state, revision, problem }) => `${state} ${problem?.cause ?? revision}`)).to.deep.equal(expected);
+      expect(states.map(({ state, revision, problem }) => `${state} ${problem?.cause ?? revision}`)).to.deep.equal(
+        expected,
+      );
     });
   }
 
   hasTable(node: number): boolean {
     return this.host(node).nftables.outline("inet", POLICY_TABLE) !== undefined;
-  }
-
-  /** Returns true if a host's rules have a workload for an IPv4 address. */
-  knows(node: number, address: string): boolean {
-    const elements = this.host(node).nftables.rawElements("inet", POLICY_TABLE, "known4") ?? [];
-    return elements.some(({ key }) => key === addressKey(parseIp(address)));
   }
 
   async close(): Promise<void> {
@@ -108,10 +105,4 @@ export class PolicyLab extends ClusterLab {
     this.#machine.close();
     await this.labs.clear();
   }
-}
-
-/** The lab's runtime replaces the agent's settings for the plugin, which include the network's guard. */
-function pickSettings(file: string): object {
-  const { plugins } = JSON.parse(readFileSync(file, "utf8")) as { plugins: [{ dcosNet?: object }] };
-  return { dcosNet: plugins[0].dcosNet };
 }

@@ -20,6 +20,8 @@ export interface TestTask extends Container {
 
 /** Two nodes on the real kernel, each with a policy table but without an agent. */
 export class PolicyNetwork extends TenantNetwork {
+  /** Tests that damage the table turn this off. */
+  isProtected = true;
   readonly traffic = new PolicyTraffic();
   readonly #tables = new Map<number, { readonly table: PolicyTable; readonly topology: Topology }>();
 
@@ -46,7 +48,11 @@ export class PolicyNetwork extends TenantNetwork {
   /** Discards a node's knowledge of its table, as a restart of the agent does. */
   restart(number: number): void {
     this.#tables.get(number)?.table.close();
-    const table = new PolicyTable({ nftables: this.node(number).kernel.nftables, clock: systemClock });
+    const table = new PolicyTable({
+      nftables: this.node(number).kernel.nftables,
+      clock: systemClock,
+      isProtectionEnabled: () => this.isProtected,
+    });
     const config = { dns_addresses: DNS_ADDRESSES.join(" ") };
     this.#tables.set(number, {
       table,

@@ -124,7 +124,7 @@ export class PolicyTraffic {
         senders.server = (reply) => void socket.send(reply, peer.port, peer.address);
         receive(text);
       });
-      const options: Bun.udp.ConnectedSocketOptions<"buffer"> = {
+      const options: Bun.udp.ConnectSocketOptions<"buffer"> = {
         hostname: wildcardFor(via.address),
         connect: { hostname: via.address, port: via.port },
         socket: { data: (_: unknown, data: Buffer) => receive(data), error() {} },

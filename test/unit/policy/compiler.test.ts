@@ -49,7 +49,11 @@ function applyChange(objects: Set<string>, change: TableChange): Set<string> {
 describe("the policy compiler", () => {
   const db = parsePolicy({ name: "db", tasks: { name: "db" }, ingress: [{ from: [{ name: "web" }] }] });
   const web = parsePolicy({ name: "web", tasks: { name: "web" }, egress: [{ to: [{ name: "db" }] }] });
-  const input = { policies: [db, web], workloads: ["db", "web"].map((name, at) => workload(at + 1, "n1", { name })), nodes: NODES };
+  const input = {
+    policies: [db, web],
+    workloads: ["db", "web"].map((name, at) => workload(at + 1, "n1", { name })),
+    nodes: NODES,
+  };
   const compileNext = (next: Partial<CompilerInput>) => {
     const compiler = new TableCompiler(SITE);
     compile(compiler, input);
@@ -57,7 +61,9 @@ describe("the policy compiler", () => {
   };
 
   it("changes only set elements for a task on another node", () => {
-    const { elements, ...objects } = compileNext({ workloads: [...input.workloads, workload(3, "n2", { name: "web" })] });
+    const { elements, ...objects } = compileNext({
+      workloads: [...input.workloads, workload(3, "n2", { name: "web" })],
+    });
     expect(Object.values(objects).flat()).to.deep.equal([]);
     expect(elements.flatMap(({ added }) => added.map(([key]) => key)).sort()).to.deep.equal([
       ...Array(2).fill("09000003"),
@@ -91,7 +97,9 @@ describe("the policy compiler", () => {
         // Two workloads can claim the same host port for a moment.
         const published = ports.map((port) => ({ ...port, host: generator.pick([31_000, 31_001]) }));
         const next = workload(slot, generator.pick(["n1", "n2"]), { ...identity, ports: published });
-        return { workloads: [...current.workloads.filter(({ id }) => id !== next.id), ...generator.pick([[], [next], [next]])] };
+        return {
+          workloads: [...current.workloads.filter(({ id }) => id !== next.id), ...generator.pick([[], [next], [next]])],
+        };
       },
       (slot: number) => ({ nodes: new Map(current.nodes).set("n2", nodeAt(`10.0.1.${slot}`)) }),
     ];
