@@ -5,6 +5,7 @@ import { POLICY_LIMIT } from "../policy/fields.ts";
 import type { PolicyDocument } from "../policy/format.ts";
 import type { TestResult } from "../policy/tests.ts";
 import type { PolicyWarning } from "../policy/warnings.ts";
+import type { CheckBody, CheckQuery } from "./policy-check.ts";
 
 const flag = v.optional(v.boolean(), false);
 
@@ -70,6 +71,7 @@ export interface PolicyOperations {
   list(): Promise<PolicyListBody>;
   enforcement(): EnforcementBody;
   change(request: PolicyRequest): Promise<PolicyChangeBody>;
+  check(query: CheckQuery): Promise<CheckBody>;
   /** Runs the tests of the stored policies. */
   review(): Promise<PolicyReview>;
 }

@@ -1,5 +1,5 @@
 import { collectBackends } from "../l4lb/row.ts";
-import type { TraceHop, VipTraceQuery } from "../l4lb/trace-types.ts";
+import type { TraceHop, VipTrace, VipTraceQuery } from "../l4lb/trace-types.ts";
 import { type Family, formatIp } from "../lib/address.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";
@@ -31,16 +31,7 @@ export interface VipTraceBody {
  * Throws a NetError `unavailable` if the load balancer is not running.
  */
 export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipTraceBody {
-  const traceQuery = readTraceQuery(query);
-  const vips = requireVips(state.vips());
-  const snapshot = state.facts();
-  const { hops, rows } = vips.trace(traceQuery, {
-    tasks: [...snapshot.tasks.values(), ...snapshot.lostTasks.values()],
-    nodeOf: (id) => snapshot.nodes.get(id),
-    hasDns: state.dns() !== undefined,
-    suggest: (word, among) => findClosestMatch(word, among),
-    now: state.now(),
-  });
+  const { hops, rows } = buildVipTrace(state, readTraceQuery(query));
   const services = rows.map((row) => {
     const { protocol, ip, port } = row.service;
     return {
@@ -57,6 +48,19 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
     };
   });
   return { hops, services };
+}
+
+/** Throws a NetError `unavailable` if the load balancer is not running. */
+export function buildVipTrace(state: ApiState, query: VipTraceQuery): VipTrace {
+  const vips = requireVips(state.vips());
+  const snapshot = state.facts();
+  return vips.trace(query, {
+    tasks: [...snapshot.tasks.values(), ...snapshot.lostTasks.values()],
+    nodeOf: (id) => snapshot.nodes.get(id),
+    hasDns: state.dns() !== undefined,
+    suggest: (word, among) => findClosestMatch(word, among),
+    now: state.now(),
+  });
 }
 
 function readTraceQuery(query: URLSearchParams): VipTraceQuery {

@@ -54,6 +54,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "policy ls": ["dcos-net policy ls", "dcos-net policy ls --json | jq '.nodes[] | select(.state != \"enforcing\")'"],
   "policy show": ["dcos-net policy show shop-db", "dcos-net policy show >policies.yaml"],
   "policy rm": ["dcos-net policy rm shop-db", "dcos-net policy rm shop-db shop-web --dry-run"],
+  "policy check": ["dcos-net policy check web.shop db.shop 5432", "dcos-net policy check web 192.0.2.1 udp/53 --json"],
   "policy test": ["dcos-net policy test", "dcos-net policy test --offline policies"],
   "pool create": ["dcos-net pool create web.json --dry-run", "dcos-net pool create web.json"],
   "pool update": ["dcos-net pool update web.yaml", "jq '.haproxy.stats = null' web.json | dcos-net pool update -"],

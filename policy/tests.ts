@@ -20,6 +20,8 @@ export interface TestTopology {
   readonly networks: readonly { readonly name: string; readonly prefix: Prefix }[];
   /** A node has its tunnel address as a client, and its underlay address as a server. */
   readonly nodeAddresses: { readonly client: readonly string[]; readonly server: readonly string[] };
+  /** The addresses of the nodes' DNS servers. */
+  readonly dns: readonly string[];
 }
 
 export interface TestResult {
@@ -115,7 +117,7 @@ function* judgePair(pair: Pair): Generator<void, string | undefined> {
         // A named port has no known number. Port 0 matches its name and a whole protocol, but no numbered rule.
         port: "name" in port ? 0 : port.port,
       };
-      const verdict = evaluate(policies, connection);
+      const verdict = evaluate(policies, connection, pair.topology.dns);
       if (verdict.allowed === (expect === "allowed")) continue;
       const ends = `${describeExample(client, from)} to ${describeExample(server, to)}`;
       const outcome = verdict.allowed ? "allowed" : "refused";

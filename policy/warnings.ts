@@ -4,7 +4,7 @@ import { explainVerdict } from "./explain.ts";
 import type { Path } from "./fields.ts";
 import { formatSelector, PEER_KEY } from "./format.ts";
 import { DIRECTIONS, type Endpoint, type Policy, type PolicyTest, type Selector, type Workload } from "./model.ts";
-import { readProbedPort, resolvePort } from "./port.ts";
+import { formatPortRule, readProbedPort, resolvePort } from "./port.ts";
 import { formatWorkload, selects } from "./selector.ts";
 import { listPoliciesForTests } from "./tests.ts";
 
@@ -48,6 +48,7 @@ export function* findWarnings(
       warn(path, reviewLabels(selector));
       warn(path, tasks && reviewPeer(selector, tasks));
     }
+    for (const { path, message } of tasks === undefined ? [] : reviewPortNames(policy, tasks)) warn(path, message);
     for (const [index, test] of policy.tests.entries()) {
       warn(["tests", index], tasks && (yield* reviewTest(inForce[policy.mode], policy, test, tasks.workloads)));
     }
@@ -80,6 +81,17 @@ function* reviewSubject(selector: Selector, { workloads, hostMode, overlays }: R
   if (selected.length + onHost.length === 0) yield `${formatSelector(selector)} matches no running task`;
   if (onHost.length > 0) yield `the policy has no effect on tasks in host mode: ${listNames(onHost)}`;
   if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
+}
+
+function reviewPortNames({ tasks, ingress = [] }: Policy, { workloads }: RunningTasks) {
+  const servers = workloads.filter((workload) => selects(tasks, workload));
+  return ingress.flatMap(({ ports = [] }, rule) =>
+    ports.flatMap((port, index) => {
+      if (port.kind !== "name" || servers.length === 0) return [];
+      if (servers.some((server) => resolvePort(port, server.ports) !== undefined)) return [];
+      return { path: ["ingress", rule, "ports", index], message: `no selected task has the port ${formatPortRule(port)}` };
+    }),
+  );
 }
 
 function reviewLabels(selector: Selector): string | undefined {
@@ -116,7 +128,7 @@ function* reviewTest(
   const probed = readProbedPort(test.port, []);
   for (const [client, server] of clients.flatMap((from) => servers.map((to) => [from, to] as const))) {
     yield;
-    const port = resolvePort(probed, server);
+    const port = resolvePort(probed, server.kind === "workload" ? server.workload.ports : []);
     if (port === undefined || client.address === server.address) continue;
     const verdict = evaluate(policies, { client, server, protocol: probed.protocol, port });
     if (verdict.allowed === (test.expect === "allowed")) continue;

@@ -4,6 +4,7 @@ import { readQuery } from "../../api/query.ts";
 import type { Route } from "../../api/route.ts";
 import { coalesceRequests, get, ok, post } from "../../api/route-builders.ts";
 import type { ApiState } from "../../api/state.ts";
+import { NetError } from "../../lib/error.ts";
 
 const EXAMPLE = '{"apply": [{"name": "db", "tasks": {"name": "db"}, "ingress": []}]} or {"remove": ["db"]}';
 
@@ -21,6 +22,13 @@ export function policyRoutes(state: ApiState): Route[] {
     post("/v1/policies", async (body) => {
       const request = validateBody(policyRequest, body, "change the policies", EXAMPLE);
       return (await state.policy().load()).change(request);
+    }),
+    get("/v1/policy/check", async ({ query }) => {
+      const { from, to, port } = readQuery(query, ["from", "to", "port"]);
+      if (!from || !to || !port) {
+        throw new NetError("invalid", { tried: "check the connection", said: "from, to and port are required" });
+      }
+      return ok(await (await state.policy().load()).check({ from, to, port }));
     }),
     get(
       "/v1/policy/nodes",

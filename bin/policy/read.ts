@@ -7,6 +7,7 @@ import { runSliced } from "../../lib/time-slice.ts";
 import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
 import { unknownPolicyError } from "../../policy/change.ts";
 import { parsePolicy } from "../../policy/document.ts";
+import { DNS_ADDRESSES } from "../../policy/evaluate.ts";
 import { formatPolicy, formatSelector } from "../../policy/format.ts";
 import type { Policy, Rule } from "../../policy/model.ts";
 import { runTests } from "../../policy/tests.ts";
@@ -91,7 +92,7 @@ async function reviewOffline(policies: readonly Policy[]): Promise<PolicyReview>
     name: overlay.name,
     prefix: parsePrefix("subnet" in overlay ? overlay.subnet : overlay.subnet6),
   }));
-  const topology = { networks, nodeAddresses: { client: [], server: [] } };
+  const topology = { networks, nodeAddresses: { client: [], server: [] }, dns: DNS_ADDRESSES };
   return {
     tests: await runSliced(runTests(policies, topology), systemClock),
     warnings: await runSliced(findWarnings(policies, policies), systemClock),

@@ -37,8 +37,24 @@ export async function traceTarget(context: TraceContext, origin: TraceOrigin, ta
   const owner = buildOwnerHop(context, target);
   const hops = await tracePath(context, origin, target);
   const block = hops.some(({ ok }) => !ok) ? diagnoseClosedNetwork(context, origin, target.ip) : undefined;
-  if (block === undefined || hops.some(({ hop, ok }) => hop === "connect" && ok)) return [owner, ...hops];
+  if (block === undefined || hops.some(({ hop, ok }) => hop === "connect" && ok)) {
+    return [owner, ...(await explainByPolicy(context, origin, target, hops))];
+  }
   return [owner, ...hops.filter(({ ok }) => ok), { hop: "filter", ok: false, text: block.cause, remedy: block.remedy }];
+}
+
+/** Replaces each failed probe that a policy refuses with the reason. */
+function explainByPolicy(context: TraceContext, origin: TraceOrigin, target: Target, hops: Hop[]): Promise<Hop[]> {
+  const address = formatIp(target.ip);
+  const connects = hops.filter(({ hop }) => hop === "connect");
+  const explain = async (hop: Hop): Promise<Hop> => {
+    if (hop.ok || (hop.hop !== "ping" && hop.hop !== "connect")) return hop;
+    const port = hop.hop === "ping" ? "icmp" : `tcp/${target.ports[connects.indexOf(hop)]}`;
+    const refusal = await context.findPolicyRefusal(origin, address, port);
+    if (refusal === undefined || hop.hop === "connect" || connects.length === 0) return refusal ?? hop;
+    return { hop: "ping", ok: true, text: `network policy refuses pings to ${address}` };
+  };
+  return Promise.all(hops.map(explain));
 }
 
 async function tracePath(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {

@@ -13,6 +13,7 @@ import { type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
+import { createPolicyLookup } from "./policy.ts";
 import type { TraceContext } from "./reasons.ts";
 
 /** The maximum number of task instances or addresses to trace. */
@@ -36,12 +37,14 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
   );
   // A node that has no assignment yet cannot list the networks.
   const networks = await queryAgent(app, options, "/v1/networks").catch(() => []);
+  const self = (nodes as readonly NodeEntry[]).find((node) => node.self === true);
   return {
     kernel: app.kernel,
     config: app.inspectSettings().config,
     nodes: nodes as readonly NodeEntry[],
     networks: networks as readonly NetworkSpec[],
     findings: findings as readonly Finding[],
+    findPolicyRefusal: createPolicyLookup(app, options, self?.id ?? ""),
   };
 }
 

@@ -1,7 +1,6 @@
 import type { NetworkSpec } from "../../api/networks.ts";
-import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { contains, equalIp, formatIp, type Ip, parsePrefix } from "../../lib/address.ts";
-import type { TraceOrigin } from "./origin.ts";
+import { findSource, type TraceOrigin } from "./origin.ts";
 import type { Reason, TraceContext } from "./reasons.ts";
 
 /** A direct connection from a container. */
@@ -43,12 +42,4 @@ export function explainBlock(networks: readonly NetworkSpec[], { from, to, isToH
     cause: `network ${source.name} is internal, so its containers cannot connect to ${address}`,
     remedy: "attach the container to a second network that is not internal",
   };
-}
-
-/** Returns the origin's address on the interface that leads to `to`. Without a route, any interface qualifies. */
-function findSource({ kernel }: TraceOrigin, to: Ip): Ip | undefined {
-  const [route] = kernel.enter(() => lookUpRoutes([{ to }]));
-  const dev = route && kernel.linkAt(route.link)?.name;
-  return kernel.addresses(dev).find(({ scope, address }) => scope === "global" && address.ip.family === to.family)
-    ?.address.ip;
 }

@@ -1,6 +1,7 @@
 import { readFileSync, readlinkSync } from "node:fs";
 import { openContainerKernel } from "../../agent/l4lb/container-netns.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 
@@ -54,4 +55,12 @@ export function findGateway(host: Kernel, { address }: TraceOrigin): string | un
     return ip.family === 4 && length < 32 && ip.value >> shift === address.value >> shift;
   });
   return bridgeAddress && formatIp(bridgeAddress.address.ip);
+}
+
+/** Returns the origin's address on the interface that leads to `to`. Without a route, any interface qualifies. */
+export function findSource({ kernel }: TraceOrigin, to: Ip): Ip | undefined {
+  const [route] = kernel.enter(() => lookUpRoutes([{ to }]));
+  const dev = route && kernel.linkAt(route.link)?.name;
+  return kernel.addresses(dev).find(({ scope, address }) => scope === "global" && address.ip.family === to.family)
+    ?.address.ip;
 }

@@ -7,6 +7,7 @@ import { diagnoseListener } from "../../diagnosis/listening.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
+import type { PolicyLookup } from "./policy.ts";
 
 /** The cluster state available to a trace. */
 export interface TraceContext {
@@ -16,6 +17,7 @@ export interface TraceContext {
   readonly networks: readonly NetworkSpec[];
   /** The agent's findings, including reports from other nodes. */
   readonly findings: readonly Finding[];
+  readonly findPolicyRefusal: PolicyLookup;
 }
 
 export interface Reason {

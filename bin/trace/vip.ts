@@ -45,9 +45,14 @@ export async function traceVipBackends(
     httpTargets.map(({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
   );
   if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
-  const served = new Set(results.flatMap(({ isConnected, family }) => (isConnected ? family : [])));
+  const served = new Set(results.flatMap(({ isConnected, isRefused, family }) => (isConnected || isRefused ? family : [])));
+  const traceService = async (service: TracedService): Promise<Hop[]> => {
+    // A probe can succeed by chance if a policy refuses only some of the backends.
+    const refusal = await context.findPolicyRefusal(origin, service.ip, `${service.protocol}/${service.port}`);
+    return refusal === undefined ? probeService(context, origin, service) : [refusal];
+  };
   const serviceHops = await Promise.all(
-    services.filter(({ family }) => served.has(family)).map((each) => probeService(context, origin, each)),
+    services.filter(({ family, protocol }) => served.has(family) || protocol === "udp").map(traceService),
   );
   return [...all, ...answers, ...serviceHops.flat()];
 }
@@ -56,6 +61,8 @@ interface BackendProbe {
   readonly backend: Backend;
   readonly family: number;
   readonly isConnected: boolean;
+  /** Set if a network policy refused the probe. */
+  readonly isRefused?: boolean;
   readonly hop: Hop;
 }
 
@@ -74,6 +81,10 @@ async function probeBackends(
       const probed = await probe({ kernel: context.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
       if (probed.result === "connected")
         return result({ hop: "backend", ok: true, text: `${name} ${describeProbe(probed, "this node")}` }, true);
+      if ((await context.findPolicyRefusal(undefined, ip, `tcp/${port}`)) !== undefined) {
+        const text = `${name} cannot be probed, because network policy refuses connections from this node`;
+        return { ...result({ hop: "backend", ok: true, text }, false), isRefused: true };
+      }
       const reason = explainFailure(context, ip, port);
       const hop = isNoRoute(probed.result) ? "route" : "backend";
       const text = reason === undefined ? `${name} ${describeProbe(probed, "this node")}` : `${name}: ${reason.cause}`;

@@ -1,0 +1,42 @@
+import type { CheckQuery } from "../../api/policy-check.ts";
+import { formatIp, parseIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import type { App } from "../app.ts";
+import type { ApiOptions } from "../commands/api-option.ts";
+import { fetchCheck, formatEnd } from "../policy/check.ts";
+import type { Hop } from "./hop.ts";
+import { findSource, type TraceOrigin } from "./origin.ts";
+
+/**
+ * Returns a failed hop if a policy refuses connections from the origin to an address. The origin is this node if it is
+ * undefined. `port` has the form `tcp/80` or `icmp`.
+ */
+export type PolicyLookup = (origin: TraceOrigin | undefined, to: string, port: string) => Promise<Hop | undefined>;
+
+export function createPolicyLookup(app: App, options: ApiOptions, self: string): PolicyLookup {
+  return async (origin, to, port) => {
+    const isNode = origin === undefined || origin.kernel === app.kernel;
+    const source = isNode ? undefined : findSource(origin, parseIp(to));
+    const from = isNode ? self : source && formatIp(source);
+    return from === undefined ? undefined : findRefusal(app, options, { from, to, port });
+  };
+}
+
+async function findRefusal(app: App, options: ApiOptions, query: CheckQuery): Promise<Hop | undefined> {
+  const body = await fetchCheck(app, options, query).catch((error: unknown) => {
+    // An older agent and a static cluster have no policies.
+    if (error instanceof NetError) return undefined;
+    throw error;
+  });
+  for (const { client, server, port, egress, ingress, warnings } of body?.paths ?? []) {
+    const reasons = [egress, ingress].flatMap(({ outcome, explanation }) => (outcome === "refused" ? explanation : []));
+    if (reasons.length === 0) continue;
+    return {
+      hop: "policy",
+      ok: false,
+      text: `${port} from ${formatEnd(client)} to ${formatEnd(server)} is refused: ${[reasons.join(", and "), ...warnings].join("; ")}`,
+      remedy: `add a rule for this connection, and verify it with \`dcos-net policy check ${query.from} ${query.to} ${query.port}\``,
+    };
+  }
+  return undefined;
+}

@@ -1,0 +1,56 @@
+import { expect } from "chai";
+import { runSliced } from "../../../lib/time-slice.ts";
+import { parsePolicy } from "../../../policy/document.ts";
+import { formatPath } from "../../../policy/fields.ts";
+import type { Workload } from "../../../policy/model.ts";
+import { findWarnings } from "../../../policy/warnings.ts";
+import { fakeClock } from "../../support/fake-clock.ts";
+
+function task(name: string, host: number, fields: Partial<Workload> = {}): Workload {
+  const place = { id: name, node: "n1", network: "dcos", addresses: [`9.0.1.${host}`] };
+  return { ...place, name, framework: "shop", groups: [], labels: {}, ports: [], ...fields };
+}
+
+const RUNNING = {
+  workloads: [
+    task("db", 2, { ports: [{ protocol: "tcp", name: "sql", container: 5432 }] }),
+    task("web", 3, { labels: { role: "web" } }),
+    task("legacy", 4, { network: "bridge" }),
+  ],
+  hostMode: [task("proxy", 5)],
+  overlays: new Set(["dcos"]),
+};
+
+async function review(fields: object): Promise<string[]> {
+  const policies = [parsePolicy({ name: "db", tasks: { name: "db" }, ingress: [], ...fields })];
+  const warnings = await runSliced(findWarnings(policies, policies, RUNNING), fakeClock());
+  return warnings.map(({ path, message }) => `${formatPath(path)}: ${message}`);
+}
+
+describe("policy warnings", () => {
+  it("are absent for a policy that does what it seems to", async () => {
+    const ingress = [{ from: [{ framework: "shop", labels: { role: "web" } }, {}, "nodes"], ports: ["tcp/sql"] }];
+    expect(await review({ ingress })).to.deep.equal([]);
+  });
+
+  for (const [title, fields, expected] of [
+    ["a subject without tasks", { tasks: { name: "dbb" } }, "tasks: { name: dbb } matches no running task"],
+    ["a peer without tasks", { egress: [{ to: [{ name: "x" }] }] }, "egress[0].to[0]: { name: x } matches no"],
+    ["a peer chosen by labels", { ingress: [{ from: [{ labels: { role: "web" } }] }] }, "any task can give itself"],
+    ["a subject in host mode", { tasks: { name: "proxy" } }, "no effect on tasks in host mode: proxy.shop"],
+    ["a peer in host mode", { ingress: [{ from: [{ name: "proxy" }] }] }, "count as their node"],
+    ["a subject outside the overlays", { tasks: { name: "legacy" } }, "outside overlay networks: legacy.shop"],
+    ["an unknown port name", { ingress: [{ ports: ["tcp/http"] }] }, "ingress[0].ports[0]: no selected task has"],
+    [
+      "a running task that contradicts a test",
+      { ingress: [{ ports: ["tcp/sql"] }], tests: [{ from: { name: "web" }, port: "tcp/5432", expect: "refused" }] },
+      "tests[0]: among the running tasks that match this test, the connection from web.shop to db.shop is allowed",
+    ],
+  ] as const) {
+    it(`name ${title}`, async () => {
+      const warnings = await review(fields);
+      expect(warnings).to.have.length(1);
+      expect(warnings[0]).to.include(expected);
+    });
+  }
+});
