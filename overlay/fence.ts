@@ -31,10 +31,16 @@ function explainExit({ name, isolated, closed, internal }: Overlay, target: Over
   if (access.kind === "vip") return undefined;
   const remedy = "connect through a virtual IP, or attach the client to a second network";
   if (isolated && !(access.kind === "published" && access.isOnClientNode)) {
-    return { cause: `network ${name} is isolated, so its containers cannot connect to other networks or hosts`, remedy };
+    return {
+      cause: `network ${name} is isolated, so its containers cannot connect to other networks or hosts`,
+      remedy,
+    };
   }
   if (internal === true) {
-    return { cause: `network ${name} is internal, so its containers cannot connect to other networks or hosts`, remedy };
+    return {
+      cause: `network ${name} is internal, so its containers cannot connect to other networks or hosts`,
+      remedy,
+    };
   }
   if (closed !== true || target === undefined || access.kind !== "direct") return undefined;
   return { cause: `network ${name} is closed, which blocks direct connections to network ${target.name}`, remedy };

@@ -2,15 +2,17 @@ import { contains, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Connection, Decision, Direction, Endpoint, Peer, Policy, PortRule, Rule, Verdict } from "./model.ts";
 import { selects } from "./selector.ts";
 
-/** The addresses of every node's DNS server. */
+/** The default addresses of every node's DNS server. */
 export const DNS_ADDRESSES: readonly string[] = [1, 2, 3].flatMap((n) => [`198.51.100.${n}`, `fd01:d::c633:640${n}`]);
 
 /**
  * Judges a connection with the semantics of Kubernetes NetworkPolicy: the client's egress and the server's ingress
  * must both allow it. The result does not include the isolation of overlays, which policies never widen.
  */
-export function evaluate(policies: readonly Policy[], connection: Connection): Verdict {
-  const egress = decide(policies, "egress", connection);
+export function evaluate(policies: readonly Policy[], connection: Connection, dns = DNS_ADDRESSES): Verdict {
+  const decided = decide(policies, "egress", connection);
+  const isExempt = decided.outcome !== "open" && isDnsQuery(connection, dns);
+  const egress: Decision = isExempt ? { outcome: "exempt", reason: "dns" } : decided;
   const ingress = decide(policies, "ingress", connection);
   return { allowed: egress.outcome !== "refused" && ingress.outcome !== "refused", egress, ingress };
 }
@@ -40,7 +42,6 @@ function decide(policies: readonly Policy[], direction: Direction, connection: C
     return { outcome: "exempt", reason: "own-node" };
   }
   if (peer.kind === "workload" && peer.workload.id === workload.id) return { outcome: "exempt", reason: "self" };
-  if (direction === "egress" && isDnsQuery(connection)) return { outcome: "exempt", reason: "dns" };
 
   for (const policy of deciding) {
     const rule = (policy[direction] ?? []).findIndex((each) => ruleMatches(each, peer, connection));
@@ -52,8 +53,8 @@ function decide(policies: readonly Policy[], direction: Direction, connection: C
   };
 }
 
-function isDnsQuery({ server, protocol, port }: Connection): boolean {
-  return port === 53 && protocol !== "sctp" && DNS_ADDRESSES.includes(server.address ?? "");
+function isDnsQuery({ server, protocol, port }: Connection, dns: readonly string[]): boolean {
+  return port === 53 && protocol !== "sctp" && dns.includes(server.address ?? "");
 }
 
 export function ruleMatches({ peers, ports }: Rule, end: Endpoint, connection: Omit<Connection, "client">): boolean {

@@ -89,7 +89,10 @@ function reviewPortNames({ tasks, ingress = [] }: Policy, { workloads }: Running
     ports.flatMap((port, index) => {
       if (port.kind !== "name" || servers.length === 0) return [];
       if (servers.some((server) => resolvePort(port, server.ports) !== undefined)) return [];
-      return { path: ["ingress", rule, "ports", index], message: `no selected task has the port ${formatPortRule(port)}` };
+      return {
+        path: ["ingress", rule, "ports", index],
+        message: `no selected task has the port ${formatPortRule(port)}`,
+      };
     }),
   );
 }

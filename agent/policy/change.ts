@@ -2,13 +2,15 @@ import type { ChangedPolicy, PolicyChangeBody, PolicyRequest, PolicyReview } fro
 import { requireSynced } from "../../cluster/change-support.ts";
 import type { PolicyChange, PolicyStore } from "../../cluster/policy-store.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { formatIp } from "../../lib/address.ts";
+import type { Config } from "../../host/config.ts";
+import { formatIp, parseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import { runSliced } from "../../lib/time-slice.ts";
+import { splitWords } from "../../lib/words.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { diffPolicy, unknownPolicyError } from "../../policy/change.ts";
 import { parsePolicy } from "../../policy/document.ts";
@@ -22,6 +24,7 @@ export interface ChangeContext {
   readonly source: ClusterSource;
   readonly store: PolicyStore;
   readonly workloads: SharedWorkloads;
+  readonly config: Pick<Config, "dns_addresses">;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -57,7 +60,7 @@ export async function changePolicies(context: ChangeContext, request: PolicyRequ
 
 /** Runs the tests of all policies, and looks for warnings in the `reviewed` policies. */
 export async function reviewPolicies(
-  { source, workloads, clock }: ChangeContext,
+  { source, workloads, clock, config }: ChangeContext,
   reviewed: readonly Policy[],
   all: readonly Policy[],
   deadline = clock.monotonic() + REVIEW_LIMIT_MS,
@@ -75,7 +78,7 @@ export async function reviewPolicies(
     return runSliced({ next }, clock);
   };
   const cluster = source.current()?.cluster;
-  const tests = await run(runTests(all, toTopology(cluster)));
+  const tests = await run(runTests(all, toTopology(cluster, config)));
   const overlays = new Set(cluster?.overlays.map(({ name }) => name));
   const warnings = await workloads.use((index) =>
     run(findWarnings(reviewed, all, { workloads: [...index.all()], hostMode: [...index.hostModeTasks()], overlays })),
@@ -157,12 +160,13 @@ function requirePassed(tests: readonly TestResult[]): void {
   throw new NetError("conflict", { tried: TRIED, said, remedy: "correct the rules or the tests; nothing was changed" });
 }
 
-function toTopology(cluster: Cluster | undefined): TestTopology {
+function toTopology(cluster: Cluster | undefined, config: ChangeContext["config"]): TestTopology {
   const { overlays = [], nodes = [] } = cluster ?? {};
   return {
     networks: overlays.flatMap(({ name, v4, v6 }) =>
       [v4, v6].flatMap((range) => (range ? { name, prefix: range.subnet } : [])),
     ),
+    dns: splitWords(config.dns_addresses).map((address) => formatIp(parseIp(address))),
     nodeAddresses: {
       client: nodes.map(({ vtep }) => formatIp(vtep.ip.ip)),
       server: nodes.map(({ address }) => formatIp(address)),

@@ -1,5 +1,5 @@
-import { buildVipTrace } from "../../api/vip-trace.ts";
 import type { ApiState } from "../../api/state.ts";
+import { buildVipTrace } from "../../api/vip-trace.ts";
 import { isSharedPort } from "../../facts/task.ts";
 import { collectBackends, type VipRow } from "../../l4lb/row.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";

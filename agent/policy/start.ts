@@ -6,6 +6,7 @@ import type {
   PolicyRequest,
   PolicyReview,
 } from "../../api/policies.ts";
+import type { CheckBody, CheckQuery } from "../../api/policy-check.ts";
 import { PolicyStore } from "../../cluster/policy-store.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { PolicyObservation } from "../../diagnosis/rules/policy.ts";
@@ -14,16 +15,19 @@ import { LIMIT } from "../../facts/limit.ts";
 import type { Config } from "../../host/config.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import { toDocument } from "../../policy/format.ts";
-import type { PolicySet } from "../../policy/model.ts";
+import type { Policy, PolicySet } from "../../policy/model.ts";
 import { selects } from "../../policy/selector.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../feature.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
+import { checkConnection } from "./check.ts";
 import { listEnforcement } from "./enforcement.ts";
 import { startEnforcer } from "./enforcer.ts";
 import type { PolicySource } from "./source.ts";
+import { describeTopology } from "./table-input.ts";
 import { SharedWorkloads } from "./workloads.ts";
 
 /** A node is reported once it has been behind for this long. A change or an agent restart takes less time. */
@@ -46,12 +50,12 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   #behindSince = new Map<string, number>();
 
   constructor(context: FeatureContext, source: ClusterSource) {
-    const { clock, log } = context;
+    const { config, clock, log } = context;
     this.#context = context;
     this.#source = source;
     this.#store = new PolicyStore(source.definition, () => clock.now());
     this.workloads = new SharedWorkloads(context, source);
-    this.#changeContext = { source, store: this.#store, workloads: this.workloads, clock, log };
+    this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };
     this.#cancelSyncWatch = source.definition.onSyncState(() => this.#notifyListeners());
   }
 
@@ -78,7 +82,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
 
   async list(): Promise<PolicyListBody> {
     const enforcement = this.enforcement();
-    const stored = this.current().policies;
+    const stored = this.#requirePolicies();
     const workloads = stored.length === 0 ? [] : await this.workloads.use((index) => [...index.all()]);
     const policies: PolicyListBody["policies"][number][] = [];
     await forEachSliced(stored, (policy) => {
@@ -97,8 +101,18 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     return changePolicies(this.#changeContext, request);
   }
 
-  review(): Promise<PolicyReview> {
-    const { policies } = this.current();
+  async check(query: CheckQuery): Promise<CheckBody> {
+    const policies = this.#requirePolicies();
+    const cluster = this.#source.current()?.cluster;
+    if (cluster === undefined) throw notSyncedError();
+    const { state, config } = this.#context;
+    const topology = describeTopology(cluster, this.#source.self.id, config, undefined);
+    const { nodes } = this.enforcement();
+    return this.workloads.use((index) => checkConnection({ state, index, cluster, topology, policies, nodes }, query));
+  }
+
+  async review(): Promise<PolicyReview> {
+    const policies = this.#requirePolicies();
     return reviewPolicies(this.#changeContext, policies, policies);
   }
 
@@ -143,6 +157,13 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     return startEnforcer(this.#context, this, this.workloads, (enforcement) => this.#report(enforcement));
   }
 
+  /** Before its first sync, a node must not report that the cluster has no policies. */
+  #requirePolicies(): readonly Policy[] {
+    const { syncState, storage } = this.#source.definition;
+    if (syncState === "pending" && !storage.hasSynced) throw notSyncedError();
+    return this.current().policies;
+  }
+
   #report(enforcement: Enforcement): void {
     this.#enforcement = enforcement;
     this.#publish();
@@ -161,4 +182,9 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
     this.#source.publishEnforcement(revision === "" && problem === undefined ? undefined : { revision, ...published });
   }
+}
+
+function notSyncedError(): NetError {
+  const said = "this node has not completed its initial sync with the cluster";
+  return new NetError("unavailable", { tried: "read the policies", said, remedy: "try again in a few seconds" });
 }

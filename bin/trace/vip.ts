@@ -45,7 +45,9 @@ export async function traceVipBackends(
     httpTargets.map(({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
   );
   if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
-  const served = new Set(results.flatMap(({ isConnected, isRefused, family }) => (isConnected || isRefused ? family : [])));
+  const served = new Set(
+    results.flatMap(({ isConnected, isRefused, family }) => (isConnected || isRefused ? family : [])),
+  );
   const traceService = async (service: TracedService): Promise<Hop[]> => {
     // A probe can succeed by chance if a policy refuses only some of the backends.
     const refusal = await context.findPolicyRefusal(origin, service.ip, `${service.protocol}/${service.port}`);

@@ -10,7 +10,11 @@ import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
 
 function policy(name: string, port = 80): Policy {
-  return parsePolicy({ name, tasks: { name }, ingress: [{ from: [{ name: `${name}-client` }], ports: `tcp/${port}` }] });
+  return parsePolicy({
+    name,
+    tasks: { name },
+    ingress: [{ from: [{ name: `${name}-client` }], ports: `tcp/${port}` }],
+  });
 }
 
 function node(id: string, now = 1000) {
@@ -104,7 +108,12 @@ describe("the policy store", () => {
 
   it("keeps tasks closed if a stored policy has a rule that this release cannot read", () => {
     const a = node("a");
-    const document = { name: "db", tasks: {}, ingress: [{ from: [{ hostname: "x" }] }, { ports: ["tcp/80"] }], later: 1 };
+    const document = {
+      name: "db",
+      tasks: {},
+      ingress: [{ from: [{ hostname: "x" }] }, { ports: ["tcp/80"] }],
+      later: 1,
+    };
     a.definition.put(policyKind, "b", encode(1, [{ name: "db", at: 1, document: JSON.stringify(document) }]));
     expect(a.policies()).to.deep.equal([parsePolicy({ name: "db", tasks: {}, ingress: [{ ports: "tcp/80" }] })]);
     expect(a.store.problems().join()).to.include("cannot read policy db");

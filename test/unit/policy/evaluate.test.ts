@@ -33,7 +33,8 @@ describe("the policy evaluator", () => {
       for (const { policies, probes } of steps) {
         const actual = probes.map(
           (probe) =>
-            evaluate(policies, { ...probe, client: toEndpoint(probe.client), server: toEndpoint(probe.server) }).allowed,
+            evaluate(policies, { ...probe, client: toEndpoint(probe.client), server: toEndpoint(probe.server) })
+              .allowed,
         );
         expect(actual).to.have.length.at.least(72);
         expect(actual).to.deep.equal(probes.map(({ allowed }) => allowed));
@@ -43,7 +44,12 @@ describe("the policy evaluator", () => {
 
   it("matches port ranges inclusively, per protocol, and ICMP only without ports", () => {
     const rule = { ports: ["sctp/100-200", "udp"] };
-    expect([99, 100, 200, 201].map((port) => allows(rule, WEB, "sctp", port))).to.deep.equal([false, true, true, false]);
+    expect([99, 100, 200, 201].map((port) => allows(rule, WEB, "sctp", port))).to.deep.equal([
+      false,
+      true,
+      true,
+      false,
+    ]);
     expect([allows(rule, WEB, "tcp", 150), allows(rule, WEB, "udp", 65_535)]).to.deep.equal([false, true]);
     expect([allows(rule, WEB, "icmp", 0), allows({}, WEB, "icmp", 0)]).to.deep.equal([false, true]);
   });
@@ -79,14 +85,25 @@ describe("the policy evaluator", () => {
     const policies = [dbPolicy({ ingress: [], egress: [] })];
     const passes = (client: Endpoint, server: Endpoint, port: number): boolean =>
       evaluate(policies, { client, server, protocol: "udp", port }).allowed;
-    expect([passes(node("n1"), DB, 80), passes(node("n2"), DB, 80), passes(DB, DB, 80)]).to.deep.equal([true, false, true]);
+    expect([passes(node("n1"), DB, 80), passes(node("n2"), DB, 80), passes(DB, DB, 80)]).to.deep.equal([
+      true,
+      false,
+      true,
+    ]);
     expect(passes(DB, node("n1"), 80)).to.equal(false);
     const dns = external("198.51.100.1");
-    expect([passes(DB, dns, 53), passes(DB, dns, 54), passes(DB, external("192.0.2.1"), 53)]).to.deep.equal([true, false, false]);
+    expect([passes(DB, dns, 53), passes(DB, dns, 54), passes(DB, external("192.0.2.1"), 53)]).to.deep.equal([
+      true,
+      false,
+      false,
+    ]);
   });
 
   it("returns the deciding rule, or the policies that have none", () => {
-    const policies = [dbPolicy({ ingress: [] }, "a"), dbPolicy({ ingress: [{ ports: "udp" }, { ports: "tcp/80" }] }, "b")];
+    const policies = [
+      dbPolicy({ ingress: [] }, "a"),
+      dbPolicy({ ingress: [{ ports: "udp" }, { ports: "tcp/80" }] }, "b"),
+    ];
     const ingress = (port: number) => evaluate(policies, { client: WEB, server: DB, protocol: "tcp", port }).ingress;
     expect(ingress(80)).to.deep.equal({ outcome: "allowed", policy: "b", rule: 1, mode: "enforce" });
     expect(ingress(81)).to.deep.equal({ outcome: "refused", policies: ["a", "b"] });
@@ -100,7 +117,10 @@ describe("the policy evaluator", () => {
 
   it("never lets an audit policy open or close anything", () => {
     const steps = cases.flatMap((each) => each.steps);
-    const subset = fc.subarray(steps.flatMap(({ policies }) => policies), { maxLength: 3 });
+    const subset = fc.subarray(
+      steps.flatMap(({ policies }) => policies),
+      { maxLength: 3 },
+    );
     const probe = fc.constantFrom(...(steps[0]?.probes ?? []));
     const property = fc.property(subset, subset, probe, (enforced, others, { client, server, protocol, port }) => {
       const connection = { client: toEndpoint(client), server: toEndpoint(server), protocol, port };

@@ -118,8 +118,13 @@ describe("reading policy files", () => {
   }
 
   it("reads a directory, names the entries that it skips, and reports every invalid file", () => {
-    const files = { "a.yml": `${HEAD}egress: []`, "b.JSON": '{"name": "b", "tasks": {}, "egress": []}', ".c.yaml": "[" };
-    for (const [name, text] of Object.entries({ ...files, "d.yaml.txt": "" })) writeFileSync(join(directory, name), text);
+    const files = {
+      "a.yml": `${HEAD}egress: []`,
+      "b.JSON": '{"name": "b", "tasks": {}, "egress": []}',
+      ".c.yaml": "[",
+    };
+    for (const [name, text] of Object.entries({ ...files, "d.yaml.txt": "" }))
+      writeFileSync(join(directory, name), text);
     mkdirSync(join(directory, "more"));
     const notes: string[] = [];
     expect([...readPolicyFiles([directory], (note) => notes.push(note)).keys()]).to.deep.equal(["db", "b"]);
