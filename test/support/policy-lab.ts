@@ -1,7 +1,7 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { EnforcementBody, PolicyChangeBody } from "../../api/policies.ts";
+import type { EnforcementBody, PolicyChangeBody, PolicyListBody } from "../../api/policies.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { type Attachment, attach, buildPluginConfigs, detach } from "../../lab/runtime.ts";
@@ -79,7 +79,10 @@ export class PolicyLab extends ClusterLab {
   /** Replaces all policies, and waits until the hosts report that they enforce them. */
   async enforce(documents: readonly unknown[], nodes = [1, 2]): Promise<void> {
     const [node = 1] = nodes;
-    const { revision } = await this.api<PolicyChangeBody>(node, "/v1/policies", { apply: documents, prune: true });
+    const listNames = async () =>
+      (await this.api<PolicyListBody>(node, "/v1/policies")).policies.map(({ document }) => document.name);
+    const request = documents.length > 0 ? { apply: documents, prune: true } : { remove: await listNames() };
+    const { revision } = await this.api<PolicyChangeBody>(node, "/v1/policies", request);
     await this.waitForRevision(revision, nodes);
   }
 
