@@ -1,4 +1,5 @@
 import { apiFeature } from "./api/feature.ts";
+import { bindingsFeature } from "./bindings/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniPluginsFeature } from "./cni-plugins/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
@@ -40,6 +41,7 @@ export const FEATURES: readonly Feature[] = [
   dcosRulesFeature,
   hostMetadataFeature,
   isolationFeature,
+  bindingsFeature,
   l4lbFeature,
   l7lbFeature,
   overlayFeature,

@@ -21,6 +21,7 @@ import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
+import type { BindingsState } from "./bindings.ts";
 import type { History } from "./history.ts";
 import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
@@ -90,6 +91,7 @@ export interface FeatureState {
   readonly restore: (id: string) => Promise<object>;
   readonly overlay: () => OwnOverlayState;
   readonly settings: () => SettingsState;
+  readonly bindings: () => BindingsState;
   readonly networks: () => NetworksState;
   readonly dcosCluster: () => MigrationOperations;
   /** Undefined if DNS is disabled. */
@@ -125,6 +127,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   restore: () => notStarted("definition"),
   overlay: () => notStarted("overlay"),
   settings: () => notStarted("settings"),
+  bindings: () => notStarted("bindings"),
   networks: () => notStarted("network"),
   dcosCluster: () => notStarted("dcos-cluster"),
   dns: () => undefined,

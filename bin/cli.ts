@@ -4,6 +4,7 @@ import { VERSION } from "../lib/version.ts";
 import { type App, createApp, EXIT } from "./app.ts";
 import { UsageError } from "./checked.ts";
 import { addAgent } from "./commands/agent.ts";
+import { addBinding } from "./commands/binding.ts";
 import { addCleanup } from "./commands/cleanup.ts";
 import { addCni } from "./commands/cni.ts";
 import { addCompletion } from "./commands/completion.ts";
@@ -101,6 +102,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addVip(program, app);
   addL7(program, app);
   addPool(program, app);
+  addBinding(program, app);
   addTrace(program, app);
   addPing(program, app);
   addReport(program, app);

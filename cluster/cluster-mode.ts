@@ -1,5 +1,5 @@
 import type { AssignmentFact, NodeProblem } from "../facts/fact.ts";
-import type { NodeKeys, NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeKeys, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
@@ -389,6 +389,10 @@ export class ClusterMode implements ClusterSource {
 
   publishProblems(problems: readonly NodeProblem[]): void {
     this.#ownFacts.publishProblems(problems);
+  }
+
+  publishReserved(reserved: NodeReserved): void {
+    this.#ownFacts.publishReserved(reserved);
   }
 
   publishMetadata(metadata: NodeMetadata): void {

@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeDcos, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeDcos, NodeKeys, NodeL7, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -30,6 +30,7 @@ export class OwnFacts {
   #tasks: TaskAuthority = { agents: [] };
   #problems: readonly NodeProblem[] = [];
   #metadata: NodeMetadata = {};
+  #reserved: NodeReserved | undefined;
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
   #publishedOverlays: readonly string[] = [];
@@ -39,7 +40,10 @@ export class OwnFacts {
     this.#info = info;
     this.#containers = containers;
     // The previous run's assignments are still published, so the previous run's claim to the epoch remains valid.
-    this.#overlayEpoch = facts.view.snapshot().nodes.get(facts.id)?.fact.body.speaks.overlayEpoch;
+    const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
+    this.#overlayEpoch = previous?.speaks.overlayEpoch;
+    // Without these addresses, the other nodes would accept refused labels while this agent starts.
+    this.#reserved = previous?.reserved;
     this.#publishNode();
   }
 
@@ -95,6 +99,12 @@ export class OwnFacts {
     this.#publishNode();
   }
 
+  publishReserved(reserved: NodeReserved): void {
+    if (Bun.deepEquals(this.#reserved, reserved)) return;
+    this.#reserved = reserved;
+    this.#publishNode();
+  }
+
   /** Publishes the result of a reconciliation pass. */
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
@@ -130,11 +140,12 @@ export class OwnFacts {
       ...this.#tasks,
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
+    const reserved = this.#reserved === undefined ? {} : { reserved: this.#reserved };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...this.#metadata, speaks: authority, ...problems },
+      body: { ...this.#info, ...this.#metadata, ...reserved, speaks: authority, ...problems },
     });
     this.#facts.publisher.flush();
   }

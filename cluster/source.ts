@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
@@ -134,6 +134,8 @@ export interface ClusterSource {
   publishProblems(problems: readonly NodeProblem[]): void;
   /** Replaces the metadata in this node's fact. */
   publishMetadata(metadata: NodeMetadata): void;
+  /** Publishes the addresses that VIP labels must not claim. */
+  publishReserved(reserved: NodeReserved): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */

@@ -1,5 +1,5 @@
 import type { Fact } from "../facts/fact.ts";
-import type { NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
@@ -189,6 +189,10 @@ export class StaticCluster implements ClusterSource {
 
   /** A static cluster has no peers to notify. */
   publishProblems(): void {}
+
+  publishReserved(reserved: NodeReserved): void {
+    this.#ownFacts.publishReserved(reserved);
+  }
 
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);

@@ -244,6 +244,13 @@ paths:
       summary: Start or stop the DC/OS publishers on all hosts
       requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [publishers], properties: { publishers: { enum: ["on", "off"] }, force: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/bindings:
+    get: { operationId: bindings, summary: List the bindings of addresses and hostnames, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
+    post:
+      operationId: changeBinding
+      summary: Add or remove a binding
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains:
     get:
       operationId: drains

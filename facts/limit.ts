@@ -18,6 +18,10 @@ export const LIMIT = {
   vipName: 253,
   /** Addresses of a node or a container. */
   addresses: 64,
+  /** Interface addresses listed in a node fact. */
+  interfaceAddresses: 128,
+  /** Frameworks in one binding. */
+  boundFrameworks: 64,
   /** Aliases, or links, of a container on one network. */
   aliases: 512,
   ports: 512,

@@ -191,3 +191,11 @@ export function keyOfTask(task: Task): string {
 export function discoveryName(task: Task): string {
   return task.discovery?.name || task.name;
 }
+
+/** The task source under which a node publishes its layer 7 pools. */
+export const POOL_SOURCE = "balancer";
+
+/** Returns true if the task stands for a layer 7 pool. Tasks can choose a framework name, but not this ID prefix. */
+export function isPoolTask({ framework }: Task): boolean {
+  return framework.id.startsWith(`${POOL_SOURCE}.`);
+}

@@ -1,7 +1,14 @@
+import type { Ip } from "../lib/address.ts";
 import type { Backend, Service, ServiceKey } from "./service.ts";
 
 /** The kernel mechanisms that implement virtual IPs. */
 export type DataplaneKind = "ipvs" | "nftables" | "socket";
+
+/**
+ * Returns true if an address exists only as a virtual IP, so that ports without a service are rejected. On any other
+ * address, a service affects only its own protocol and port.
+ */
+export type IsExclusive = (ip: Ip) => boolean;
 
 /** One step from the kernel's current state toward the desired state. */
 export type Change =

@@ -2,7 +2,7 @@ import { type TaskEndpoint, taskEndpoints } from "../facts/reach.ts";
 import type { Task, TaskPort } from "../facts/task.ts";
 import type { Family } from "../lib/address.ts";
 import { type BalanceOptions, readBalance } from "./balance.ts";
-import { formatVip, readVipLabel, type Vip } from "./label.ts";
+import { formatVip, readVipLabel, type Vip, type VipHost } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
 
 /** A task's membership in one virtual IP. */
@@ -25,13 +25,14 @@ export interface TaskVips {
 
 /**
  * Parses the VIP labels on a task's ports. Invalid labels are reported and skipped. `families` lists the address
- * families that have a pool.
+ * families that have a pool. `check` returns the reason if the task may not use an address or name.
  */
 export function parseTaskVips(
   task: Task,
   isOwn: boolean,
   families: ReadonlySet<Family>,
   bypassesDocker = false,
+  check?: (host: VipHost) => string | undefined,
 ): TaskVips {
   const memberships = new Map<string, Membership>();
   const problems: string[] = [];
@@ -45,7 +46,7 @@ export function parseTaskVips(
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
     const endpoints = taskEndpoints(task, port, isOwn, bypassesDocker);
     for (const label of port.vips) {
-      const parsed = parseVip(label, protocol, task.framework.name);
+      const parsed = parseVip(label, protocol, task.framework.name, check);
       if ("problem" in parsed) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${parsed.problem}`);
       else
         mergeMembership(memberships, {
@@ -62,9 +63,16 @@ export function parseTaskVips(
   return { memberships: [...memberships.values()], problems };
 }
 
-function parseVip(label: string, protocol: VipProtocol, framework: string): Vip | { readonly problem: string } {
+function parseVip(
+  label: string,
+  protocol: VipProtocol,
+  framework: string,
+  check: ((host: VipHost) => string | undefined) | undefined,
+): Vip | { readonly problem: string } {
   const parsed = readVipLabel(label, framework);
-  return "problem" in parsed ? parsed : { protocol, ...parsed };
+  if ("problem" in parsed) return parsed;
+  const refusal = check?.(parsed.host);
+  return refusal === undefined ? { protocol, ...parsed } : { problem: `is refused: ${refusal}` };
 }
 
 /** If two ports share a virtual IP, both become backends and the first port's options apply. */

@@ -43,7 +43,8 @@ export function readVipLabel(value: string, framework: string): Omit<Vip, "proto
 
 function parseHost(text: string, framework: string): VipHost | LabelError {
   const ip = tryParseIp(/^\[(.+)\]$/.exec(text)?.[1] ?? text);
-  if (ip !== undefined) return isUsable(ip) ? { kind: "ip", ip } : { problem: "is not a routable unicast address" };
+  if (ip !== undefined)
+    return isUsableAddress(ip) ? { kind: "ip", ip } : { problem: "is not a routable unicast address" };
   const [label, suffix] = [dcosFragment(text), dcosFragment(framework)];
   if (label === "") return { problem: "has no letter or digit in its name" };
   const name = suffix === "" ? label : `${label}.${suffix}`;
@@ -52,11 +53,12 @@ function parseHost(text: string, framework: string): VipHost | LabelError {
 }
 
 /**
- * Rejects unspecified, loopback, link-local, multicast and broadcast addresses. Using such an address as a virtual IP
- * would break the node.
+ * Rejects unspecified, loopback, link-local, multicast, broadcast and IPv4-mapped addresses. Using such an address as
+ * a virtual IP would break the node.
  */
-function isUsable({ family, value }: Ip): boolean {
-  if (family === 6) return value > 1n && value >> 118n !== 0x3fan && value >> 120n !== 0xffn;
+export function isUsableAddress({ family, value }: Ip): boolean {
+  if (family === 6)
+    return value > 1n && value >> 32n !== 0xffffn && value >> 118n !== 0x3fan && value >> 120n !== 0xffn;
   const first = Number(value >> 24n);
   return first !== 0 && first !== 127 && first < 224 && Number(value >> 16n) !== 0xa9fe;
 }

@@ -1,4 +1,5 @@
 import type { Ip } from "../lib/address.ts";
+import type { SharedClaim } from "../lib/bindings.ts";
 import type { DataplaneKind, ServiceCounters } from "./dataplane.ts";
 import type { VipMetrics } from "./metric.ts";
 import type { VipRow } from "./row.ts";
@@ -34,6 +35,8 @@ export interface VipReport {
   rows(): Iterable<VipRow>;
   /** Yields messages about invalid labels and conflicts. */
   problems(): IteratorObject<string>;
+  /** Returns the names and addresses that several frameworks use without a binding. */
+  sharedClaims(): readonly SharedClaim[];
   stateOf(service: Service): ServiceState;
   /** Returns true if the address is published in DNS for the name. */
   isNamed(name: string, ip: Ip): boolean;

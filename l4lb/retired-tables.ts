@@ -47,6 +47,11 @@ export class RetiredTables {
     ]);
   }
 
+  /** Applies changed label rules. Returns true if a service changed. */
+  tick(): boolean {
+    return [...this.#tables.keys()].map((table) => table.tick()).some(({ services }) => services.size > 0);
+  }
+
   *services(): Generator<Service> {
     for (const table of this.#tables.keys()) for (const { service } of table.rows) yield service;
   }

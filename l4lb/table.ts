@@ -4,17 +4,20 @@ import type { TaskFact } from "../facts/fact.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { equalIp, type Family, type Ip } from "../lib/address.ts";
+import { type Bindings, NO_BINDINGS, type SharedClaim } from "../lib/bindings.ts";
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { VipPools } from "./address.ts";
 import type { NameAssignment } from "./address-table.ts";
 import { parseTaskVips } from "./declare.ts";
 import { type Drain, type DrainCause, Drains } from "./drain.ts";
-import type { Vip } from "./label.ts";
+import type { Vip, VipHost } from "./label.ts";
+import type { LabelRules } from "./label-rules.ts";
 import { type NameKey, VipNames } from "./names.ts";
 import { equalServices } from "./plan.ts";
 import { buildRow, type Member, type VipRow } from "./row.ts";
 import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
+import { findSharedVips } from "./sharing.ts";
 
 export interface VipTableOptions {
   /** This node's ID. */
@@ -28,6 +31,8 @@ export interface VipTableOptions {
   readonly now: () => number;
   /** Returns true if a local Docker task's backend must be its container address instead of its host port. */
   readonly bypassesDocker?: () => boolean;
+  /** If omitted, labels may use any address and name. */
+  readonly rules?: Pick<LabelRules, "check" | "bindings" | "revision"> | undefined;
 }
 
 export interface VipChanges {
@@ -64,13 +69,19 @@ export class VipTable {
   readonly #tasks = new Map<string, readonly Member[]>();
   readonly #members = new IndexedKeys<Member>();
   /** Tasks with invalid labels. */
-  readonly #labelProblems = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
+  readonly #labelProblems = new Map<
+    string,
+    { readonly fact: TaskFact; readonly lost: boolean; readonly problems: readonly string[] }
+  >();
   readonly #vips = new Map<string, KnownVip>();
   /** Virtual IPs by name, in both families. */
   readonly #vipIdsByName = new Map<string, readonly string[]>();
   readonly rows = new Rows();
   /** Virtual IPs whose rows need rebuilding. */
   readonly #dirty = new Set<string>();
+  /** The state of the rules with which the labels were checked. */
+  #checkedWith: { readonly bindings: Bindings; readonly revision: number } | undefined;
+  #sharedClaims: readonly SharedClaim[] | undefined;
 
   constructor(options: VipTableOptions) {
     this.#options = options;
@@ -108,7 +119,7 @@ export class VipTable {
     return this.#applyPendingChanges();
   }
 
-  /** Removes backends whose drain has timed out. */
+  /** Removes backends whose drain has timed out, and applies changed rules. */
   tick(): VipChanges {
     for (const key of this.#drains.expire(this.#options.now())) this.#applyDrain(key, this.#drains.of(key));
     return this.#applyPendingChanges();
@@ -159,6 +170,16 @@ export class VipTable {
     yield* this.rows.problems();
   }
 
+  /** Returns the names and addresses that several frameworks use without a binding. */
+  sharedClaims(): readonly SharedClaim[] {
+    const bindings = this.#options.rules?.bindings ?? NO_BINDINGS;
+    this.#sharedClaims ??= findSharedVips(
+      [...this.#vips.values()].flatMap(({ rows }) => rows),
+      bindings,
+    );
+    return this.#sharedClaims;
+  }
+
   /** Returns one task's label errors. */
   problemsOf(task: string): readonly string[] {
     return this.#labelProblems.get(task)?.problems ?? [];
@@ -173,8 +194,9 @@ export class VipTable {
     }
     const isOwn = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
     const bypassesDocker = isOwn && fact.body.runtime === "docker" && this.#options.bypassesDocker?.() === true;
-    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, bypassesDocker);
-    if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
+    const check = (host: VipHost) => this.#options.rules?.check(host, fact.body);
+    const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, bypassesDocker, check);
+    if (problems.length > 0) this.#labelProblems.set(key, { fact, lost, problems });
     else this.#labelProblems.delete(key);
     const drain = this.#updateDrain(key, fact, now);
     const members = memberships.map(({ endpoints, balance, ...declared }) => {
@@ -248,7 +270,23 @@ export class VipTable {
     return this.#drains.of(key);
   }
 
+  /** Checks the labels again if the rules have changed. Only a binding can affect a name. */
+  #recheckLabels(): void {
+    const { rules, now } = this.#options;
+    if (rules === undefined) return;
+    const [before, { bindings, revision }] = [this.#checkedWith, rules];
+    this.#checkedWith = { bindings, revision };
+    if (before === undefined || (before.bindings === bindings && before.revision === revision)) return;
+    const affected = new Map<string, Pick<Member, "fact" | "lost">>(this.#labelProblems);
+    for (const [key, members] of this.#tasks) {
+      const member = members.find(({ vip }) => vip.host.kind === "ip" || before.bindings !== bindings);
+      if (member !== undefined) affected.set(key, member);
+    }
+    for (const [key, { fact, lost }] of affected) this.#putTask(key, fact, lost, now());
+  }
+
   #applyPendingChanges(): VipChanges {
+    this.#recheckLabels();
     const dirtyNames = new Set<string>();
     for (const id of this.#dirty) {
       const known = this.#vips.get(id);
@@ -259,6 +297,7 @@ export class VipTable {
     const names = this.#names.settle();
     for (const { name } of names) for (const id of this.vipsOf(name)) this.#dirty.add(id);
     for (const id of this.#dirty) this.#rebuild(id);
+    if (this.#dirty.size > 0) this.#sharedClaims = undefined;
     this.#dirty.clear();
     const touched = [...dirtyNames].flatMap((name) => [...this.#names.families].map((family) => ({ name, family })));
     return { services: this.rows.settle(), names: [...names, ...touched] };

@@ -65,6 +65,8 @@ function explainIneligibleTask(name: string, { port }: VipTraceQuery, input: Vip
         "label",
         `${formatTask(fact)} has that VIP label on an SCTP port; virtual IPs support only TCP and UDP`,
       );
+    const refusal = input.table.problemsOf(fact.key).find((problem) => problem.includes(JSON.stringify(match.label)));
+    if (refusal !== undefined) return fail("label", `${formatTask(fact)}: ${refusal}`);
     const reported = `reported by ${formatNode(owner, input.nodeOf)} ${formatAge(input.now - observedAt)} ago`;
     return fail("task", `${formatTask(fact)} is ${body.state}, ${reported}`);
   }

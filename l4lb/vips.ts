@@ -1,6 +1,7 @@
 import type { VipFact } from "../facts/fact.ts";
 import type { FactView } from "../facts/view.ts";
 import { equalIp, type Ip, parseIp } from "../lib/address.ts";
+import type { SharedClaim } from "../lib/bindings.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
@@ -11,6 +12,7 @@ import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
 import { CounterCache } from "./counter-cache.ts";
 import type { ServiceCounters } from "./dataplane.ts";
+import type { LabelRules } from "./label-rules.ts";
 import { newVipMetrics, type VipMetrics } from "./metric.ts";
 import type { NameKey } from "./names.ts";
 import { type ClaimUpdate, OwnClaims } from "./own-claims.ts";
@@ -49,6 +51,8 @@ export interface VipsOptions {
   readonly node: string;
   readonly addresses: readonly string[];
   readonly view: FactView;
+  /** Limits the addresses and names that labels may use. Call `recheckLabels` after a binding or setting changes. */
+  readonly rules?: LabelRules;
   /** Returns true if a local Docker task's backend must be its container address instead of its host port. */
   readonly bypassesDocker?: () => boolean;
   /** Returns true after the initial sync. Until then, nothing is removed or newly claimed. */
@@ -115,7 +119,10 @@ export class Vips implements VipReport {
     });
     this.#queueChanges(this.#table.begin(view.snapshot()));
     this.#cancels = [
-      view.subscribe((delta) => this.#queueChanges(this.#table.change(delta))),
+      view.subscribe((delta) => {
+        options.rules?.change(delta);
+        this.#queueChanges(this.#table.change(delta));
+      }),
       every(clock, TICK_MS, () => this.#tick()),
     ];
     this.#loop = startLoop({
@@ -170,6 +177,16 @@ export class Vips implements VipReport {
 
   problems(): IteratorObject<string> {
     return this.#table.problems();
+  }
+
+  sharedClaims(): readonly SharedClaim[] {
+    return this.#table.sharedClaims();
+  }
+
+  recheckLabels(): void {
+    this.#queueChanges(this.#table.tick());
+    if (this.#retired.tick()) this.request();
+    this.#options.onChange();
   }
 
   stateOf(service: Service): ServiceState {
@@ -235,8 +252,16 @@ export class Vips implements VipReport {
   }
 
   #createTable(pools: VipPools): VipTable {
-    const { node, addresses, settings, clock, bypassesDocker = () => false } = this.#options;
-    return new VipTable({ node, addresses, pools, drainMs: settings.drainMs, now: () => clock.now(), bypassesDocker });
+    const { node, addresses, settings, clock, rules, bypassesDocker = () => false } = this.#options;
+    return new VipTable({
+      node,
+      addresses,
+      pools,
+      drainMs: settings.drainMs,
+      now: () => clock.now(),
+      bypassesDocker,
+      rules,
+    });
   }
 
   /** While a previous pool is still served, a name moves to its new address without a gap in DNS. */

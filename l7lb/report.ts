@@ -1,3 +1,4 @@
+import type { SharedClaim } from "../lib/bindings.ts";
 import type { Balancer } from "./balancer.ts";
 import { endpointOf, type Pool, type Server } from "./pool.ts";
 import type { ObservedServer } from "./worker-servers.ts";
@@ -21,6 +22,8 @@ export interface PoolReport {
   /** Returns undefined until the initial sync completes. */
   readonly balancer: () => Balancer | undefined;
   readonly problems: () => Iterable<PoolProblem>;
+  /** Returns the names that several frameworks serve without a binding. */
+  readonly sharedClaims?: () => readonly SharedClaim[];
 }
 
 /** All layer 7 load balancers on this node. */

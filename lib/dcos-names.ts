@@ -14,3 +14,6 @@ export const ALL_MASTERS = "master.dcos.thisdcos.directory";
 
 /** Contains one empty file for each role of a DC/OS host. */
 export const DCOS_ROLES = "/etc/mesosphere/roles";
+
+/** The framework name of layer 7 pools. A pool's virtual IP is `<pool>.dcos-net`. */
+export const POOL_FRAMEWORK = "dcos-net";

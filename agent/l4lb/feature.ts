@@ -1,4 +1,5 @@
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { bindingsFeature } from "../bindings/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { dnsFeature } from "../dns/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -15,7 +16,8 @@ export const l4lbFeature: Feature = {
     const dns = context.find(dnsFeature);
     const { RunningVips } = await import("./start.ts");
     const isolation = context.get(isolationFeature).services;
-    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, isolation, dns });
+    const { bindings } = context.get(bindingsFeature);
+    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, isolation, dns, bindings });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
     return { state: { vips: () => vips }, reload: (config) => vips.reload(config), stop: () => vips.stop() };

@@ -1,6 +1,7 @@
 import { type IdleVip, type ObservedVips, VIP_RULES, type VipObservations } from "../../diagnosis/rules/vips.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import type { VipRow } from "../../l4lb/row.ts";
+import { backendName } from "../../l4lb/service.ts";
 import type { FeatureFindings } from "../feature.ts";
 
 const MAX_LABEL_PROBLEMS = 5;
@@ -32,7 +33,7 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
     const count = (predicate: (member: VipRow["members"][number]) => boolean): number =>
       members.filter(predicate).length;
     yield {
-      vip: `${host.kind === "name" ? host.name : host.ip}:${port}`,
+      vip: host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port }),
       tasks: members.length,
       unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
       drained: count(({ drain }) => drain?.cause === "drained"),

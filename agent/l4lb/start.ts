@@ -3,10 +3,13 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import type { Config } from "../../host/config.ts";
+import { parseNetworkPool } from "../../host/settings/overlay.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { poolHas } from "../../l4lb/address.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";
 import type { DataplaneKind } from "../../l4lb/dataplane.ts";
 import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
+import { LabelRules } from "../../l4lb/label-rules.ts";
 import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
@@ -14,12 +17,14 @@ import { parseVipSettings, type VipSettings } from "../../l4lb/settings.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import type { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import { Vips } from "../../l4lb/vips.ts";
-import { formatIp } from "../../lib/address.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
+import type { BindingSource } from "../../lib/bindings.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
+import { listOverlayRanges } from "../bindings/reserved.ts";
 import type { RunningDns } from "../dns/start.ts";
 import type { IsolationServices } from "../isolation/services.ts";
 import { createViewReadiness } from "../view-readiness.ts";
@@ -41,9 +46,10 @@ export interface VipDependencies {
   /** Serves virtual IP names. Undefined if the DNS server is disabled. */
   readonly dns: RunningDns | undefined;
   readonly isolation?: Pick<IsolationServices, "follow">;
+  readonly bindings: BindingSource;
 }
 
-type RemovalDependencies = Omit<VipDependencies, "source" | "dns">;
+type RemovalDependencies = Omit<VipDependencies, "source" | "dns" | "bindings">;
 
 /** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
 export function removeVips(dependencies: RemovalDependencies): void {
@@ -56,6 +62,8 @@ export class RunningVips implements VipState {
   readonly #dependencies: VipDependencies;
   readonly #usedDataplanes: UsedDataplanes;
   readonly #readiness: ViewReadiness;
+  readonly #rules: LabelRules;
+  readonly #cancelBindings: Cancel;
   #vips: Vips | undefined;
   #problem: string | undefined;
   #cancelRetry: Cancel | undefined;
@@ -70,6 +78,14 @@ export class RunningVips implements VipState {
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
     const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
     this.#readiness = createViewReadiness(dependencies);
+    const { source, bindings } = dependencies;
+    this.#rules = new LabelRules({
+      snapshot: () => source.facts.view.snapshot(),
+      bindings: () => bindings.current(),
+      overlayRanges: () => listOverlayRanges(source),
+    });
+    this.#applyLabelRanges(dependencies.config);
+    this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
     this.#tryStart();
     if (mode === "dcos") {
       this.#cancelWatch = watchRegistrations(directory, watchDirectory, systemClock, () => this.#vips?.request());
@@ -97,13 +113,25 @@ export class RunningVips implements VipState {
   reload(config: Config): void {
     const previous = this.#settings;
     this.#settings = parseVipSettings(config);
+    this.#applyLabelRanges(config);
     if (!Bun.deepEquals(previous.pools, this.#settings.pools)) this.#vips?.setPools(this.#settings.pools);
   }
 
   async stop(): Promise<void> {
+    this.#cancelBindings();
     this.#cancelRetry?.();
     this.#cancelWatch?.();
     await this.#vips?.stop();
+  }
+
+  #applyLabelRanges(config: Config): void {
+    this.#rules.setAllowedRanges(parseNetworkPool(config.l4lb_label_ranges) ?? []);
+    this.#vips?.recheckLabels();
+  }
+
+  #isInPool(ip: Ip): boolean {
+    const pool = this.#settings.pools[ip.family];
+    return pool !== undefined && poolHas(pool, ip);
   }
 
   #tryStart(): void {
@@ -125,8 +153,15 @@ export class RunningVips implements VipState {
     const { config, kernel, log, source, dns, retries } = this.#dependencies;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const needsSelfTest = config.l4lb === "auto" && !this.#usedDataplanes.others(undefined).includes("nftables");
-    const allowed = createDataplaneFactories(config, (problem) =>
-      retries.note("update the IP sets of virtual IPs", problem, "a host port may capture connections to a virtual IP"),
+    const allowed = createDataplaneFactories(
+      config,
+      (problem) =>
+        retries.note(
+          "update the IP sets of virtual IPs",
+          problem,
+          "a host port may capture connections to a virtual IP",
+        ),
+      (ip) => this.#isInPool(ip),
     );
     const factories = needsSelfTest ? withSelfTest(allowed) : allowed;
     const chosen = chooseDataplane(factories, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
@@ -149,6 +184,7 @@ export class RunningVips implements VipState {
       node: source.self.id,
       addresses: source.self.addresses,
       view: source.facts.view,
+      rules: this.#rules,
       bypassesDocker: () => kind === "ipvs" && isDockerProxyDisabled(kernel),
       log,
       isComplete: () => this.#readiness.isComplete(),

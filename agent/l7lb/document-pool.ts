@@ -14,6 +14,8 @@ import { EMPTY_POOL } from "../../l7lb/pool.ts";
 import type { PoolProblem } from "../../l7lb/report.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { dcosFragment } from "../../lib/dcos-label.ts";
+import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos-names.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
@@ -53,6 +55,8 @@ interface Version {
 export class DocumentPool {
   readonly report: DocumentReport;
   readonly #name: string;
+  /** The name of the pool's virtual IP. Its binding limits the frameworks of the backend tasks. */
+  readonly #vipName: string;
   readonly #dependencies: DocumentDependencies;
   /** The file that holds the last accepted definition. */
   readonly #savedPath: string;
@@ -82,6 +86,7 @@ export class DocumentPool {
   /** Calls `onRemoved` once the pool is deleted and its HAProxy has stopped. The object is then no longer usable. */
   constructor(name: string, dependencies: DocumentDependencies, onRemoved: () => void) {
     this.#name = name;
+    this.#vipName = `${dcosFragment(name)}.${POOL_FRAMEWORK}`;
     this.#dependencies = dependencies;
     this.#savedPath = `${dependencies.config.state_dir}/l7/${name}/definition.json`;
     this.#onRemoved = onRemoved;
@@ -91,6 +96,10 @@ export class DocumentPool {
       pool: () => this.#serving?.table.pool() ?? EMPTY_POOL,
       balancer: () => this.#balancer,
       problems: () => this.#listProblems(),
+      sharedClaims: () => {
+        const target = `${this.#vipName}.${VIP_ZONE}`;
+        return Array.from(this.#serving?.table.sharedServices() ?? [], (cause) => ({ target, cause }));
+      },
       state: () => this.#getState(),
       readConfig: () => {
         const text = this.#balancer?.configText();
@@ -130,6 +139,11 @@ export class DocumentPool {
       this.#isStale = true;
       this.#loop.request();
     }
+  }
+
+  applyBindings(): void {
+    const touched = this.#serving?.table.rematch();
+    if (touched !== undefined && touched.size > 0) this.#balancer?.change(touched, false);
   }
 
   /** Applies changed certificates, and retries a rejected definition. */
@@ -264,6 +278,7 @@ export class DocumentPool {
     const table = new DocumentTable(readDocument(JSON.parse(document)), {
       addresses: source.self.addresses,
       compile: () => buildCompileOptions(config, certificateStore),
+      binding: () => this.#dependencies.bindings?.current().findForVipName(this.#vipName),
     });
     table.refresh();
     return table;
@@ -359,6 +374,13 @@ export class DocumentPool {
     }
     for (const { at, problem, remedy = DEFINITION_REMEDY } of this.#serving?.table.problems() ?? []) {
       yield { object, at, problem, remedy };
+    }
+    for (const problem of this.#serving?.table.refusals() ?? []) {
+      yield {
+        object,
+        problem,
+        remedy: "narrow the service's selector, or add the framework with `dcos-net binding add`",
+      };
     }
     for (const { backend, ...refusal } of this.#balancer?.refusals ?? []) {
       yield { object: `${backend} in ${object}`, ...refusal };

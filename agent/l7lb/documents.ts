@@ -17,6 +17,10 @@ export class RunningDocuments {
       }),
       source.pools.subscribe(() => this.#sync()),
     ];
+    const cancelBindings = dependencies.bindings?.subscribe(() => {
+      for (const pool of this.#pools.values()) pool.applyBindings();
+    });
+    if (cancelBindings !== undefined) this.#cancels.push(cancelBindings);
     // Include deleted pools, because their HAProxy can have outlived the previous run of the agent.
     for (const name of source.pools.latest().keys()) this.#add(name);
   }

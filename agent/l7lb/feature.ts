@@ -1,3 +1,4 @@
+import { bindingsFeature } from "../bindings/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { L7_FINDINGS } from "./findings.ts";
@@ -20,6 +21,7 @@ export const l7lbFeature: Feature = {
     const l7 = new RunningL7({
       ...context,
       source,
+      bindings: context.get(bindingsFeature).bindings,
       removeObsolete: (isDesired) =>
         retries.attempt("stop obsolete load balancers", () => removeObsoleteBalancers(context, log, isDesired)),
     });

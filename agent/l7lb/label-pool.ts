@@ -86,12 +86,19 @@ export class RunningLabelPool {
     this.#hasBegun = true;
     const { view } = this.#dependencies.source.facts;
     this.#table.begin(view.snapshot());
-    this.#unsubscribe = view.subscribe((delta) => {
+    const cancelBindings = this.#dependencies.bindings?.subscribe(() =>
+      this.#applyChange({ ...this.#table.refresh(), pool: true }),
+    );
+    const cancelView = view.subscribe((delta) => {
       this.#applyChange(this.#table.change(delta));
       if (affectsChallenges(delta)) this.#balancer?.change([], true);
       for (const { value } of delta.tasks.added) this.#marathon?.noticeTask(value.body);
       for (const { after } of delta.tasks.changed) this.#marathon?.noticeTask(after.body);
     });
+    this.#unsubscribe = () => {
+      cancelBindings?.();
+      cancelView();
+    };
   }
 
   start(): void {
@@ -125,6 +132,7 @@ export class RunningLabelPool {
       pool: () => this.#buildPool(),
       balancer: () => this.#balancer,
       problems: () => this.#listProblems(),
+      sharedClaims: () => this.#table.sharedClaims(),
     };
   }
 
@@ -182,12 +190,12 @@ export class RunningLabelPool {
 }
 
 export interface LabelTableDependencies
-  extends Pick<LabelPoolDependencies, "config" | "certificateStore" | "standalone">,
+  extends Pick<LabelPoolDependencies, "config" | "certificateStore" | "standalone" | "bindings">,
     Pick<LabelTableOptions, "addresses" | "definitionOf" | "isMarathonCurrent"> {}
 
 /** Creates an empty table with the options that the settings define. */
 export function createLabelTable({ config, certificateStore, ...dependencies }: LabelTableDependencies): LabelTable {
-  const { standalone, addresses, definitionOf, isMarathonCurrent } = dependencies;
+  const { standalone, addresses, definitionOf, isMarathonCurrent, bindings } = dependencies;
   return new LabelTable({
     groups: parseGroups(config.l7_groups),
     templates: config.l7_templates === "on",
@@ -196,6 +204,7 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
     addresses,
     definitionOf,
     ...(isMarathonCurrent && { isMarathonCurrent }),
+    ...(bindings && { bindings: () => bindings.current() }),
     shared: () => buildSharedPorts(config, certificateStore),
     certificate: (name) => certificateStore.pathOfLabel(name),
   });

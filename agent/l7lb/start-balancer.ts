@@ -13,6 +13,7 @@ import { ResolvedSource } from "../../l7lb/targets.ts";
 import { ProcessCertificates } from "../../l7lb/tls/process.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { validatePool } from "../../l7lb/validate.ts";
+import type { BindingSource } from "../../lib/bindings.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
@@ -42,6 +43,7 @@ export interface StartBalancerOptions extends EnvironmentOptions {
 /** The dependencies that all pools on a node share. */
 export interface PoolDependencies
   extends Pick<StartBalancerOptions, "config" | "files" | "log" | "certificateStore" | "claims" | "onListeners"> {
+  readonly bindings?: BindingSource;
   readonly source: ClusterSource;
 }
 

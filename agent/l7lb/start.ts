@@ -1,7 +1,7 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../../facts/sources/agent.ts";
-import type { Task, TaskPort } from "../../facts/task.ts";
+import { keyOfTask, POOL_SOURCE, type Task, type TaskPort } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
 import { listListeners, PortClaims } from "../../l7lb/listeners.ts";
@@ -10,7 +10,9 @@ import type { ManagementListener, Pool } from "../../l7lb/pool.ts";
 import type { L7State, PoolReport } from "../../l7lb/report.ts";
 import { adaptSharedListeners } from "../../l7lb/shared-listeners.ts";
 import type { TlsReport } from "../../l7lb/tls/report.ts";
+import type { BindingSource } from "../../lib/bindings.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { POOL_FRAMEWORK } from "../../lib/dcos-names.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
@@ -29,6 +31,8 @@ export interface L7Dependencies {
   readonly files: Files;
   readonly log: Log;
   readonly source: ClusterSource;
+  /** Absent if the load balancer runs without a cluster. */
+  readonly bindings?: BindingSource;
   /** Set if the load balancer replaces marathon-lb and reads all tasks from Marathon. */
   readonly standalone?: StandaloneOptions;
   /** The requests on the statistics port that another HTTP server handles. */
@@ -183,9 +187,18 @@ export class RunningL7 implements L7State {
     if (!this.#hasStarted) return;
     const { id, addresses } = this.#dependencies.source.self;
     const agent = { id, addresses: [...addresses] };
-    this.#taskSink.replace(
-      [...this.pools()].map((report) => buildPoolTask(report.name, listServedPorts(report), agent)),
-    );
+    const served = [...this.pools()].map((report) => ({
+      name: report.name,
+      ports: listServedPorts(report, this.#listPublishedPorts(report.name, agent)),
+    }));
+    this.#taskSink.replace(served.map(({ name, ports }) => buildPoolTask(name, ports, agent)));
+  }
+
+  /** Returns the ports in the pool's current task, which may be from the previous run of the agent. */
+  #listPublishedPorts(name: string, agent: LocalAgent): readonly number[] {
+    const { tasks } = this.#dependencies.source.facts.view.snapshot();
+    const ports = tasks.get(keyOfTask(buildPoolTask(name, [], agent)))?.body.ports ?? [];
+    return ports.flatMap(({ container }) => container ?? []);
   }
 
   /**
@@ -212,12 +225,13 @@ export class RunningL7 implements L7State {
 
 /**
  * Lists the frontend ports on which a pool listens. Until the reconciler has attached, it assumes that HAProxy still
- * serves all of them, so that an agent restart does not withdraw the virtual IP.
+ * serves the `published` ports, so that an agent restart does not withdraw the virtual IP. A new port must wait, because
+ * its virtual IP would refuse connections until HAProxy listens.
  */
-function listServedPorts({ pool, balancer }: PoolReport): number[] {
+function listServedPorts({ pool, balancer }: PoolReport, published: readonly number[]): number[] {
   const { listeners, failure } = balancer() ?? {};
   const ports = pool().frontends.map(({ port }) => port);
-  if (listeners === undefined) return failure === undefined ? ports : [];
+  if (listeners === undefined) return failure === undefined ? ports.filter((port) => published.includes(port)) : [];
   const open = new Set(listeners.map(({ port }) => port));
   return ports.filter((port) => open.has(port));
 }
@@ -236,7 +250,7 @@ function buildPoolTask(name: string, numbers: readonly number[], agent: LocalAge
     runtime: "other",
     state: "running",
     observer: "node",
-    framework: { id: localFrameworkId("balancer", agent, "dcos-net"), name: "dcos-net" },
+    framework: { id: localFrameworkId(POOL_SOURCE, agent, POOL_FRAMEWORK), name: POOL_FRAMEWORK },
     discovery: { visibility: "cluster", ports: publishedPorts(ports) },
     addresses: agent.addresses.map((address) => ({ address })),
     agentPorts: nodePorts(ports),

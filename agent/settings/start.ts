@@ -106,6 +106,7 @@ export class SharedSettings implements RunningFeature {
       vxlan_port: tunnel.port,
       l4lb_pool: pool("l4lb_pool"),
       l4lb_pool6: pool("l4lb_pool6"),
+      l4lb_label_ranges: pool("l4lb_label_ranges"),
     };
     for (const key of UNIFORM_KEYS) {
       const { seededAt } = definition.get(settingKind, key) ?? { seededAt: Math.floor(clock.now()) };

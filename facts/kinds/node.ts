@@ -1,4 +1,4 @@
-import { flag, ipText, list, maybe, object, oneOf, text, textRecord, textSet } from "../../lib/shape.ts";
+import { flag, ipText, list, maybe, object, oneOf, prefixText, text, textRecord, textSet } from "../../lib/shape.ts";
 import { natural, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
@@ -40,6 +40,8 @@ export interface NodeBody extends NodeMetadata {
   readonly l7?: NodeL7;
   /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
   readonly dcos?: NodeDcos;
+  /** Absent in older releases. */
+  readonly reserved?: NodeReserved;
   /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
@@ -71,6 +73,16 @@ export interface NodeDcos {
   readonly silentHosts?: readonly string[];
   /** Set if the last `migrate refresh` failed. */
   readonly refreshFailure?: Pick<NodeProblem, "cause" | "remedy">;
+}
+
+/** The addresses that a node uses, which VIP labels must not claim. */
+export interface NodeReserved {
+  /** Interface addresses with their prefix lengths, except those in the ranges of the overlays and the tunnel. */
+  readonly interfaces: readonly string[];
+  /** The listen addresses of the DNS server. */
+  readonly dns: readonly string[];
+  /** The addresses of the upstream resolvers. */
+  readonly upstreams: readonly string[];
 }
 
 /** The settings that determine which pools a node serves. */
@@ -161,6 +173,13 @@ const nodeBody = object<NodeBody>({
       refreshFailure: maybe(
         object<Pick<NodeProblem, "cause" | "remedy">>({ cause: text(LIMIT.sentence), remedy: text(LIMIT.sentence) }),
       ),
+    }),
+  ),
+  reserved: maybe(
+    object<NodeReserved>({
+      interfaces: list(prefixText(), LIMIT.interfaceAddresses),
+      dns: list(ipText, LIMIT.addresses),
+      upstreams: list(ipText, LIMIT.addresses),
     }),
   ),
   speaks: object<NodeAuthority>({

@@ -8,7 +8,7 @@ export function parseNetworkPool(value: string): Prefix[] | undefined {
   return ranges.every((range): range is Prefix => range !== undefined && isNetwork(range)) ? ranges : undefined;
 }
 
-function subnetList(doc: string): Setting<string> {
+export function subnetList(doc: string): Setting<string> {
   const setting = list("", doc, 1000);
   return {
     ...setting,

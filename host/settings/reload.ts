@@ -58,6 +58,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   l4lb: "restart",
   l4lb_pool: "live",
   l4lb_pool6: "live",
+  l4lb_label_ranges: "live",
   l4lb_drain_ms: "restart",
   l4lb_cgroup: "restart",
   l4lb_bpf_dir: "restart",

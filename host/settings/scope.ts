@@ -2,7 +2,13 @@ import { NetError } from "../../lib/error.ts";
 import { isKey, type Key, SCHEMA, type Settings, suggestKey } from "../config.ts";
 
 /** Settings that must match on all nodes. The cluster's value overrides a node's value. */
-export const UNIFORM_KEYS = ["vxlan_vni", "vxlan_port", "l4lb_pool", "l4lb_pool6"] as const satisfies readonly Key[];
+export const UNIFORM_KEYS = [
+  "vxlan_vni",
+  "vxlan_port",
+  "l4lb_pool",
+  "l4lb_pool6",
+  "l4lb_label_ranges",
+] as const satisfies readonly Key[];
 export type UniformKey = (typeof UNIFORM_KEYS)[number];
 
 /** Settings for which the cluster can provide a default. A node's value overrides the cluster's value. */

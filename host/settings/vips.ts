@@ -1,4 +1,5 @@
 import { choice, integer, optionalPath, path, type Setting, text } from "./kinds.ts";
+import { subnetList } from "./overlay.ts";
 
 /** Layer 4 load balancer settings. */
 export const VIPS_SETTINGS = {
@@ -16,6 +17,9 @@ export const VIPS_SETTINGS = {
     "fd01:c::-fd01:c::ffff:ffff:ffff:ffff",
     "IPv6 range for named virtual IPs. Must match on all nodes. If empty, no IPv6 addresses are allocated.",
     100,
+  ),
+  l4lb_label_ranges: subnetList(
+    "Subnets in which VIP labels may specify an address. Must match on all nodes. If empty, any unused address is allowed.",
   ),
   l4lb_drain_ms: integer(
     300_000,

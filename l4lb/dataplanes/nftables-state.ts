@@ -42,9 +42,9 @@ export class NftablesState {
    * Returns all services. If a service is damaged or lacks its address or route, it is returned with itself as the only
    * backend. That state is never valid, so the next reconciliation pass rewrites or removes the service.
    */
-  services(): Service[] {
+  services(staysUnrouted: (address: string) => boolean): Service[] {
     const intactServices = [...this.intactServices].map(([serviceKey, service]) =>
-      this.#hasAddressAndRoute(serviceKey) ? service : toInvalidService(service),
+      this.#hasAddressAndRoute(serviceKey, staysUnrouted) ? service : toInvalidService(service),
     );
     const damaged = [...this.damaged.values()].flatMap((setElements) => {
       const key = identifyService(setElements);
@@ -106,9 +106,9 @@ export class NftablesState {
   }
 
   /** A service's key begins with its address. */
-  #hasAddressAndRoute(serviceKey: string): boolean {
+  #hasAddressAndRoute(serviceKey: string, staysUnrouted: (address: string) => boolean): boolean {
     const address = serviceKey.slice(0, addressDigits(serviceKey.length < IPV6_KEY_DIGITS ? 4 : 6));
-    return this.addresses.has(address) && this.routes.has(address);
+    return this.addresses.has(address) && (this.routes.has(address) || staysUnrouted(address));
   }
 }
 
@@ -169,10 +169,13 @@ function toInvalidService({ protocol, ip, port }: ServiceKey): Service {
   return { protocol, ip, port, scheduler: "wlc", affinity: 0, backends: [{ ip, port, weight: 0 }] };
 }
 
+/** Returns the addresses that have a set element or a route. */
+export function listAddresses(state: NftablesState): Ip[] {
+  const known = new Set([...state.addresses, ...state.routes]);
+  return [...known].map((key) => decodeAddress(key.length === addressDigits(4) ? 4 : 6, key));
+}
+
 /** Returns the addresses in the kernel that no service uses. */
 export function findUnusedAddresses(state: NftablesState): Ip[] {
-  const known = new Set([...state.addresses, ...state.routes]);
-  return [...known]
-    .map((key) => decodeAddress(key.length === addressDigits(4) ? 4 : 6, key))
-    .filter((ip) => !state.isOwned(ip));
+  return listAddresses(state).filter((ip) => !state.isOwned(ip));
 }

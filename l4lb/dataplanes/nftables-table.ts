@@ -1,5 +1,6 @@
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
+import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 
 /** The table that this data plane owns exclusively. */
@@ -70,9 +71,13 @@ function buildChains(specs: readonly MapSpec[]): Chain[] {
   const toVip = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
   const rejectRules = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "refuse"));
   const fromVip = (chain: string) =>
-    FAMILIES.map((family) => buildDispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain));
+    FAMILIES.map((family) => {
+      const { name, text } = buildDispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain);
+      return { name: `dnat ${name}`, text: `ct status dnat ${text}` };
+    });
   return [
     { name: "refuse", rules: REFUSE },
+    { name: "rejected", rules: REJECT },
     ...FAMILIES.flatMap((family) => buildFamilyChains(family, specs)),
     // Run before the host port chains (-100), so that they cannot capture virtual IP traffic.
     { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: toVip },
@@ -89,10 +94,21 @@ function buildDispatchRule(family: Family, address: string, chain: string): Rule
   return { name: target, text: `${address} @vips${family} goto ${target}` };
 }
 
-/** Rejects untranslated packets to a virtual IP, unless the address is also local to the host. */
+/**
+ * Rejects untranslated packets to a service that has no active backend, and to any port of an address that is routed to
+ * the device. Other packets belong to the host that really has the address.
+ */
 const REFUSE: readonly Rule[] = [
   { name: "translated", text: "ct status dnat return" },
   { name: "local", text: "fib daddr type local return" },
+  { name: "device", text: `oifname "${VIP_DEVICE}" goto rejected` },
+  ...FAMILIES.map((family) => ({
+    name: `service${family}`,
+    text: `${serviceFields(family)} @services${family} goto rejected`,
+  })),
+];
+
+const REJECT: readonly Rule[] = [
   { name: "tcp", text: "meta l4proto tcp reject with tcp reset" },
   { name: "other", text: "reject with icmpx type port-unreachable" },
 ];

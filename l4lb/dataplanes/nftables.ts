@@ -4,7 +4,7 @@ import type { Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
+import type { Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { PendingCleanups } from "./nftables-cleanups.ts";
@@ -19,7 +19,8 @@ import {
   type SetElement,
 } from "./nftables-elements.ts";
 import { assignSlots } from "./nftables-large.ts";
-import { findUnusedAddresses, type NftablesState, readState } from "./nftables-state.ts";
+import { SharedAddresses } from "./nftables-shared.ts";
+import { findUnusedAddresses, listAddresses, type NftablesState, readState } from "./nftables-state.ts";
 import {
   findForeignChains,
   L4LB_TABLE,
@@ -56,8 +57,12 @@ const PROBE_MAP: MapSpec = { kind: "random", family: 4, number: 1 };
  * Opens the DNAT data plane. nftables selects a backend for a connection's first packet, and conntrack translates the
  * later packets. Serves both local processes and forwarded traffic.
  */
-export function openNftablesDataplane(kernel: Kernel, clock: Pick<Clock, "monotonic">): Dataplane {
-  return new NftablesDataplane(kernel, clock);
+export function openNftablesDataplane(
+  kernel: Kernel,
+  clock: Pick<Clock, "monotonic">,
+  isExclusive: IsExclusive = () => true,
+): Dataplane {
+  return new NftablesDataplane(kernel, clock, new SharedAddresses(kernel, isExclusive));
 }
 
 /** A change, its index in the batch, and the elements that it removes and adds. */
@@ -97,6 +102,7 @@ class NftablesDataplane implements Dataplane {
   constructor(
     private readonly kernel: Kernel,
     private readonly clock: Pick<Clock, "monotonic">,
+    private readonly shared: SharedAddresses,
   ) {
     this.#tableWatcher = new TableWatcher(kernel.nftables);
   }
@@ -116,7 +122,9 @@ class NftablesDataplane implements Dataplane {
     const isKnown = this.#state !== undefined && this.#stateEpoch === this.#tableWatcher.epoch();
     this.#pollRouteWatch();
     const state = isKnown && this.#verifyRoutes() ? this.#state : undefined;
-    return (state ?? this.#readAll()).services();
+    const current = state ?? this.#readAll();
+    this.#releaseSharedRoutes(current);
+    return current.services((key) => this.shared.staysUnrouted(key));
   }
 
   isQuiet(): boolean {
@@ -130,7 +138,8 @@ class NftablesDataplane implements Dataplane {
       this.#findExpiredAddresses().length === 0 &&
       this.kernel.link(VIP_DEVICE)?.up === true &&
       // The agent's own route changes also trigger the watch. Reading the routes costs a tenth of a full pass.
-      this.#verifyRoutes()
+      this.#verifyRoutes() &&
+      this.shared.isCurrent()
     );
   }
 
@@ -189,6 +198,16 @@ class NftablesDataplane implements Dataplane {
     for (const key of this.#unusedAddresses.keys()) if (!idle.has(key)) this.#unusedAddresses.delete(key);
     for (const [key, ip] of idle) if (!this.#unusedAddresses.has(key)) this.#unusedAddresses.set(key, { ip, since });
     return state;
+  }
+
+  /** Deletes the routes that would capture the other traffic of a shared address. */
+  #releaseSharedRoutes(state: NftablesState): void {
+    const addresses = listAddresses(state);
+    this.shared.reset(addresses);
+    this.#dropRoutes(
+      state,
+      addresses.filter((ip) => this.shared.staysUnrouted(addressKey(ip))),
+    );
   }
 
   /** Call before reading the routes, so that no change is missed. */
@@ -351,6 +370,8 @@ class NftablesDataplane implements Dataplane {
     const state = this.#state;
     if (state === undefined) return;
     const touched = Map.groupBy(done, ({ change }) => addressKey(changedServiceKey(change).ip));
+    this.shared.add(done.map(({ change }) => changedServiceKey(change).ip));
+    for (const key of touched.keys()) if (this.shared.staysUnrouted(key)) touched.delete(key);
     const unrouted = [...touched].flatMap(([key, [first, ...others]]) =>
       first === undefined || state.routes.has(key) || !state.isOwned(changedServiceKey(first.change).ip)
         ? []
@@ -367,10 +388,15 @@ class NftablesDataplane implements Dataplane {
     }
   }
 
-  #dropAddresses(state: NftablesState, addresses: readonly Ip[]): void {
+  #dropRoutes(state: NftablesState, addresses: readonly Ip[]): void {
     const routed = addresses.filter((ip) => state.routes.has(addressKey(ip)));
+    if (routed.length === 0) return;
     for (const error of changeVipRoutes(this.kernel, "delete", routed)) if (error !== undefined) throw error;
     for (const ip of routed) state.routes.delete(addressKey(ip));
+  }
+
+  #dropAddresses(state: NftablesState, addresses: readonly Ip[]): void {
+    this.#dropRoutes(state, addresses);
     const known = addresses.filter((ip) => state.addresses.has(addressKey(ip)));
     this.#changeElements(known.map(buildAddressElement), []);
     for (const ip of known) state.addresses.delete(addressKey(ip));

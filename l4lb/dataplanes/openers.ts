@@ -4,6 +4,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";
+import type { IsExclusive } from "../dataplane.ts";
 import { openIpvsDataplane } from "./ipvs.ts";
 import { openNftablesDataplane } from "./nftables.ts";
 import { openSocketDataplane } from "./socket.ts";
@@ -25,11 +26,12 @@ interface DataplaneSettings {
 export function createDataplaneFactories(
   settings: DataplaneSettings,
   onSetProblem: (problem: string | undefined) => void = () => {},
+  isExclusive?: IsExclusive,
 ): DataplaneFactories {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
     const paths = { bpffs: dirname(pins), directory: basename(pins) };
-    return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup });
+    return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup }, isExclusive);
   };
   const options = { release: release(), random: Math.random, namespaces: { files: linuxFiles, directory } };
   if (settings.migration_mode === "dcos") {
@@ -38,7 +40,7 @@ export function createDataplaneFactories(
   }
   const ipvs = (kernel: Kernel) => openIpvsDataplane(kernel, options);
   return new Map([
-    ["nftables", (kernel: Kernel) => openNftablesDataplane(kernel, systemClock)],
+    ["nftables", (kernel: Kernel) => openNftablesDataplane(kernel, systemClock, isExclusive)],
     ["socket", socket],
     ["ipvs", ipvs],
   ]);

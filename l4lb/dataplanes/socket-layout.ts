@@ -118,7 +118,7 @@ export type MapName = keyof typeof MAPS;
 /**
  * The BPF maps, listed as key → value:
  * - `state`: the next version (one element)
- * - `addresses`: address → number of services
+ * - `addresses`: exclusive address → number of services
  * - `services`: endpoint → service
  * - `slots`: version and index → backend
  * - `tables`: version → Maglev table
@@ -279,7 +279,7 @@ export function decodeSlot(view: DataView, offset: number): Slot {
   };
 }
 
-function decodeAddress(view: DataView, offset: number): Ip {
+export function decodeAddress(view: DataView, offset: number): Ip {
   const high = view.getBigUint64(offset, false);
   if (high === 0n && view.getUint32(offset + 8, false) === MAPPED) {
     return { family: 4, value: BigInt(view.getUint32(offset + 12, false)) };

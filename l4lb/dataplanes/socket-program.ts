@@ -117,7 +117,9 @@ function loadDestination(writer: ProgramWriter, family: Family): void {
   writer.jumpIf("r7", "==", PROTOCOL.tcp, "known").jumpIf("r7", "!=", PROTOCOL.udp, "allow").label("known");
   writer.endpoint(family, PAIR).store(2, "r10", PAIR + PROTOCOL_AT, "r7");
   writer.zeros(BACKEND, ENDPOINT_BYTES).store(2, "r10", BACKEND + PROTOCOL_AT, "r7");
-  writer.lookUp("addresses", PAIR).jumpIf("r0", "==", 0, "allow");
+  writer.lookUp("addresses", PAIR).jumpIf("r0", "!=", 0, "virtual");
+  // Only exclusive addresses are listed. On any other address, a service affects only its own port.
+  writer.lookUp("services", PAIR).jumpIf("r0", "==", 0, "allow").label("virtual");
 }
 
 /**

@@ -1,6 +1,15 @@
 import type { BpfMap } from "../../kernel/bpf/map.ts";
+import type { IsExclusive } from "../dataplane.ts";
 import { buildMemberKey, indexSlots, MapDump } from "./socket-dump.ts";
-import { ADDRESS_BYTES, ENDPOINT_BYTES, encodeU32, SERVICE_VALUE, SLOT_KEY, VERSION_BYTES } from "./socket-layout.ts";
+import {
+  ADDRESS_BYTES,
+  decodeAddress,
+  ENDPOINT_BYTES,
+  encodeU32,
+  SERVICE_VALUE,
+  SLOT_KEY,
+  VERSION_BYTES,
+} from "./socket-layout.ts";
 import type { SocketMaps } from "./socket-resources.ts";
 import { nextVersion, setNextVersion } from "./socket-version.ts";
 
@@ -16,7 +25,7 @@ export interface SweepResult {
  * Deletes entries left by interrupted updates and recounts the services per address. A service is deleted if two
  * consecutive sweeps find it incomplete. `brokenBefore` lists the incomplete services from the previous sweep.
  */
-export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): SweepResult {
+export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>, isExclusive: IsExclusive): SweepResult {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
   const members = new MapDump(maps.members);
@@ -39,7 +48,7 @@ export function sweep(maps: SocketMaps, brokenBefore: ReadonlySet<string>): Swee
     deleteStaleEntries(maps.tables, new MapDump(maps.tables), isStray),
   ];
   const repaired = dropped.includes(true) ? ["leftovers in BPF maps"] : [];
-  if (repairAddressCounts(maps)) repaired.push("BPF map addresses");
+  if (repairAddressCounts(maps, isExclusive)) repaired.push("BPF map addresses");
   if (advanceVersion(maps, services, slots)) repaired.push("next version in BPF map state");
   return { repaired, broken: new Set([...broken].filter((service) => !brokenBefore.has(service))) };
 }
@@ -60,12 +69,13 @@ function findCompleteServices(services: MapDump, slots: MapDump, members: MapDum
   return complete;
 }
 
-/** Corrects the service count of each address. Returns true if anything changed. */
-function repairAddressCounts(maps: SocketMaps): boolean {
+/** Corrects the service count of each exclusive address. Returns true if anything changed. */
+function repairAddressCounts(maps: SocketMaps, isExclusive: IsExclusive): boolean {
   const services = new MapDump(maps.services);
   const addresses = new MapDump(maps.addresses);
   const expectedCounts = new Map<string, number>();
   for (let entryIndex = 0; entryIndex < services.count; entryIndex++) {
+    if (!isExclusive(decodeAddress(services.keys, entryIndex * ENDPOINT_BYTES))) continue;
     const address = services.name(entryIndex, ADDRESS_BYTES);
     expectedCounts.set(address, (expectedCounts.get(address) ?? 0) + 1);
   }

@@ -1,6 +1,6 @@
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Change } from "../dataplane.ts";
+import type { Change, IsExclusive } from "../dataplane.ts";
 import { type Backend, backendName, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { buildAliasTable, buildMaglevTable } from "./socket-choice.ts";
@@ -54,7 +54,12 @@ export interface WriteResult {
  * Applies changes to the maps. Each service switches atomically. Its new backends are written first, then its entry is
  * pointed at them, and finally its old backends are deleted. Small changes to large services are made in place.
  */
-export function writeChanges(maps: SocketMaps, changes: readonly Change[], large: LargeServices): WriteResult {
+export function writeChanges(
+  maps: SocketMaps,
+  changes: readonly Change[],
+  large: LargeServices,
+  isExclusive: IsExclusive,
+): WriteResult {
   const outcome = new Array<Error | undefined>(changes.length).fill(undefined);
   const orphaning: number[] = [];
   for (let start = 0; start < changes.length; ) {
@@ -68,7 +73,7 @@ export function writeChanges(maps: SocketMaps, changes: readonly Change[], large
       if (patched === undefined) steps.push(prepareStep(maps, change, index));
       else if (patched.orphansConnections) orphaning.push(index);
     }
-    orphaning.push(...writeBatch(maps, steps, outcome, large));
+    orphaning.push(...writeBatch(maps, steps, outcome, large, isExclusive));
     start = end;
   }
   return { outcome, orphaning };
@@ -126,6 +131,7 @@ function writeBatch(
   steps: readonly Step[],
   outcome: (Error | undefined)[],
   large: LargeServices,
+  isExclusive: IsExclusive,
 ): number[] {
   let version = reserveVersions(maps.state, steps.length);
   const writes = new MapWrites(maps, outcome);
@@ -144,7 +150,7 @@ function writeBatch(
     if (wanted === undefined && exists) writes.delete("services", endpointWriter(key));
   }
   writes.flush();
-  updateAddressCounts(maps, writes, steps, outcome);
+  updateAddressCounts(maps, writes, steps, outcome, isExclusive);
   const orphaning = steps.filter((step) => {
     const failed = outcome[step.index] !== undefined;
     const value = values.get(step);
@@ -188,6 +194,7 @@ function updateAddressCounts(
   writes: MapWrites,
   steps: readonly Step[],
   outcome: readonly (Error | undefined)[],
+  isExclusive: IsExclusive,
 ): void {
   const counts = new Map<string, { readonly ip: Ip; count: number; readonly index: number }>();
   for (const { index, key, exists, wanted } of steps) {
@@ -201,7 +208,7 @@ function updateAddressCounts(
   }
   for (const { ip, count, index } of counts.values()) {
     const address: FieldWriter = (view, offset) => writeAddress(view, offset, ip);
-    if (count > 0) writes.set("addresses", index, address, u32Writer(count));
+    if (count > 0 && isExclusive(ip)) writes.set("addresses", index, address, u32Writer(count));
     else writes.delete("addresses", address);
   }
 }

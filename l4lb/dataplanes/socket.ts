@@ -1,5 +1,5 @@
 import { NetError } from "../../lib/error.ts";
-import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
+import type { Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service } from "../service.ts";
 import { computeFingerprint } from "./socket-fingerprint.ts";
 import { LargeServices } from "./socket-large.ts";
@@ -14,8 +14,8 @@ import { writeChanges } from "./socket-write.ts";
  * Opens the eBPF data plane. Programs on socket system calls connect clients directly to a backend, so there is no
  * per-packet cost. Serves all processes in a cgroup, in any network namespace.
  */
-export function openSocketDataplane(paths: SocketPaths): Dataplane {
-  return new SocketDataplane(new SocketResources(paths));
+export function openSocketDataplane(paths: SocketPaths, isExclusive: IsExclusive = () => true): Dataplane {
+  return new SocketDataplane(new SocketResources(paths), isExclusive);
 }
 
 class SocketDataplane implements Dataplane {
@@ -26,13 +26,16 @@ class SocketDataplane implements Dataplane {
   /** The map fingerprint at the last read. Cleared on every write. */
   #lastFingerprint: bigint | undefined;
 
-  constructor(private readonly resources: SocketResources) {}
+  constructor(
+    private readonly resources: SocketResources,
+    private readonly isExclusive: IsExclusive,
+  ) {}
 
   prepare(): PrepareResult {
     const created = this.resources.prepare();
     const maps = this.resources.maps();
     if (maps === undefined) return { created };
-    const { repaired, broken } = sweep(maps, this.#incompleteServices);
+    const { repaired, broken } = sweep(maps, this.#incompleteServices, this.isExclusive);
     this.#incompleteServices = broken;
     this.#terminator.end(maps, (service) => !broken.has(service));
     return { created: [...created, ...repaired] };
@@ -57,7 +60,7 @@ class SocketDataplane implements Dataplane {
     const maps = this.resources.maps();
     if (maps === undefined) return changes.map(() => unpreparedError());
     this.#lastFingerprint = undefined;
-    const { outcome, orphaning } = writeChanges(maps, changes, this.#largeServices);
+    const { outcome, orphaning } = writeChanges(maps, changes, this.#largeServices, this.isExclusive);
     if (orphaning.length === 0) return outcome;
     const affected = new Set(orphaning.map((index) => changedServiceName(changes[index])));
     try {

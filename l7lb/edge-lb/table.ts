@@ -1,6 +1,7 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import { type Binding, describeBinding, excludes, formatClaimants, formatFrameworks } from "../../lib/bindings.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "../pool.ts";
 import { type CompiledPool, type CompileOptions, compile } from "./compile.ts";
@@ -12,6 +13,8 @@ export interface DocumentTableOptions {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
   readonly compile: () => CompileOptions;
+  /** Returns the binding that limits the frameworks of the backend tasks. Call `rematch` when the result changes. */
+  readonly binding?: () => Binding | undefined;
 }
 
 /** A backend with its matchers and its servers, keyed by task. */
@@ -21,6 +24,8 @@ interface Members {
   readonly tasks: Map<string, readonly Server[]>;
   /** The servers of tasks on unreachable nodes. */
   readonly lostTasks: Map<string, readonly Server[]>;
+  /** The matching tasks that the binding excludes. */
+  readonly refused: Map<string, TaskFact>;
 }
 
 type TaskTable = "tasks" | "lostTasks";
@@ -77,6 +82,39 @@ export class DocumentTable {
     this.#rebuild();
   }
 
+  /** Applies a changed binding and returns the backends whose servers may have changed. */
+  rematch(): ReadonlySet<string> {
+    const touched = new Set<string>();
+    this.#updateAllTasks(touched);
+    return touched;
+  }
+
+  /** Describes the first task of each backend that the binding excludes. */
+  *refusals(): Generator<string> {
+    const binding = this.#options.binding?.();
+    for (const [name, { refused }] of this.#members) {
+      const task = refused.values().next().value?.body;
+      if (binding === undefined || task === undefined) continue;
+      const owner = formatFrameworks([task.framework.name]);
+      yield `backend ${name} refuses task ${task.id} of ${owner}, because ${describeBinding(binding)}`;
+    }
+  }
+
+  /** Describes the services whose selectors match the tasks of several frameworks, unless a binding allows that. */
+  *sharedServices(): Generator<string> {
+    if (this.#options.binding?.() !== undefined) return;
+    for (const [name, { services, tasks }] of this.#members) {
+      const facts = [...tasks.keys()].flatMap((key) => this.#facts.tasks.get(key) ?? []);
+      if (facts.every(({ body }) => body.framework.name === facts[0]?.body.framework.name)) continue;
+      for (const { serversOf } of services) {
+        const matching = facts.filter((fact) => serversOf(fact, false).length > 0);
+        const claimants = new Map(matching.map(({ body }) => [body.framework.name, `task ${body.id}`]));
+        if (claimants.size > 1)
+          yield `one service of backend ${name} selects several frameworks: ${formatClaimants(claimants)}`;
+      }
+    }
+  }
+
   /** False if a frontend or service is closed on this node. */
   get isComplete(): boolean {
     return selectRemarks(this.#compiled.remarks, "rejected", "waiting").length === 0;
@@ -117,7 +155,10 @@ export class DocumentTable {
 
   #rebuild(): void {
     this.#members = new Map(
-      this.#compiled.backends.map((each) => [each.backend.name, { ...each, tasks: new Map(), lostTasks: new Map() }]),
+      this.#compiled.backends.map((each) => [
+        each.backend.name,
+        { ...each, tasks: new Map(), lostTasks: new Map(), refused: new Map() },
+      ]),
     );
     this.#updateAllTasks(new Set());
   }
@@ -130,8 +171,13 @@ export class DocumentTable {
   #updateTask(table: TaskTable, key: string, fact: TaskFact | undefined, touched: Set<string>): void {
     if (fact === undefined) this.#facts[table].delete(key);
     else this.#facts[table].set(key, fact);
-    for (const [name, { services, [table]: tasks }] of this.#members) {
-      const servers = fact === undefined ? [] : this.#buildServers(key, fact, services);
+    for (const [name, { services, [table]: tasks, refused }] of this.#members) {
+      const matched = fact === undefined ? [] : this.#buildServers(key, fact, services);
+      const isRefused =
+        fact !== undefined && matched.length > 0 && excludes(this.#options.binding?.(), fact.body.framework.name);
+      if (isRefused) refused.set(`${table} ${key}`, fact);
+      else if (refused.size > 0) refused.delete(`${table} ${key}`);
+      const servers = isRefused ? [] : matched;
       if (servers.length === 0 && !tasks.has(key)) continue;
       if (servers.length === 0) tasks.delete(key);
       else tasks.set(key, servers);

@@ -1,10 +1,12 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
+import { type Bindings, NO_BINDINGS, type SharedClaim } from "../../lib/bindings.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Backend } from "../pool.ts";
 import { type Application, applicationOf, type Definition } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
+import { enforceBindings, findSharedHostnames } from "./hostname-claims.ts";
 import type { ApplicationProblem } from "./port.ts";
 import { type ApplicationState, buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
 import { buildUnitState, resolveBalancedApplication, type UnitContext } from "./unit-state.ts";
@@ -20,6 +22,8 @@ export interface LabelTableOptions extends ServiceOptions {
   readonly definitionOf: (application: Application) => Definition | undefined;
   /** Returns false while Marathon is unreachable. Call `refresh` when the result changes. */
   readonly isMarathonCurrent?: () => boolean;
+  /** Call `refresh` when the result changes. */
+  readonly bindings?: () => Bindings;
 }
 
 /** The effect of a task update on the pool. */
@@ -55,6 +59,7 @@ export class LabelTable {
   /** Maps task keys to unit names. */
   readonly #unitByTask = new Map<string, string>();
   #assembled: Assembled | undefined;
+  #sharedClaims: readonly SharedClaim[] = [];
   /** The service that each assembled backend belongs to. Two services can request the same backend name. */
   #owners = new Map<string, Service>();
 
@@ -97,10 +102,19 @@ export class LabelTable {
 
   assembled(): Assembled {
     if (this.#assembled !== undefined) return this.#assembled;
-    const services = this.services();
+    const [shared, bindings] = [this.#options.shared(), this.#options.bindings?.() ?? NO_BINDINGS];
+    const { services, problems } = enforceBindings(this.services(), bindings, shared.http);
+    this.#sharedClaims = findSharedHostnames(services, bindings);
     this.#owners = new Map(services.toReversed().map((service) => [service.backend.name, service]));
-    this.#assembled = assemble(services, this.#options.shared(), this.#options.standalone?.templates);
+    const assembled = assemble(services, shared, this.#options.standalone?.templates);
+    this.#assembled = { ...assembled, problems: [...problems, ...assembled.problems] };
     return this.#assembled;
+  }
+
+  /** Returns the hostnames that several frameworks route without a binding. */
+  sharedClaims(): readonly SharedClaim[] {
+    this.assembled();
+    return this.#sharedClaims;
   }
 
   backend(name: string): Backend | undefined {

@@ -5,6 +5,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
+import { isExclusiveInSuite } from "../support/vip-shared-address.ts";
 
 /** Introduces drift by running nft commands. */
 function nft(...commands: readonly string[]): VipDamage {
@@ -61,7 +62,8 @@ const FOREIGN = [
 vipBehaviour({
   name: "nftables",
   unavailable: () => (process.getuid?.() === 0 ? undefined : "making network namespaces needs root"),
-  open: (node) => openNftablesDataplane(withSyncConntrack(node), systemClock),
+  open: (node) => openNftablesDataplane(withSyncConntrack(node), systemClock, isExclusiveInSuite),
+  sharesAddresses: true,
   damages: DAMAGES,
   foreign: {
     make(node) {

@@ -14,6 +14,7 @@ import {
 } from "../support/bpf-sandbox.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipDamage } from "../support/vip-harness.ts";
+import { isExclusiveInSuite } from "../support/vip-shared-address.ts";
 
 const HOOKS: readonly CgroupHook[] = [
   "connect4",
@@ -118,7 +119,8 @@ vipBehaviour({
       },
     };
   },
-  open: () => openSocketDataplane(sandbox()),
+  open: () => openSocketDataplane(sandbox(), isExclusiveInSuite),
+  sharesAddresses: true,
   damages: [
     ...HOOKS.flatMap(linkDamages),
     ...SERVING.flatMap(mapDamages),

@@ -71,6 +71,16 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
+      bindings: () => ({
+        list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
+        change: async () => ({
+          target: "shop.example.com",
+          frameworks: ["sales"],
+          before: [],
+          pendingOn: [],
+          unsupportedOn: [],
+        }),
+      }),
       settings: () => ({
         observe: () => ({}),
         change: async ({ key, dryRun }) => ({

@@ -9,6 +9,7 @@ import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
 type Example = SettingsObservations &
@@ -20,6 +21,7 @@ type Example = SettingsObservations &
   ListenerObservations &
   DnsObservations &
   VipObservations &
+  SharingObservations &
   TlsObservations &
   PoolObservations &
   BalancerObservations;
@@ -304,6 +306,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
   "vip-closed": [{ vips: { labels: [], idle: [], isBlockedByClosedNetworks: true } }],
+  "label-shared": [
+    {
+      sharedClaims: [
+        {
+          target: "shop.example.com",
+          cause: 'several frameworks route this hostname: /blog of framework "marketing", /shop of framework "sales"',
+        },
+      ],
+    },
+  ],
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],

@@ -13,6 +13,7 @@ import { type Peer, startPeer } from "./vip-peers.ts";
 import { reachCases } from "./vip-reach.ts";
 import { reuseCases } from "./vip-reuse-cases.ts";
 import { sorted } from "./vip-services.ts";
+import { sharedAddressCases } from "./vip-shared-address.ts";
 import { stateCases } from "./vip-state.ts";
 
 /** A node with a data plane, plus test clients and servers. */
@@ -53,6 +54,7 @@ export function vipBehaviour(harness: VipHarness): void {
     after(() => close());
 
     reachCases(current);
+    if (harness.sharesAddresses) sharedAddressCases(current);
     balanceCases(current);
     drainCases(current);
     stateCases(current);

@@ -17,6 +17,8 @@ export interface VipHarness {
   readonly countsReused?: false;
   /** True if backends see the node's address instead of a container's. */
   readonly masqueradesAll?: true;
+  /** True if `open` passes `isExclusiveInSuite` to the data plane. */
+  readonly sharesAddresses?: true;
   /** Creates the cgroup for test processes. Only socket-level data planes need one. */
   openCgroup?(): { readonly path: string; close(): void };
   /**

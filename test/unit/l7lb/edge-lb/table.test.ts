@@ -4,14 +4,21 @@ import { FactView } from "../../../../facts/view.ts";
 import type { CompileOptions } from "../../../../l7lb/edge-lb/compile.ts";
 import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
 import { DocumentTable } from "../../../../l7lb/edge-lb/table.ts";
+import type { Binding } from "../../../../lib/bindings.ts";
 import { sampleTask, taskFact } from "../../../support/facts.ts";
 import { type PoolParts, samplePool } from "../../../support/l7-pool-documents.ts";
 
 const task = (id: string, more: Partial<Task> = {}) => taskFact("n1", sampleTask({ id, name: "shop", ...more }));
 
-function createTable(parts: PoolParts, options: Partial<CompileOptions> = {}, tasks = [task("a")]): DocumentTable {
+function createTable(
+  parts: PoolParts,
+  options: Partial<CompileOptions> = {},
+  tasks = [task("a")],
+  binding: () => Binding | undefined = () => undefined,
+): DocumentTable {
   const table = new DocumentTable(readDocument(samplePool(parts)), {
     addresses: [],
+    binding,
     compile: () => ({ tls: { list: "list" }, certificate: () => undefined, ...options }),
   });
   const view = new FactView();
@@ -24,6 +31,27 @@ const listTasks = (table: DocumentTable) => table.backend("shop")?.servers.map((
 const listPorts = (table: DocumentTable) => table.pool().frontends.map(({ port }) => port);
 
 describe("DocumentTable", () => {
+  it("reports a selector that matches several frameworks, and follows the pool's binding", () => {
+    const other = task("b", { framework: { id: "F-1", name: "blue" }, addresses: [{ address: "9.0.2.6" }] });
+    let frameworks: string[] | undefined;
+    const backends = [{ name: "shop", protocol: "HTTP", services: [{ mesos: { taskName: "shop" } }] }];
+    const table = createTable(
+      { haproxy: { backends } },
+      {},
+      [task("a"), other],
+      () => frameworks && { target: "p", frameworks },
+    );
+    const observe = (bound: string[] | undefined) => {
+      frameworks = bound;
+      table.rematch();
+      return [listTasks(table), [...table.sharedServices()].length, [...table.refusals()]];
+    };
+    const refusal = 'backend shop refuses task b of framework "blue", because p is bound to framework "marathon"';
+    expect(observe(["marathon"])).to.deep.equal([["a"], 0, [refusal]]);
+    expect(observe(["blue", "marathon"])).to.deep.equal([["a", "b"], 0, []]);
+    expect(observe(undefined)).to.deep.equal([["a", "b"], 1, []]);
+  });
+
   it("keeps the tasks of unreachable nodes only if no other task is left", () => {
     const [a, b] = [task("a"), task("b", { addresses: [{ address: "9.0.2.6" }] })];
     const table = createTable({}, {}, [a, b]);

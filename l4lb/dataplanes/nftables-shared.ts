@@ -1,0 +1,51 @@
+import type { Kernel } from "../../kernel/kernel.ts";
+import { contains, type Ip, type Prefix } from "../../lib/address.ts";
+import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import type { IsExclusive } from "../dataplane.ts";
+import { addressKey } from "./nftables-elements.ts";
+
+/**
+ * Tracks the virtual IPs that must not have a route to the device, because their other traffic belongs to another host.
+ * An address that the main table cannot reach does get a route, because local processes could not connect otherwise.
+ */
+export class SharedAddresses {
+  /** The addresses that are not exclusive, by address key. */
+  readonly #addresses = new Map<string, { readonly ip: Ip; readonly isReachable: boolean }>();
+
+  constructor(
+    private readonly kernel: Kernel,
+    private readonly isExclusive: IsExclusive,
+  ) {}
+
+  /** Returns true if the address must not have a route to the device. */
+  staysUnrouted(key: string): boolean {
+    return this.#addresses.get(key)?.isReachable === true;
+  }
+
+  reset(addresses: readonly Ip[]): void {
+    this.#addresses.clear();
+    this.add(addresses);
+  }
+
+  add(addresses: readonly Ip[]): void {
+    const shared = addresses.filter((ip) => !this.isExclusive(ip) && !this.#addresses.has(addressKey(ip)));
+    if (shared.length === 0) return;
+    const isReachable = this.#readReachability();
+    for (const ip of shared) this.#addresses.set(addressKey(ip), { ip, isReachable: isReachable(ip) });
+  }
+
+  /** Returns false if a route change has made an address reachable or unreachable. */
+  isCurrent(): boolean {
+    if (this.#addresses.size === 0) return true;
+    const isReachable = this.#readReachability();
+    return this.#addresses.values().every((each) => each.isReachable === isReachable(each.ip));
+  }
+
+  #readReachability(): (ip: Ip) => boolean {
+    const destinations: Prefix[] = this.kernel
+      .routes()
+      .flatMap(({ dst, dev }) => (dev === VIP_DEVICE ? [] : dst))
+      .sort((a, b) => a.length - b.length);
+    return (ip) => destinations.some((dst) => contains(dst, ip));
+  }
+}

@@ -1,0 +1,104 @@
+import { renameSync, rmSync, writeFileSync } from "node:fs";
+import { expect } from "chai";
+import type { HealthBody } from "../../api/health.ts";
+import type { VipEntry } from "../../api/vips.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+
+describeLab("label claims in a running cluster", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = new ClusterLab();
+  const addresses = new Map<string, string>();
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up("--nodes", "2", "--l7");
+    for (const name of ["shop", "blog"]) {
+      await lab.labs.ok("lab", "run", "--node", "2", "--name", name, "--", "dcos-net", "lab", "serve", "--text", name);
+      addresses.set(name, await lab.addressOf(name));
+      withdraw(name);
+    }
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  after(() => lab.labs.clear());
+
+  const pathOf = (name: string) => lab.path(2, `tasks/lab-${name}.json`);
+  const withdraw = (name: string) => rmSync(pathOf(name), { force: true });
+  function declare(name: string, framework: string, vips: readonly string[], labels: object = {}): void {
+    const task = { name, addresses: [addresses.get(name)], ports: [{ container: 80, vips }], labels };
+    writeFileSync(`${pathOf(name)}.new`, JSON.stringify({ framework, tasks: [task] }));
+    renameSync(`${pathOf(name)}.new`, pathOf(name));
+  }
+  const curl = (host: number, ...args: string[]) => lab.onHost(host, "curl", "-sS", "--max-time", "5", ...args);
+  const api = async <T>(host: number, path: string) => JSON.parse(await curl(host, `127.0.0.1:62080${path}`)) as T;
+  const cli = (host: number, line: string) => lab.onHost(host, "dcos-net", ...line.split(" "));
+  const served = async (host: number) =>
+    (await api<VipEntry[]>(host, "/v1/vips")).flatMap(({ vip }) => (vip.includes(".dcos-net.") ? [] : vip)).join();
+  const warnings = async (host: number) => (await api<HealthBody>(host, "/health")).warnings.join("\n");
+  const warns = (host: number, text: string, isExpected = true) =>
+    eventually(
+      HANG_MS,
+      () => warnings(host),
+      (all) => all.includes(text) === isExpected,
+    );
+  const fetches = (expected: string, ...args: string[]) =>
+    eventuallyEquals(HANG_MS, async () => (await curl(1, ...args).catch(String)).split("\n")[0], expected);
+
+  it("refuses the addresses of nodes, containers and DNS on every node", async () => {
+    const shop = addresses.get("shop");
+    declare("blog", "blue", ["10.77.0.2:8080", "[fd77::1]:80", `${shop}:80`, "198.51.100.1:53", "192.0.2.9:80"]);
+    for (const host of [1, 2]) {
+      await eventuallyEquals(HANG_MS, () => served(host), "192.0.2.9:80");
+      await warns(host, 'task blog of blue: VIP label "10.77.0.2:8080" is refused: 10.77.0.2 is an address of node n2');
+      expect(await warnings(host))
+        .to.include("fd77::1 is an address of node n1")
+        .and.include(`${shop} is in network `)
+        .and.include("198.51.100.1 is an address of the DNS server");
+    }
+    await fetches("shop", `http://${shop}/`);
+    await fetches("blog", "http://192.0.2.9/");
+  });
+
+  it("follows a new bridge on another node, a binding and the setting", async () => {
+    declare("blog", "blue", ["192.0.2.9:80"]);
+    await lab.onHost(1, "sh", "-ec", "ip link add local0 up type bridge; ip address add 192.0.2.1/24 dev local0");
+    await warns(2, "192.0.2.9 is in the network 192.0.2.0/24 of node n1");
+    expect(await served(2)).to.equal("");
+    expect(await cli(2, "binding add 192.0.2.9 blue")).to.include('192.0.2.9/32 is bound to framework "blue"');
+    await fetches("blog", "http://192.0.2.9/");
+    await cli(1, "config set l4lb_label_ranges 203.0.113.0/24");
+    await warns(2, "192.0.2.9 is outside l4lb_label_ranges (203.0.113.0/24)");
+    await cli(1, "config unset l4lb_label_ranges");
+    await eventuallyEquals(HANG_MS, () => served(2), "192.0.2.9:80");
+    await cli(1, "binding rm 192.0.2.9");
+    await eventuallyEquals(HANG_MS, () => served(2), "");
+    withdraw("blog");
+    await warns(1, "is refused", false);
+  });
+
+  it("reports a hostname of two frameworks until a binding decides it", async () => {
+    const labels = { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "shop.example" };
+    const request = ["--header", "Host: shop.example", "http://10.77.0.1/"];
+    declare("shop", "sales", [], labels);
+    declare("blog", "marketing", [], labels);
+    await warns(1, 'shop.example: several frameworks route this hostname: /blog of framework "marketing", /shop of');
+    await fetches("blog", ...request);
+    expect((await api<HealthBody>(1, "/health")).problems).to.deep.equal([]);
+    await cli(2, "binding add shop.example sales");
+    await fetches("shop", ...request);
+    await warns(1, 'framework "marketing" may not route shop.example');
+    await cli(2, "binding add shop.example marketing");
+    await warns(1, "shop.example", false);
+    expect(JSON.parse(await cli(1, "binding ls --json"))).to.deep.equal([
+      { target: "shop.example", frameworks: ["marketing", "sales"] },
+    ]);
+    for (const [line, message] of [
+      ["binding rm shop.example Sales", 'the binding has no framework "Sales"'],
+      ["binding rm other.example", "the binding does not exist"],
+      ["binding add 10.1.2.3/8 sales", "the subnet has host bits set"],
+    ] as const)
+      expect(await cli(1, line).catch(String)).to.include(message);
+  });
+});

@@ -1,0 +1,57 @@
+import { expect } from "chai";
+import type { IsExclusive } from "../../l4lb/dataplane.ts";
+import { contains, parsePrefix } from "../../lib/address.ts";
+import type { VipFixture } from "./vip-behaviour.ts";
+import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
+import { service } from "./vip-services.ts";
+
+/** The remote machine's network, and a range to which the node has no route. */
+const SHARED_RANGES = ["10.88.0.0/24", "fd88::/64", "10.99.0.0/24", "fd99::/64"].map(parsePrefix);
+const UNROUTED = { 4: "10.99.0.1", 6: "fd99::1" } as const;
+
+/** Treats the suite's usual virtual IPs as pool addresses. */
+export const isExclusiveInSuite: IsExclusive = (ip) => !SHARED_RANGES.some((range) => contains(range, ip));
+
+/** Declares the tests for a virtual IP on an address that another machine has. */
+export function sharedAddressCases(current: () => VipFixture): void {
+  for (const family of [4, 6] as const) {
+    const { far, client, gateway } = ADDRESS[family];
+    const [address, backend] = [far[0], far[1]];
+    const name = (port: number, host: string = address) => `tcp ${family === 6 ? `[${host}]` : host}:${port}`;
+    const direct = { address, port: BACKEND_PORT };
+
+    it(`takes only its own port of another machine's address (IPv${family})`, async () => {
+      const { peers, want, plane } = current();
+      const connection = await peers.client.open("tcp", direct);
+      want(service(name(80), [backend]), service(name(81), []));
+      expect(plane.prepare().created).to.deep.equal([]);
+      for (const [peer, source] of [[peers.node, gateway] as const, [peers.client, client] as const]) {
+        expect(await peer.probe({ address, port: 80 }, 3)).to.deep.equal({ [backend]: 3 });
+        expect((await peer.greeting(direct)).split(" ").slice(0, 2)).to.deep.equal([address, source]);
+        expect(await peer.probeUdp(direct)).to.match(new RegExp(`^${address} hello `));
+      }
+      expect(await connection.exchange("still")).to.equal(`${address} still`);
+      await connection.close();
+    });
+
+    it(`takes only its own protocol, and returns the port when removed (IPv${family})`, async () => {
+      const { peers, want } = current();
+      const answers = async () => [await peers.node.probe(direct, 1), await peers.client.probe(direct, 1)];
+      want(service(name(BACKEND_PORT), [backend]));
+      expect(await answers()).to.deep.equal([{ [backend]: 1 }, { [backend]: 1 }]);
+      expect(await peers.client.probeUdp(direct)).to.match(new RegExp(`^${address} hello `));
+      want(service(name(BACKEND_PORT), []));
+      for (const answer of await answers()) expect(Object.keys(answer)[0]).to.be.oneOf(["refused", "unreachable"]);
+      want();
+      expect(await answers()).to.deep.equal([{ [address]: 1 }, { [address]: 1 }]);
+    });
+
+    it(`serves an address outside the pool to which the node has no route (IPv${family})`, async () => {
+      const { peers, want } = current();
+      want(service(name(80, UNROUTED[family]), [backend]));
+      for (const peer of [peers.node, peers.client]) {
+        expect(await peer.probe({ address: UNROUTED[family], port: 80 }, 2)).to.deep.equal({ [backend]: 2 });
+      }
+    });
+  }
+}
