@@ -5,7 +5,7 @@ import type { VipEntry } from "../../api/vips.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("label claims in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -31,7 +31,8 @@ describeLab("label claims in a running cluster", function () {
     writeFileSync(`${pathOf(name)}.new`, JSON.stringify({ framework, tasks: [task] }));
     renameSync(`${pathOf(name)}.new`, pathOf(name));
   }
-  const curl = (host: number, ...args: string[]) => lab.onHost(host, "curl", "-sS", "--max-time", "5", ...args);
+  const curl = (host: number, ...args: string[]) =>
+    lab.onHost(host, "curl", "-sS", "--max-time", String(REPLY_MS / 1000), ...args);
   const api = async <T>(host: number, path: string) => JSON.parse(await curl(host, `127.0.0.1:62080${path}`)) as T;
   const cli = (host: number, line: string) => lab.onHost(host, "dcos-net", ...line.split(" "));
   const served = async (host: number) =>
@@ -44,14 +45,17 @@ describeLab("label claims in a running cluster", function () {
       (all) => all.includes(text) === isExpected,
     );
   const fetches = (expected: string, ...args: string[]) =>
-    eventuallyEquals(HANG_MS, async () => (await curl(1, ...args).catch(String)).split("\n")[0], expected);
+    eventuallyEquals(HANG_MS, async () => (await curl(1, ...args).catch(String)).trim(), expected);
 
   it("refuses the addresses of nodes, containers and DNS on every node", async () => {
     const shop = addresses.get("shop");
     declare("blog", "blue", ["10.77.0.2:8080", "[fd77::1]:80", `${shop}:80`, "198.51.100.1:53", "192.0.2.9:80"]);
     for (const host of [1, 2]) {
       await eventuallyEquals(HANG_MS, () => served(host), "192.0.2.9:80");
-      await warns(host, 'task blog of blue: VIP label "10.77.0.2:8080" is refused: 10.77.0.2 is an address of node n2');
+      await warns(
+        host,
+        'task lab-blog.0 of blue: VIP label "10.77.0.2:8080" is refused: 10.77.0.2 is an address of node n2',
+      );
       expect(await warnings(host))
         .to.include("fd77::1 is an address of node n1")
         .and.include(`${shop} is in network `)

@@ -61,7 +61,8 @@ describe("hostnames of several frameworks", () => {
     );
     expect(routes).to.deep.equal(["blog.example"]);
     expect(refusals).to.deep.equal([
-      'HAPROXY_0_VHOST is refused: framework "marketing" may not route a.shop.example, because *.shop.example is bound to framework "sales"',
+      'HAPROXY_0_VHOST is refused: framework "marketing" may not route a.shop.example, ' +
+        'because *.shop.example is bound to framework "sales"',
     ]);
   });
 
