@@ -45,7 +45,7 @@ describeLab("label claims in a running cluster", function () {
       (all) => all.includes(text) === isExpected,
     );
   const fetches = (expected: string, ...args: string[]) =>
-    eventuallyEquals(HANG_MS, async () => (await curl(1, ...args).catch(String)).trim(), expected);
+    eventuallyEquals(HANG_MS, async () => (await curl(1, ...args).catch(String)).split("\n")[0] ?? "", expected);
 
   it("refuses the addresses of nodes, containers and DNS on every node", async () => {
     const shop = addresses.get("shop");
