@@ -395,6 +395,10 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.publishReserved(reserved);
   }
 
+  publishTunnelSources(sources: readonly string[] | undefined): void {
+    this.#ownFacts.publishTunnelSources(sources);
+  }
+
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
   }

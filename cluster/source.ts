@@ -136,6 +136,8 @@ export interface ClusterSource {
   publishMetadata(metadata: NodeMetadata): void;
   /** Publishes the addresses that VIP labels must not claim. */
   publishReserved(reserved: NodeReserved): void;
+  /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
+  publishTunnelSources(sources: readonly string[] | undefined): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */

@@ -194,6 +194,10 @@ export class StaticCluster implements ClusterSource {
     this.#ownFacts.publishReserved(reserved);
   }
 
+  publishTunnelSources(sources: readonly string[] | undefined): void {
+    this.#ownFacts.publishTunnelSources(sources);
+  }
+
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
   }
