@@ -1,4 +1,4 @@
-import { flag, ipText, list, maybe, object, oneOf, text, textRecord, textSet } from "../../lib/shape.ts";
+import { flag, ipText, list, maybe, object, oneOf, prefixText, text, textRecord, textSet } from "../../lib/shape.ts";
 import { natural, positive } from "../fields.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
@@ -44,6 +44,8 @@ export interface NodeBody extends NodeMetadata {
   readonly dcos?: NodeDcos;
   /** Absent while the node has no policy rules and no problem with them. */
   readonly policy?: Enforcement;
+  /** Absent in older releases. */
+  readonly reserved?: NodeReserved;
   /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
@@ -82,6 +84,16 @@ export interface Enforcement {
   /** The last revision of the policies that reached the kernel. Empty if there are no rules. */
   readonly revision: string;
   readonly problem?: Pick<NodeProblem, "cause" | "remedy">;
+}
+
+/** The addresses that a node uses, which VIP labels must not claim. */
+export interface NodeReserved {
+  /** Interface addresses with their prefix lengths, except those in the ranges of the overlays and the tunnel. */
+  readonly interfaces: readonly string[];
+  /** The listen addresses of the DNS server. */
+  readonly dns: readonly string[];
+  /** The addresses of the upstream resolvers. */
+  readonly upstreams: readonly string[];
 }
 
 /** The settings that determine which pools a node serves. */
@@ -179,6 +191,13 @@ const nodeBody = object<NodeBody>({
     }),
   ),
   policy: maybe(object<Enforcement>({ revision: text(LIMIT.word, 0), problem: maybe(failure) })),
+  reserved: maybe(
+    object<NodeReserved>({
+      interfaces: list(prefixText(), LIMIT.interfaceAddresses),
+      dns: list(ipText, LIMIT.addresses),
+      upstreams: list(ipText, LIMIT.addresses),
+    }),
+  ),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),

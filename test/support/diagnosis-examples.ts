@@ -10,6 +10,7 @@ import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PolicyObservations } from "../../diagnosis/rules/policy.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
@@ -23,6 +24,7 @@ type Example = SettingsObservations &
   ListenerObservations &
   DnsObservations &
   VipObservations &
+  SharingObservations &
   TlsObservations &
   PolicyObservations &
   PoolObservations &
@@ -312,6 +314,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
   "vip-closed": [{ vips: { labels: [], idle: [], isBlockedByClosedNetworks: true } }],
+  "label-shared": [
+    {
+      sharedClaims: [
+        {
+          target: "shop.example.com",
+          cause: 'several frameworks route this hostname: /blog of framework "marketing", /shop of framework "sales"',
+        },
+      ],
+    },
+  ],
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],
