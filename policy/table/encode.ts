@@ -17,8 +17,8 @@ const SUBSYSTEM = 10 << 8;
 const MESSAGE = { deleteRules: 8, newSet: 9, deleteSet: 11, newElements: 12, deleteElements: 14 } as const;
 const SET_FLAG = { timeout: 0x10, dynamic: 0x20 } as const;
 const TABLE = `inet ${POLICY_TABLE}`;
-/** Keeps a message's element list below the 64 KiB limit of an attribute. */
-const MAP_ELEMENTS_PER_MESSAGE = 128;
+/** Keeps a message within the buffer of MessageWriter. */
+const MAP_ELEMENTS_PER_MESSAGE = 32;
 
 /** Encodes a change as the requests of one transaction, and yields between steps. */
 export function* encodeChange(change: TableChange): Generator<void, Request[]> {
