@@ -20,7 +20,7 @@ import { overlayFeature } from "../overlay/feature.ts";
 import { ConnectionTracker } from "./connections.ts";
 import { listGuardRequests } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
-import { describeTopology, type Topology } from "./table-input.ts";
+import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
 import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
 
 /** Batches a burst of task changes. The first change after a quiet period is applied immediately. */
@@ -130,7 +130,8 @@ export class PolicyReconciler {
 
   #poll(): void {
     try {
-      if (this.#isWaiting || this.#table.hasDrift()) this.request();
+      const hasIpvsChanged = detectIpvs(this.#options.context.kernel) !== this.#topology?.site.hasIpvs;
+      if (this.#isWaiting || hasIpvsChanged || this.#table.hasDrift()) this.request();
     } catch {
       // The pass reports the error.
       this.request();
@@ -179,8 +180,10 @@ export class PolicyReconciler {
 
   #readTopology(): Topology | undefined {
     const cluster = this.#source.current()?.cluster;
-    if (cluster !== undefined && cluster !== this.#cluster) {
-      this.#topology = describeTopology(cluster, this.#source.self.id, this.#options.context.config, this.#topology);
+    const { config, kernel } = this.#options.context;
+    const hasIpvs = detectIpvs(kernel);
+    if (cluster !== undefined && (cluster !== this.#cluster || hasIpvs !== this.#topology?.site.hasIpvs)) {
+      this.#topology = describeTopology(cluster, { self: this.#source.self.id, config, hasIpvs }, this.#topology);
     }
     this.#cluster = cluster;
     return this.#topology;

@@ -1,4 +1,5 @@
 import type { Config } from "../../host/config.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
 import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
@@ -12,11 +13,16 @@ export interface Topology {
   readonly nodes: ReadonlyMap<string, NodeAddresses>;
 }
 
+export interface TopologyHost extends Pick<Site, "hasIpvs"> {
+  /** This node's ID. */
+  readonly self: string;
+  readonly config: Pick<Config, "dns_addresses">;
+}
+
 /** Reuses the objects of `previous` that have not changed, so that the compiler skips them. */
 export function describeTopology(
   cluster: Cluster,
-  self: string,
-  config: Pick<Config, "dns_addresses">,
+  { self, config, hasIpvs }: TopologyHost,
   previous: Topology | undefined,
 ): Topology {
   const site: Site = {
@@ -27,6 +33,7 @@ export function describeTopology(
       ranges: listRanges([overlay]),
     })),
     tunnels: [`vtep${cluster.vni}`, "dcos-wg"],
+    hasIpvs,
     dns: splitWords(config.dns_addresses).map(parseIp),
   };
   const nodes = cluster.nodes.map(
@@ -47,4 +54,9 @@ function describeNode({ overlays }: Cluster, { address, address6, vtep, subnets 
     return [v4, v6].flatMap((subnet) => (subnet ? halves(subnet) : [])).flatMap(({ ip }) => offsetIp(ip, 1) ?? []);
   });
   return { own: [address, address6, vtep.ip.ip, vtep.ip6?.ip].filter((ip) => ip !== undefined), gateways };
+}
+
+/** The IPVS data plane enables this setting before it adds a service, and its services can outlive the agent. */
+export function detectIpvs(kernel: Kernel): boolean {
+  return kernel.sysctl("net/ipv4/vs/conntrack") === "1";
 }

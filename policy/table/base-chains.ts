@@ -1,4 +1,4 @@
-import { parsePrefix } from "../../lib/address.ts";
+import { type Family, parsePrefix } from "../../lib/address.ts";
 import type { Direction, PolicyProtocol } from "../model.ts";
 import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
 import type { Chain, Hook, Statement, TableRule } from "./objects.ts";
@@ -28,6 +28,7 @@ import {
   hasAddressType,
   hasDirection,
   hasState,
+  hasTranslatedSource,
   INPUT_LINK,
   inRange,
   inSet,
@@ -69,19 +70,12 @@ const ACCEPT_DISCOVERY: readonly TableRule[] = [
   [...isIcmpv6Type(143, 143), accept],
 ];
 
+/** The hooks also see the host's own packets and the tunnel's, so the first rules of each chain are cheap. */
 export function buildBaseChains(site: Site, verdicts: Readonly<Record<Direction, VerdictChains>>): Chain[] {
   const egress = buildDispatchChain("egress", verdicts.egress);
   const ingress = buildDispatchChain("ingress", verdicts.ingress);
   const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), [goto(egress)]] };
   const masqueraded = buildMasqueradedChain();
-  const isFromIpvs = [hasDirection("original"), hasAddressType("source", "local", false)];
-  const fromIpvs: Chain = {
-    name: "from_ipvs",
-    rules: [
-      ...FAMILIES.map((family) => [notInSet([CLIENT[family]], KNOWN[family]), jump(masqueraded)]),
-      [goto(ingress)],
-    ],
-  };
   return [
     hooked("forward_egress", "forward", FILTER_PRIORITY, egress.rules),
     hooked("forward_ingress", "forward", FILTER_PRIORITY, [
@@ -89,20 +83,46 @@ export function buildBaseChains(site: Site, verdicts: Readonly<Record<Direction,
       [hasDirection("reply"), ...isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
       ...ingress.rules,
     ]),
-    ...buildInputChains(toNode, verdicts.egress),
-    hooked("output_egress", "output", FILTER_PRIORITY, [
-      [hasDirection("reply"), goto(toNode)],
-      [...isFromIpvs, goto(egress)],
+    hooked("input_egress", "input", AFTER_IPVS_PRIORITY, [
+      [hasDirection("reply"), accept],
+      [inSet([INPUT_LINK], BRIDGES), goto(toNode)],
     ]),
-    // The node's own connections are always allowed in.
-    hooked("output_ingress", "output", FILTER_PRIORITY, [[...isFromIpvs, goto(fromIpvs)]]),
-    hooked(
-      "postrouting_ingress",
-      "postrouting",
-      AFTER_MASQUERADE_PRIORITY,
-      FAMILIES.map((family) => [isRouted(), inSet([TRANSLATED_CLIENT[family]], NODES[family]), goto(masqueraded)]),
-    ),
+    // The node's own connections are always allowed in, so only its replies are judged.
+    hooked("output_egress", "output", FILTER_PRIORITY, [[hasDirection("reply"), goto(toNode)]]),
+    hooked("postrouting_ingress", "postrouting", AFTER_MASQUERADE_PRIORITY, [
+      [hasTranslatedSource, isRouted(), goto(masqueraded)],
+    ]),
     buildKeepSourceChain(site),
+    ...(site.hasIpvs ? buildIpvsChains({ egress, ingress }, masqueraded, verdicts.egress) : []),
+  ];
+}
+
+/** IPVS takes a request from the input hook to the output hook. Its replies pass the forward hook. */
+function buildIpvsChains(
+  dispatchers: Record<Direction, Chain>,
+  masqueraded: Chain,
+  { discard }: VerdictChains,
+): Chain[] {
+  const isFromIpvs = [hasDirection("original"), hasAddressType("source", "local", false)];
+  const isUnknown = (family: Family) => notInSet([CLIENT[family]], KNOWN[family]);
+  const unidentified = goto(buildUnidentifiedChain("egress", INPUT_LINK, discard));
+  const isGuarded = [inSet([INPUT_LINK], GUARDED.egress), hasDirection("original")];
+  return [
+    // The output hook cannot tell on which bridge a packet arrived.
+    hooked(
+      "ipvs_input",
+      "input",
+      FILTER_PRIORITY,
+      FAMILIES.map((family) => [...isGuarded, isUnknown(family), unidentified]),
+    ),
+    hooked("ipvs_egress", "output", FILTER_PRIORITY, [[...isFromIpvs, goto(dispatchers.egress)]]),
+    hooked("ipvs_ingress", "output", FILTER_PRIORITY, [[...isFromIpvs, goto(dispatchers.ingress)]]),
+    hooked(
+      "ipvs_masqueraded",
+      "output",
+      FILTER_PRIORITY,
+      FAMILIES.map((family) => [...isFromIpvs, isUnknown(family), goto(masqueraded)]),
+    ),
   ];
 }
 
@@ -163,67 +183,38 @@ function buildServerRules(protocol: PolicyProtocol, port: number, servers: Famil
   return FAMILIES.map((family) => [...isPort, inSet([SERVER[family]], servers[family]), accept]);
 }
 
-function buildInputChains(toNode: Chain, { discard }: VerdictChains): Chain[] {
-  const unidentified = buildUnidentifiedChain("egress", INPUT_LINK, discard);
-  const isRequestOn = (set: typeof BRIDGES) => [inSet([INPUT_LINK], set), hasDirection("original")];
-  return [
-    // The output hook cannot tell on which bridge a packet for IPVS arrived.
-    hooked(
-      "input_unidentified",
-      "input",
-      FILTER_PRIORITY,
-      FAMILIES.map((family) => [
-        ...isRequestOn(GUARDED.egress),
-        notInSet([CLIENT[family]], KNOWN[family]),
-        goto(unidentified),
-      ]),
-    ),
-    hooked("input_egress", "input", AFTER_IPVS_PRIORITY, [
-      [notInSet([INPUT_LINK], BRIDGES), accept],
-      [hasDirection("reply"), accept],
-      [goto(toNode)],
-    ]),
-  ];
-}
-
 /** The server's node sees a masqueraded client as this node, so this node applies the server's ingress rules. */
 function buildMasqueradedChain(): Chain {
   const rules = [
     [hasState("related"), accept],
+    // NAT also changes the port of an overlay container if another connection has the same addresses and ports.
+    ...FAMILIES.map((family) => [inSet([TRANSLATED_CLIENT[family]], KNOWN[family]), accept]),
     ...FAMILIES.map((family) => [dispatch([SERVER[family]], REMOTE[family])]),
-    ...buildServiceRules(REMOTE_HOST_PORTS, (key, map) => [dispatch(key, map)]),
+    ...FAMILIES.flatMap((family) => buildServiceRules(family, (key) => [dispatch(key, REMOTE_HOST_PORTS[family])])),
   ];
   return { name: "masqueraded", rules };
 }
 
 /** Builds the rules that look up `server . protocol . port`. */
-export function buildServiceRules(
-  sets: FamilySets,
-  build: (key: readonly Field[], set: FamilySets[4]) => TableRule,
-  families = FAMILIES,
-): TableRule[] {
-  return families.flatMap((family) =>
-    PROTOCOLS.map((protocol) => [
-      isProtocol(protocol),
-      ...build([SERVER[family], PROTOCOL, SERVER_PORT], sets[family]),
-    ]),
-  );
+export function buildServiceRules(family: Family, build: (key: readonly Field[]) => TableRule): TableRule[] {
+  return PROTOCOLS.map((protocol) => [isProtocol(protocol), ...build([SERVER[family], PROTOCOL, SERVER_PORT])]);
 }
 
 /**
  * Keeps the address of an overlay container that connects through the tunnel, so that the server's node sees the real
  * client of a host port or a virtual IP. The replies return through this node, which holds the client's subnet.
  */
-function buildKeepSourceChain({ networks }: Site): Chain {
+function buildKeepSourceChain({ networks, hasIpvs }: Site): Chain {
+  const ranges = networks.flatMap((network) => network.ranges.map(rangeOf));
+  const fromIpvs = [
+    [isRouted(), accept],
+    [hasAddressType("source", "local"), accept],
+    ...ranges.map((range) => [inRange(SOURCE, range), keepSource(range.family)]),
+  ];
   const rules = [
     [notInSet([OUTPUT_LINK], TUNNELS), accept],
     ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), keepSource(family)]),
-    [isRouted(), accept],
-    [hasAddressType("source", "local"), accept],
-    // Only packets from IPVS remain.
-    ...networks.flatMap(({ ranges }) =>
-      ranges.map(rangeOf).map((range) => [inRange(SOURCE, range), keepSource(range.family)]),
-    ),
+    ...(hasIpvs ? fromIpvs : []),
   ];
   const hook = { type: "nat", hook: "postrouting", priority: BEFORE_MASQUERADE_PRIORITY } as const;
   return { name: "keep_source", hook, rules };

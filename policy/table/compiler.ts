@@ -41,7 +41,7 @@ const BATCH_SIZE = 32;
  */
 export class TableCompiler {
   readonly #contents = new TableContents();
-  readonly #entries: WorkloadEntries;
+  readonly #entries: readonly WorkloadEntries[];
   readonly #workloads = new Map<Workload, CompiledWorkload>();
   #input: CompilerInput = { policies: [], workloads: [], nodes: new Map() };
   #candidates: Candidates = { local: [], remote: [] };
@@ -49,10 +49,7 @@ export class TableCompiler {
 
   constructor(readonly site: Site) {
     const verdicts = { ingress: buildVerdictChains(site, "ingress"), egress: buildVerdictChains(site, "egress") };
-    const families = FAMILIES.filter((family) =>
-      site.networks.some(({ ranges }) => ranges.some(({ ip }) => ip.family === family)),
-    );
-    this.#entries = new WorkloadEntries(families, verdicts);
+    this.#entries = FAMILIES.map((family) => new WorkloadEntries(family, verdicts));
     // The denial sets keep their counts even while no workload's rules refer to them.
     const counting = DIRECTIONS.flatMap((direction) => [verdicts[direction].refuse, verdicts[direction].audit]);
     for (const chain of [...buildBaseChains(site, verdicts), ...counting]) this.#contents.retainChain(chain);
@@ -139,7 +136,7 @@ export class TableCompiler {
   }
 
   #compile(compiled: CompiledWorkload, policies: readonly Policy[]): void {
-    const entries = this.#entries.compile(compiled.member, policies);
+    const entries = this.#entries.flatMap((family) => family.compile(compiled.member, policies));
     this.#contents.replaceEntries(compiled.entries, entries);
     compiled.policies = policies;
     compiled.entries = entries;

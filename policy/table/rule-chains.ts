@@ -6,7 +6,7 @@ import { buildServiceRules } from "./base-chains.ts";
 import { rangeOf, subtractRange } from "./keys.ts";
 import type { HostPort, Member } from "./member.ts";
 import { type Chain, nameByContent, sharedChain, type TableRule } from "./objects.ts";
-import { defineHostPortSets, defineNamedPortSets, defineSelectorSets, type FamilySets, NODES } from "./sets.ts";
+import { defineHostPortSets, defineNamedPortSets, defineSelectorSets, NODES } from "./sets.ts";
 import { accept, between, inRange, inSet, isProtocol, jump, SERVER, SERVER_PORT } from "./statements.ts";
 import { PEER } from "./verdict-chains.ts";
 
@@ -16,19 +16,15 @@ const MAX_PORT = 65_535;
 /** Limits the part of a chain name that identifies the policy. Old kernels limit the whole name to 255 bytes. */
 const MAX_NAME_LENGTH = 64;
 
-/** One way in which a packet can match a list of peers or ports. */
-interface Alternative {
-  readonly matches: TableRule;
-  /** Set if only packets of this family can match. */
-  readonly family?: Family;
-}
+/** The only alternative of an absent list of peers or ports. */
+const ANYTHING: readonly TableRule[] = [[]];
 
-const ANYTHING: readonly Alternative[] = [{ matches: [] }];
-
-/** Compiles policies to chains that accept the packets that a rule allows, and return for all others. */
+/**
+ * Compiles policies to chains that accept the packets that a rule allows, and return for all others. Each address
+ * family has its own chains, which halves the number of rules that a packet passes.
+ */
 export class RuleChains {
-  /** `families` are the address families of the overlays. */
-  constructor(private readonly families: readonly Family[]) {}
+  constructor(private readonly family: Family) {}
 
   readonly ingress = memoWeak((policy: Policy) => this.#compilePolicy(policy, "ingress"));
   readonly egress = memoWeak((policy: Policy) => this.#compilePolicy(policy, "egress"));
@@ -37,7 +33,7 @@ export class RuleChains {
   readonly hostPortEgress = memoWeak(({ egress = [] }: Policy): Chain => {
     const name = `${nameByContent("host_ports", JSON.stringify(egress))}_`;
     const sets = defineHostPortSets(name, (member, port) => egress.some((rule) => allowsHostPort(rule, member, port)));
-    const rules = buildServiceRules(sets, (key, set) => [inSet(key, set), accept], this.families);
+    const rules = buildServiceRules(this.family, (key) => [inSet(key, sets[this.family]), accept]);
     return sharedChain("host_ports", egress.length === 0 ? [] : rules);
   });
 
@@ -65,45 +61,39 @@ export class RuleChains {
   #compileRules(rules: readonly Rule[], direction: Direction): TableRule[] {
     return rules.flatMap((rule) => {
       const peers = rule.peers?.flatMap((peer) => this.#compilePeer(peer, direction)) ?? ANYTHING;
-      const ports = rule.ports?.flatMap((port) => this.#compilePort(port)) ?? ANYTHING;
+      const ports = rule.ports?.map((port) => this.#compilePort(port)) ?? ANYTHING;
       if (peers.length > 1 && ports.length > 1 && peers.length * ports.length > MAX_COMBINATIONS) {
-        const portRules = ports.map(({ matches }) => [...matches, accept]);
+        const portRules = ports.map((port) => [...port, accept]);
         const toPorts = jump(sharedChain("ports", portRules));
-        return peers.map(({ matches }) => [...matches, toPorts]);
+        return peers.map((peer) => [...peer, toPorts]);
       }
       // The port comes first, because a comparison is cheaper than a lookup.
-      return peers.flatMap((peer) =>
-        ports
-          .filter(({ family }) => family === undefined || peer.family === undefined || family === peer.family)
-          .map((port) => [...port.matches, ...peer.matches, accept]),
-      );
+      return peers.flatMap((peer) => ports.map((port) => [...port, ...peer, accept]));
     });
   }
 
-  #compilePeer(peer: Peer, direction: Direction): Alternative[] {
-    const field = PEER[direction];
+  /** Returns alternatives, each of which is a list of matches. */
+  #compilePeer(peer: Peer, direction: Direction): TableRule[] {
+    const { family } = this;
     if (peer.kind !== "addresses") {
-      const sets: FamilySets = peer.kind === "nodes" ? NODES : defineSelectorSets(peer.selector);
-      return this.families.map((family) => ({ family, matches: [inSet([field[family]], sets[family])] }));
+      const sets = peer.kind === "nodes" ? NODES : defineSelectorSets(peer.selector);
+      return [[inSet([PEER[direction][family]], sets[family])]];
     }
-    const toRange = (text: string) => rangeOf(parsePrefix(text));
-    return peer.except
-      .map(toRange)
-      .reduce((ranges, hole) => ranges.flatMap((range) => subtractRange(range, hole)), peer.ranges.map(toRange))
-      .map((range) => ({ family: range.family, matches: [inRange(field, range)] }));
+    const toRanges = (texts: readonly string[]) =>
+      texts.map((text) => rangeOf(parsePrefix(text))).filter((range) => range.family === family);
+    return toRanges(peer.except)
+      .reduce((ranges, hole) => ranges.flatMap((range) => subtractRange(range, hole)), toRanges(peer.ranges))
+      .map((range) => [inRange(PEER[direction], range)]);
   }
 
-  #compilePort(port: PortRule): Alternative[] {
+  #compilePort(port: PortRule): TableRule {
     const protocol = isProtocol(port.protocol);
-    if (port.kind === "range") {
-      const isWholeProtocol = port.first === 0 && port.last === MAX_PORT;
-      return [{ matches: isWholeProtocol ? [protocol] : [protocol, between(SERVER_PORT, port.first, port.last)] }];
+    if (port.kind === "name") {
+      const sets = defineNamedPortSets(port.protocol, port.name);
+      return [protocol, inSet([SERVER[this.family], SERVER_PORT], sets[this.family])];
     }
-    const sets = defineNamedPortSets(port.protocol, port.name);
-    return this.families.map((family) => ({
-      family,
-      matches: [protocol, inSet([SERVER[family], SERVER_PORT], sets[family])],
-    }));
+    const isWholeProtocol = port.first === 0 && port.last === MAX_PORT;
+    return isWholeProtocol ? [protocol] : [protocol, between(SERVER_PORT, port.first, port.last)];
   }
 }
 

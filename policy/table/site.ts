@@ -7,6 +7,8 @@ export interface Site {
   readonly networks: readonly SiteNetwork[];
   /** The names of the tunnel devices, which need not exist. */
   readonly tunnels: readonly string[];
+  /** True if IPVS may forward packets, which then pass the input and output hooks instead of the forward hook. */
+  readonly hasIpvs: boolean;
   /** The addresses at which containers reach this node's DNS server. */
   readonly dns: readonly Ip[];
 }

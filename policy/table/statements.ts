@@ -22,7 +22,7 @@ const CT = {
   source6: 21,
   destination6: 22,
 } as const;
-const STATUS_DNAT = 0x20;
+const STATUS_SNAT = 0x10;
 const CT_STATE = { invalid: 1, established: 2, related: 4, new: 8, untracked: 64 } as const;
 const CT_DIRECTION = { original: 0, reply: 1 } as const;
 const HEADER = { network: 1, transport: 2 } as const;
@@ -179,6 +179,8 @@ export function hasState(...states: (keyof typeof CT_STATE)[]): Statement {
   return masked(ctField("state", CT.state, 4), hostU32(bits), hostU32(0), false);
 }
 
+export const hasTranslatedSource = masked(ctField("status", CT.status, 4), hostU32(STATUS_SNAT), hostU32(0), false);
+
 /** Never matches an invalid or untracked packet. */
 export function hasDirection(direction: keyof typeof CT_DIRECTION): Statement {
   return equals(ctField("direction", CT.direction, 1), toHexNumber(CT_DIRECTION[direction], 1));
@@ -252,7 +254,7 @@ export function keepSource(family: Family): Statement {
   return { text: `keep source${family}`, expressions: [...load([SOURCE[family]]), translate] };
 }
 
-/** Matches a translated TCP packet of one direction, and restores the destination to which it was sent. */
+/** Matches a TCP packet of one direction, and restores the destination to which it was sent. */
 export function restoreDestination(family: Family, direction: keyof typeof CT_DIRECTION): Statement[] {
   const { bytes } = DESTINATION[family];
   const write = (header: keyof typeof HEADER, offset: number, length: number, checksum: readonly number[]) =>
@@ -270,7 +272,6 @@ export function restoreDestination(family: Family, direction: keyof typeof CT_DI
     ...load([ctField("port", CT.destinationPort, 2, direction)]),
     write("transport", 2, 2, [CHECKSUM.internet, 16]),
   ];
-  const isTranslated = masked(ctField("status", CT.status, 4), hostU32(STATUS_DNAT), hostU32(0), false);
   const restore = { text: `restore ${direction}${family}`, expressions };
-  return [isProtocol("tcp"), isTranslated, hasDirection(direction), restore];
+  return [isProtocol("tcp"), hasDirection(direction), restore];
 }

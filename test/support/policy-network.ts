@@ -1,4 +1,4 @@
-import { describeTopology, type Topology } from "../../agent/policy/table-input.ts";
+import { describeTopology, detectIpvs, type Topology } from "../../agent/policy/table-input.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type AppliedChange, PolicyTable } from "../../policy/apply.ts";
 import { parsePolicy } from "../../policy/document.ts";
@@ -54,9 +54,10 @@ export class PolicyNetwork extends TenantNetwork {
       isProtectionEnabled: () => this.isProtected,
     });
     const config = { dns_addresses: DNS_ADDRESSES.join(" ") };
+    const host = { self: this.nodeId(number), config, hasIpvs: detectIpvs(this.node(number).kernel) };
     this.#tables.set(number, {
       table,
-      topology: describeTopology(this.cluster, this.nodeId(number), config, undefined),
+      topology: describeTopology(this.cluster, host, undefined),
     });
   }
 

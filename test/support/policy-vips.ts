@@ -72,6 +72,7 @@ export function policyVipSuite(harness: IsolationHarness): void {
     ];
     opened = harness.open(network.node(1).kernel);
     opened.plane.prepare();
+    network.restart(1);
     expect(opened.plane.apply(planServices(opened.plane.read(), services)).filter(Boolean)).to.deep.equal([]);
   });
   after(async () => {

@@ -14,6 +14,7 @@ const SITE: Site = {
   node: "n1",
   networks: [{ name: "dcos", bridges: ["m-dcos"], ranges: ["9.0.0.0/8", "fd01::/64"].map(parsePrefix) }],
   tunnels: ["vtep1024"],
+  hasIpvs: false,
   dns: [],
 };
 const nodeAt = (address: string): NodeAddresses => ({ own: [parseIp(address)], gateways: [] });
@@ -74,7 +75,8 @@ describe("the policy compiler", () => {
   it("replaces only the chains of a changed policy", () => {
     const ingress = [{ from: [{ name: "web" }], ports: ["tcp/5432"] }];
     const change = compileNext({ policies: [parsePolicy({ name: "db", tasks: { name: "db" }, ingress }), web] });
-    const prefixes = (names: readonly string[]) => names.map((name) => name.replace(/_[0-9a-f]+$/, "")).sort();
+    const prefixes = (names: readonly string[]) =>
+      [...new Set(names.map((name) => name.replace(/_[0-9a-f]+$/, "")))].sort();
     expect(prefixes(change.addedChains.map(({ name }) => name))).to.deep.equal(["ingress_db", "task_ingress"]);
     expect(prefixes(change.removedChains)).to.deep.equal(["ingress_db", "task_ingress"]);
     expect([...change.addedSets, ...change.removedSets]).to.deep.equal([]);
