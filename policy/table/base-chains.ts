@@ -36,7 +36,6 @@ import {
   isProtocol,
   isRouted,
   isSyn,
-  jump,
   keepSource,
   notInSet,
   OUTPUT_LINK,

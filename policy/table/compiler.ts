@@ -1,4 +1,5 @@
 import { compareText } from "../../lib/compare-text.ts";
+import { IndexedKeys } from "../../lib/indexed-keys.ts";
 import { DIRECTIONS, type Policy, type Workload } from "../model.ts";
 import { couldSelectOn, selects } from "../selector.ts";
 import { buildBaseChains } from "./base-chains.ts";
@@ -8,6 +9,7 @@ import { type Member, resolveMember } from "./member.ts";
 import type { Entry, TableChange } from "./objects.ts";
 import { BRIDGES, DNS, GUARDED, NODES, READY, TUNNELS } from "./sets.ts";
 import type { NodeAddresses, Site } from "./site.ts";
+import { listIdentityTerms, listSelectorTerms } from "./terms.ts";
 import { buildVerdictChains } from "./verdict-chains.ts";
 import { affectsOtherNodes, WorkloadEntries } from "./workload-entries.ts";
 
@@ -26,15 +28,6 @@ interface CompiledWorkload {
   entries: readonly Entry[];
 }
 
-/** A list of policies, and those among them that matter for workloads on other nodes. */
-interface Candidates {
-  readonly local: readonly Policy[];
-  readonly remote: readonly Policy[];
-}
-
-/** The number of workloads between two opportunities to yield. */
-const BATCH_SIZE = 32;
-
 /**
  * Compiles policies and workloads to the contents of the policy table. The contents depend only on the site and the
  * latest input, but an update compiles only the parts of the input that changed.
@@ -44,7 +37,8 @@ export class TableCompiler {
   readonly #entries: readonly WorkloadEntries[];
   readonly #workloads = new Map<Workload, CompiledWorkload>();
   #input: CompilerInput = { policies: [], workloads: [], nodes: new Map() };
-  #candidates: Candidates = { local: [], remote: [] };
+  /** The current policies by the terms of their selectors. */
+  readonly #policies = new IndexedKeys<Policy>();
   #guards: readonly Entry[] = [];
 
   constructor(readonly site: Site) {
@@ -108,31 +102,38 @@ export class TableCompiler {
       const compiled: CompiledWorkload = { member, policies: [], entries: [] };
       this.#workloads.set(workload, compiled);
       this.#contents.addMember(member);
-      this.#compile(compiled, listSelecting(this.#candidates, member));
+      this.#compile(compiled, this.#listSelecting(member));
       yield;
     }
   }
 
   *#updatePolicies(before: readonly Policy[], after: readonly Policy[]): Generator<void, void> {
-    const current = new Set(after);
-    const added = listCandidates([...current.difference(new Set(before))]);
-    const isCurrent = (policy: Policy) => current.has(policy);
-    this.#candidates = listCandidates(after);
+    const [previous, current] = [new Set(before), new Set(after)];
+    const affected = new Set<Member>();
+    for (const policy of previous.symmetricDifference(current)) {
+      for (const term of listSelectorTerms(policy.tasks)) {
+        if (current.has(policy)) this.#policies.add(term, policy);
+        else this.#policies.delete(term, policy);
+        for (const member of this.#contents.listMembers(term)) if (affects(policy, member)) affected.add(member);
+      }
+      yield;
+    }
     const guards = buildGuardEntries(this.site, after);
     this.#contents.replaceEntries(this.#guards, guards);
     this.#guards = guards;
-    let count = 0;
-    for (const compiled of this.#workloads.values()) {
-      const selecting = listSelecting(added, compiled.member);
-      if (selecting.length > 0 || !compiled.policies.every(isCurrent)) {
-        const policies = [...compiled.policies.filter(isCurrent), ...selecting];
-        this.#compile(
-          compiled,
-          policies.sort((a, b) => compareText(a.name, b.name)),
-        );
-      }
-      if (++count % BATCH_SIZE === 0) yield;
+    for (const member of affected) {
+      const compiled = this.#workloads.get(member.workload);
+      if (compiled !== undefined) this.#compile(compiled, this.#listSelecting(member));
+      yield;
     }
+  }
+
+  #listSelecting(member: Member): Policy[] {
+    const selecting: Policy[] = [];
+    for (const term of listIdentityTerms(member.workload)) {
+      for (const policy of this.#policies.at(term)) if (affects(policy, member)) selecting.push(policy);
+    }
+    return selecting.sort((a, b) => compareText(a.name, b.name));
   }
 
   #compile(compiled: CompiledWorkload, policies: readonly Policy[]): void {
@@ -143,12 +144,8 @@ export class TableCompiler {
   }
 }
 
-function listCandidates(policies: readonly Policy[]): Candidates {
-  return { local: policies, remote: policies.filter(affectsOtherNodes) };
-}
-
-function listSelecting({ local, remote }: Candidates, { isLocal, workload }: Member): Policy[] {
-  return (isLocal ? local : remote).filter(({ tasks }) => selects(tasks, workload));
+function affects(policy: Policy, { isLocal, workload }: Member): boolean {
+  return selects(policy.tasks, workload) && (isLocal || affectsOtherNodes(policy));
 }
 
 function buildSiteEntries({ networks, tunnels, dns }: Site): Entry[] {

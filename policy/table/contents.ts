@@ -1,9 +1,13 @@
+import { IndexedKeys } from "../../lib/indexed-keys.ts";
 import type { Member } from "./member.ts";
 import { ACCEPT, type Chain, type ElementChanges, type Entry, type TableChange, type TableSet } from "./objects.ts";
+import { ANY_TERM, listIdentityTerms } from "./terms.ts";
 
 /** The elements of one set. An element exists while at least one workload or policy requires it. */
 class Elements {
   references = 0;
+  /** True once a set whose elements derive from all workloads has those elements. */
+  isFilled = false;
   /** The verdicts that are required for each key. Most keys have one, which is stored without an array. */
   readonly #verdicts = new Map<string, string | string[]>();
   /** The verdict that each changed key has in the kernel. Undefined until the set itself is in the kernel. */
@@ -52,22 +56,30 @@ class Elements {
 export class TableContents {
   readonly #chains = new Map<string, { readonly chain: Chain; references: number }>();
   readonly #sets = new Map<string, Elements>();
-  /** The sets whose elements derive from all workloads, and are up to date. */
-  readonly #derived = new Set<Elements>();
-  readonly #members = new Set<Member>();
+  /** The filled sets and the workloads, by term. */
+  readonly #derived = new IndexedKeys<Elements>();
+  readonly #members = new IndexedKeys<Member>();
   #appliedChains = new Set<string>();
   #appliedSets = new Set<string>();
 
   addMember(member: Member): void {
-    this.#members.add(member);
-    for (const elements of this.#derived) addKeys(elements, member);
+    for (const term of listIdentityTerms(member.workload)) {
+      this.#members.add(term, member);
+      for (const elements of this.#derived.at(term)) addKeys(elements, member);
+    }
   }
 
   removeMember(member: Member): void {
-    this.#members.delete(member);
-    for (const elements of this.#derived) {
-      for (const key of elements.set.keysOf?.(member) ?? []) elements.remove(key, ACCEPT);
+    for (const term of listIdentityTerms(member.workload)) {
+      this.#members.delete(term, member);
+      for (const elements of this.#derived.at(term)) {
+        for (const key of elements.set.keysOf?.(member) ?? []) elements.remove(key, ACCEPT);
+      }
     }
+  }
+
+  listMembers(term: string): Iterable<Member> {
+    return this.#members.at(term);
   }
 
   replaceEntries(before: readonly Entry[], after: readonly Entry[]): void {
@@ -94,12 +106,16 @@ export class TableContents {
   /** Removes the unused sets and fills the new ones. Must finish before {@link takeChange}. Yields after each set. */
   *settle(): Generator<void, void> {
     for (const [name, elements] of this.#sets) {
+      const { keysOf, terms = [ANY_TERM] } = elements.set;
       if (elements.references === 0) {
         this.#sets.delete(name);
-        this.#derived.delete(elements);
-      } else if (elements.set.keysOf !== undefined && !this.#derived.has(elements)) {
-        for (const member of this.#members) addKeys(elements, member);
-        this.#derived.add(elements);
+        for (const term of terms) this.#derived.delete(term, elements);
+      } else if (keysOf !== undefined && !elements.isFilled) {
+        for (const term of terms) {
+          for (const member of this.#members.at(term)) addKeys(elements, member);
+          this.#derived.add(term, elements);
+        }
+        elements.isFilled = true;
         yield;
       }
     }

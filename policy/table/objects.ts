@@ -14,6 +14,8 @@ export interface TableSet {
   readonly kind: "set" | "map" | "dynamic";
   /** Returns the keys that a workload contributes. Present only if the elements derive from all workloads. */
   readonly keysOf?: (member: Member) => readonly string[];
+  /** If present, only workloads with one of these terms contribute keys. */
+  readonly terms?: readonly string[];
 }
 
 /** A match or an action. */

@@ -5,6 +5,7 @@ import { selects } from "../selector.ts";
 import { portKey } from "./keys.ts";
 import type { HostPort, Member } from "./member.ts";
 import { nameByContent, type TableSet } from "./objects.ts";
+import { listSelectorTerms } from "./terms.ts";
 
 export type FamilySets = Readonly<Record<Family, TableSet>>;
 
@@ -62,9 +63,11 @@ export const REMOTE_HOST_PORTS = defineSets("remote_host_ports", "map", SERVICE)
 
 export function defineSelectorSets(selector: Selector): FamilySets {
   const name = `${nameByContent("tasks", JSON.stringify(selector))}_`;
-  return defineSets(name, "set", "ADDRESS", ({ keys, workload }, family) =>
-    keys[family].length > 0 && selects(selector, workload) ? keys[family] : NO_KEYS,
+  const sets = defineSets(name, "set", "ADDRESS", ({ keys, workload }, family) =>
+    selects(selector, workload) ? keys[family] : NO_KEYS,
   );
+  const terms = listSelectorTerms(selector);
+  return { 4: { ...sets[4], terms }, 6: { ...sets[6], terms } };
 }
 
 /** The sets contain `address . port` for each workload that has the named port. */
