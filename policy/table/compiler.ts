@@ -11,7 +11,7 @@ import { BRIDGES, DNS, GUARDED, NODES, READY, TUNNELS } from "./sets.ts";
 import type { NodeAddresses, Site } from "./site.ts";
 import { listIdentityTerms, listSelectorTerms } from "./terms.ts";
 import { buildVerdictChains } from "./verdict-chains.ts";
-import { affectsOtherNodes, WorkloadEntries } from "./workload-entries.ts";
+import { affectsOtherNodes, areEqualForOtherNodes, WorkloadEntries } from "./workload-entries.ts";
 
 /** Unchanged policies, workloads and nodes must be the same objects as in the previous input. */
 export interface CompilerInput {
@@ -23,8 +23,8 @@ export interface CompilerInput {
 
 interface CompiledWorkload {
   readonly member: Member;
-  /** The policies that select the workload and matter on this node, sorted by name. */
-  policies: readonly Policy[];
+  /** True if an enforced policy selects the workload. Up to date only for a local workload. */
+  isSelected: boolean;
   entries: readonly Entry[];
 }
 
@@ -70,9 +70,8 @@ export class TableCompiler {
   /** Lists the local workloads that an enforced policy selects, but that are not on an overlay. */
   listUnenforced(): Workload[] {
     const unenforced: Workload[] = [];
-    for (const { member, policies } of this.#workloads.values()) {
-      if (!member.isLocal || member.network !== undefined) continue;
-      if (policies.some(({ mode }) => mode === "enforce")) unenforced.push(member.workload);
+    for (const { member, isSelected } of this.#workloads.values()) {
+      if (isSelected && member.isLocal && member.network === undefined) unenforced.push(member.workload);
     }
     return unenforced;
   }
@@ -99,7 +98,7 @@ export class TableCompiler {
     for (const workload of workloads) {
       if (this.#workloads.has(workload)) continue;
       const member = resolveMember(this.site, workload, nodes.get(workload.node));
-      const compiled: CompiledWorkload = { member, policies: [], entries: [] };
+      const compiled: CompiledWorkload = { member, isSelected: false, entries: [] };
       this.#workloads.set(workload, compiled);
       this.#contents.addMember(member);
       this.#compile(compiled, this.#listSelecting(member));
@@ -110,11 +109,16 @@ export class TableCompiler {
   *#updatePolicies(before: readonly Policy[], after: readonly Policy[]): Generator<void, void> {
     const [previous, current] = [new Set(before), new Set(after)];
     const affected = new Set<Member>();
-    for (const policy of previous.symmetricDifference(current)) {
+    const changed = [...previous.symmetricDifference(current)];
+    const versions = Map.groupBy(changed, ({ name }) => name);
+    for (const policy of changed) {
+      const other = versions.get(policy.name)?.find((version) => version !== policy);
+      const isLocalChange = other !== undefined && areEqualForOtherNodes(policy, other);
       for (const term of listSelectorTerms(policy.tasks)) {
         if (current.has(policy)) this.#policies.add(term, policy);
         else this.#policies.delete(term, policy);
-        for (const member of this.#contents.listMembers(term)) if (affects(policy, member)) affected.add(member);
+        const members = this.#contents.listMembers(term).filter(({ isLocal }) => isLocal || !isLocalChange);
+        for (const member of members) if (affects(policy, member)) affected.add(member);
       }
       yield;
     }
@@ -139,7 +143,7 @@ export class TableCompiler {
   #compile(compiled: CompiledWorkload, policies: readonly Policy[]): void {
     const entries = this.#entries.flatMap((family) => family.compile(compiled.member, policies));
     this.#contents.replaceEntries(compiled.entries, entries);
-    compiled.policies = policies;
+    compiled.isSelected = policies.some(({ mode }) => mode === "enforce");
     compiled.entries = entries;
   }
 }

@@ -78,7 +78,7 @@ export class TableContents {
     }
   }
 
-  listMembers(term: string): Iterable<Member> {
+  listMembers(term: string): IteratorObject<Member> {
     return this.#members.at(term);
   }
 

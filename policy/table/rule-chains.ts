@@ -37,7 +37,7 @@ export class RuleChains {
     return sharedChain("host_ports", egress.length === 0 ? [] : rules);
   });
 
-  /** The ingress rules for a masqueraded client, which is not a workload on an overlay. */
+  /** The ingress rules for a masqueraded client. */
   readonly masqueradedIngress = memoWeak(({ ingress = [] }: Policy) => this.#compileMasqueraded(ingress));
 
   /** Like {@link masqueradedIngress}, for packets that carry the host port instead of the container port. */
@@ -47,10 +47,7 @@ export class RuleChains {
   }
 
   #compileMasqueraded(rules: readonly Rule[]): Chain {
-    const withoutTasks = rules.map((rule) =>
-      rule.peers === undefined ? rule : { ...rule, peers: rule.peers.filter(({ kind }) => kind !== "tasks") },
-    );
-    return sharedChain("masqueraded", this.#compileRules(withoutTasks, "ingress"));
+    return sharedChain("masqueraded", this.#compileRules(listMasqueradedRules(rules), "ingress"));
   }
 
   #compilePolicy(policy: Policy, direction: Direction): Chain {
@@ -95,6 +92,15 @@ export class RuleChains {
     const isWholeProtocol = port.first === 0 && port.last === MAX_PORT;
     return isWholeProtocol ? [protocol] : [protocol, between(SERVER_PORT, port.first, port.last)];
   }
+}
+
+/** Returns the parts of the rules that can match a masqueraded client, which is neither a node nor on an overlay. */
+export function listMasqueradedRules(rules: readonly Rule[]): Rule[] {
+  return rules.flatMap((rule) => {
+    if (rule.peers === undefined) return rule;
+    const peers = rule.peers.filter(({ kind }) => kind === "addresses");
+    return peers.length === 0 ? [] : { ...rule, peers };
+  });
 }
 
 function allowsHostPort(rule: Rule, { workload }: Member, { address, protocol, container }: HostPort): boolean {

@@ -5,7 +5,7 @@ import { buildServiceRules } from "./base-chains.ts";
 import { linkKey } from "./keys.ts";
 import type { Member } from "./member.ts";
 import { type Chain, type Entry, sharedChain, type TableRule } from "./objects.ts";
-import { RuleChains } from "./rule-chains.ts";
+import { listMasqueradedRules, RuleChains } from "./rule-chains.ts";
 import { HOST_PORTS, LOCAL, NODES, REMOTE, REMOTE_HOST_PORTS, RESTRICTED, SELF } from "./sets.ts";
 import { goto, inSet, jump, SERVER } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
@@ -18,6 +18,17 @@ const MAX_CACHED_CHAINS = 1024;
  */
 export function affectsOtherNodes({ ingress }: Policy): boolean {
   return ingress?.some(({ peers }) => peers === undefined || peers.some(({ kind }) => kind !== "tasks")) === true;
+}
+
+/** Returns true if two versions of a policy lead to the same elements for the workloads of other nodes. */
+export function areEqualForOtherNodes(one: Policy, other: Policy): boolean {
+  const project = (policy: Policy) => [
+    policy.tasks,
+    policy.mode,
+    admitsAddresses(policy),
+    listMasqueradedRules(policy.ingress ?? []),
+  ];
+  return Bun.deepEquals(project(one), project(other));
 }
 
 function admitsAddresses({ ingress = [] }: Policy): boolean {

@@ -134,6 +134,10 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
     const ingress = [{ from: ["nodes"], ports: [`tcp/${run}`] }];
     cluster.policies = [...cluster.policies.slice(0, SERVICES), parsePolicy({ name: "z", tasks: {}, ingress })];
   };
+  const toggleGlobalPolicy = (run: number) => {
+    if (run % 2 === 0) editGlobalPolicy(run);
+    else cluster.policies = cluster.policies.slice(0, SERVICES);
+  };
   const changes = [
     await measure("remote task change", runs, (run) => cluster.setService(TASKS - 1, run)),
     await measure("local task change", runs, (run) => cluster.setService(50, 50 + 11 * run)),
@@ -142,8 +146,9 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
   ];
   return [
     ...changes.map((each) => ({ ...each, budget: CHANGE_BUDGET })),
+    await measure("removal or creation of a policy for all tasks", Math.min(runs, 6), toggleGlobalPolicy),
     await measure("first table", Math.min(runs, 5), () => cluster.network.restart(1)),
-  ] as Measurement[];
+  ];
 }
 
 async function measureTraffic(networks: readonly PolicyNetwork[], runs: number): Promise<Measurement[]> {

@@ -5,6 +5,7 @@ import type { Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
 import { loadPolicyCases } from "../support/policy-cases.ts";
 import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
 import { type Attempt, attemptsTo, type Conversation } from "../support/policy-traffic.ts";
@@ -124,11 +125,14 @@ describeLab("network policy with real agents", function () {
     const open = await converse("tcp", "x/b", "z/b");
     const { node } = container("x/a");
     const other = container("z/b").node;
-    await lab.signal(other, "SIGKILL");
-    await lab.agree([node], 1, 1);
-    await expectFromA();
-    await lab.start(other);
-    await lab.waitForRevision();
+    // Failure detection takes more than ten seconds.
+    if (IS_FULL) {
+      await lab.signal(other, "SIGKILL");
+      await lab.agree([node], 1, 1);
+      await expectFromA();
+      await lab.start(other);
+      await lab.waitForRevision();
+    }
 
     await lab.signal(node, "SIGTERM");
     lab.forgetView(node);

@@ -91,7 +91,12 @@ describe("the policy compiler", () => {
     const changes = [
       (slot: number) => {
         const others = current.policies.filter(({ name }) => name !== `p${slot}`);
-        const policies = [...others, ...generator.pick([[], [generator.policy(`p${slot}`)]])];
+        const [previous, next] = [
+          current.policies.find(({ name }) => name === `p${slot}`),
+          generator.policy(`p${slot}`),
+        ];
+        const edited = { ...next, tasks: previous?.tasks ?? {}, mode: previous?.mode ?? next.mode };
+        const policies = [...others, ...generator.pick([[], [next], [edited], [edited]])];
         return { policies: policies.sort((a, b) => a.name.localeCompare(b.name)) };
       },
       (slot: number) => {
