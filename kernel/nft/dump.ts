@@ -93,7 +93,7 @@ export function readAllRawElements(socket: Netlink, family: string, table: strin
   );
 }
 
-function buildElementsRequest(family: string, table: string, set: string): Request {
+export function buildElementsRequest(family: string, table: string, set: string): Request {
   return {
     message: encodeSetRequest(NFT_MSG_GETSETELEM, family, table, set),
     tried: () => `list set ${family} ${table} ${set}`,

@@ -16,6 +16,7 @@ const LIST_ELEMENTS = 3;
 const LIST_ELEMENT = 1;
 const ELEMENT_KEY = 1;
 const ELEMENT_DATA = 2;
+const ELEMENT_EXPIRATION = 5;
 const ELEMENT_USERDATA = 6;
 const ELEMENT_EXPRESSION = 7;
 const DATA_VALUE = 1;
@@ -158,9 +159,26 @@ class Writer {
 
 /** Decodes the elements in one dump message. */
 export function readRawElements(payload: Uint8Array): NftRawElement[] {
-  const elements: NftRawElement[] = [];
+  return mapElements(payload, readElement);
+}
+
+/** An element of a set with a timeout. */
+export interface NftTimedElement extends NftRawElement {
+  /** The time until the element expires. */
+  readonly expiresMs: number;
+}
+
+export function readTimedElements(payload: Uint8Array): NftTimedElement[] {
+  return mapElements(payload, (bytes) => ({
+    ...readElement(bytes),
+    expiresMs: readBigEndian64(readAttributes(bytes).get(ELEMENT_EXPIRATION)) ?? 0,
+  }));
+}
+
+function mapElements<T>(payload: Uint8Array, read: (bytes: Uint8Array) => T): T[] {
+  const elements: T[] = [];
   const list = readAttributes(payload, ATTRIBUTE_HEADER).get(LIST_ELEMENTS);
-  if (list !== undefined) forEachAttribute(list, 0, (_, bytes) => elements.push(readElement(bytes)));
+  if (list !== undefined) forEachAttribute(list, 0, (_, bytes) => elements.push(read(bytes)));
   return elements;
 }
 
@@ -194,8 +212,11 @@ function readValue(payload: Uint8Array): string {
 /** Counters are 64-bit big-endian integers, but in practice always fit in a JavaScript number. */
 function readCounter(payload: Uint8Array): number | undefined {
   const data = readAttributes(payload).get(EXPRESSION_DATA);
-  const packets = data && readAttributes(data).get(COUNTER_PACKETS);
-  if (packets === undefined || packets.length < 8) return undefined;
-  const swapped = packets.slice().reverse();
+  return readBigEndian64(data && readAttributes(data).get(COUNTER_PACKETS));
+}
+
+function readBigEndian64(bytes: Uint8Array | undefined): number | undefined {
+  if (bytes === undefined || bytes.length < 8) return undefined;
+  const swapped = bytes.slice().reverse();
   return readU32(swapped, 4) * 2 ** 32 + readU32(swapped, 0);
 }

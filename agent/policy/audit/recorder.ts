@@ -1,0 +1,146 @@
+import type { AuditObservation } from "../../../api/policy-audit.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import { readTimedSet } from "../../../kernel/nft/timed-set.ts";
+import { contains, formatIp, parseIp } from "../../../lib/address.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf, NetError } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import type { Cluster } from "../../../overlay/cluster.ts";
+import { DenialLog } from "../../../policy/denials/log.ts";
+import { PartyResolver } from "../../../policy/denials/parties.ts";
+import type { Policy } from "../../../policy/model.ts";
+import { formatWorkload } from "../../../policy/selector.ts";
+import { POLICY_TABLE } from "../../../policy/table/objects.ts";
+import type { FeatureContext } from "../../feature.ts";
+import { describeTopology } from "../table-input.ts";
+import type { WorkloadLease } from "../workloads.ts";
+import { DenialCollector } from "./collector.ts";
+import { denialLogPath, readDenialLog, type SavedLog, writeDenialLog } from "./saved-log.ts";
+
+const COLLECT_INTERVAL_MS = 15_000;
+/** After a crash, the kernel's counters still cover this time. A power loss discards it. */
+const SAVE_INTERVAL_MS = 300_000;
+/** The number of policy versions among which the cause of a denial is looked up. */
+const RECENT_VERSIONS = 4;
+
+/** Records this node's denials while policies exist. */
+export class DenialRecorder {
+  readonly #context: FeatureContext;
+  readonly #source: ClusterSource;
+  readonly #lease: WorkloadLease;
+  readonly #cancels: Cancel[];
+  readonly #loading: Promise<{ readonly log: DenialLog; readonly collector: DenialCollector }>;
+  #collector: DenialCollector | undefined;
+  #recent: readonly (readonly Policy[])[] = [];
+  #savedVersion = 0;
+  #saving: Promise<void> = Promise.resolve();
+  #lastProblem: string | undefined;
+
+  constructor(context: FeatureContext, source: ClusterSource, lease: WorkloadLease) {
+    const { clock } = context;
+    this.#context = context;
+    this.#source = source;
+    this.#lease = lease;
+    const parties = this.#createResolver();
+    this.#loading = this.#restore().then(({ log, collectedAt }) => {
+      this.#collector = new DenialCollector({
+        log,
+        restoredUntil: collectedAt,
+        readSet: (name) => readTimedSet("inet", POLICY_TABLE, name),
+        parties,
+        recentPolicies: () => this.#recent,
+        clock,
+      });
+      return { log, collector: this.#collector };
+    });
+    this.#cancels = [
+      lease.index.subscribe((delta) => parties.remember(delta, clock.now())),
+      every(clock, COLLECT_INTERVAL_MS, () => void this.#collectQuietly()),
+      every(clock, SAVE_INTERVAL_MS, () => void this.#save()),
+    ];
+  }
+
+  setPolicies(policies: readonly Policy[]): void {
+    if (policies !== this.#recent[0]) this.#recent = [policies, ...this.#recent].slice(0, RECENT_VERSIONS);
+  }
+
+  /** Returns the log with all traffic so far. `hasTable` is false if the kernel has no policy rules. */
+  async read(): Promise<{ readonly log: DenialLog; readonly hasTable: boolean }> {
+    const { log, collector } = await this.#loading;
+    // Until then, the traffic of known tasks would be recorded with bare addresses.
+    if (this.#lease.index.isComplete) return { log, hasTable: await collector.collect() };
+    throw new NetError("unavailable", { tried: "read the denials", said: "the agent is still loading the tasks" });
+  }
+
+  observe(): AuditObservation | undefined {
+    const local = this.#lease.index.onNode(this.#source.self.id);
+    const truncated = [...new Set(local.filter(({ omittedLabels }) => omittedLabels > 0).map(formatWorkload))].sort();
+    return this.#collector && { ...this.#collector.observe(), truncated };
+  }
+
+  /** With `keepsLog`, the next start continues the log. Otherwise the caller removes the file afterwards. */
+  async stop(keepsLog: boolean): Promise<void> {
+    for (const cancel of this.#cancels) cancel();
+    if (keepsLog) await this.#collectQuietly();
+    this.#lease.release();
+    await (keepsLog ? this.#save() : this.#saving);
+  }
+
+  async #collectQuietly(): Promise<void> {
+    if (!this.#lease.index.isComplete) return;
+    const problem = await this.read().then(() => undefined, messageOf);
+    if (problem !== undefined && problem !== this.#lastProblem) this.#context.log.warn("denials not read", { problem });
+    this.#lastProblem = problem;
+  }
+
+  async #restore(): Promise<SavedLog> {
+    const { files, config, clock, log } = this.#context;
+    try {
+      return await readDenialLog(files, denialLogPath(config.state_dir));
+    } catch (error) {
+      log.warn("saved denials discarded", { problem: messageOf(error) });
+      const empty = new DenialLog();
+      for (const outcome of ["refused", "audited"] as const) empty.noteOverflow(outcome, clock.now());
+      return { log: empty, collectedAt: 0 };
+    }
+  }
+
+  #save(): Promise<void> {
+    const { files, config } = this.#context;
+    this.#saving = this.#saving
+      .then(async () => {
+        const { log, collector } = await this.#loading;
+        const { version, collectedAt } = collector;
+        if (version === this.#savedVersion) return;
+        await writeDenialLog(files, denialLogPath(config.state_dir), { log, collectedAt });
+        this.#savedVersion = version;
+      })
+      .catch((error) => this.#context.log.warn("denials not saved", { problem: messageOf(error) }));
+    return this.#saving;
+  }
+
+  #createResolver(): PartyResolver {
+    const source = this.#source;
+    const self = source.self.id;
+    const locate = memoLast((cluster: Cluster | undefined) => {
+      const topology = cluster && describeTopology(cluster, self, this.#context.config, undefined);
+      // Every node has the gateway of a flat network, and a container reaches the one on its own node.
+      const nodes = [...(topology?.nodes ?? [])].sort(([a], [b]) => Number(a === self) - Number(b === self));
+      const pairs = nodes.flatMap(([id, { own, gateways }]) => [...own, ...gateways].map((ip) => [formatIp(ip), id] as const));
+      return { nodes: new Map(pairs), ranges: topology?.site.networks.flatMap(({ ranges }) => ranges) ?? [] };
+    });
+    return new PartyResolver({
+      index: this.#lease.index,
+      nodeAt(address) {
+        const node = locate(source.current()?.cluster).nodes.get(address);
+        if (node === undefined) return undefined;
+        return { node, name: source.facts.view.snapshot().nodes.get(node)?.fact.body.name ?? node };
+      },
+      isOverlayAddress(address) {
+        const ip = parseIp(address);
+        return locate(source.current()?.cluster).ranges.some((range) => contains(range, ip));
+      },
+    });
+  }
+}

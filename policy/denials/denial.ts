@@ -1,0 +1,127 @@
+import { evaluate } from "../evaluate.ts";
+import type { Connection, Decision, Direction, Endpoint, Identity, Policy } from "../model.ts";
+
+/** One end of a denied connection. The replicas of a service are one party. */
+export type Party =
+  | WorkloadParty
+  | { readonly kind: "node"; readonly node: string; readonly name: string }
+  /** An address outside the cluster. */
+  | { readonly kind: "external"; readonly address: string }
+  /** An overlay address that no known container held. */
+  | { readonly kind: "unknown"; readonly address: string };
+
+export interface WorkloadParty extends Identity {
+  readonly kind: "task" | "container" | "attachment";
+  readonly framework: string;
+  readonly name: string;
+}
+
+/** Traffic that a policy refused, or that an audit policy would have refused. */
+export interface Denial {
+  readonly outcome: "refused" | "audited";
+  readonly direction: Direction;
+  readonly client: Party;
+  readonly server: Party;
+  /** `tcp`, `udp`, `sctp`, `icmp`, or the number of another IP protocol. */
+  readonly protocol: string;
+  /** The server's container port, or 0 if the protocol has no ports. */
+  readonly port: number;
+  /** Set if the server's task declares the port. A `dynamic` port was allocated for the individual task. */
+  readonly declared?: { readonly name?: string; readonly isDynamic: boolean };
+  /** The addresses of the latest connection. */
+  readonly clientAddress: string;
+  readonly serverAddress: string;
+  /** The policies that selected the end in `direction`. Empty if the traffic only preceded a container's identity. */
+  readonly policies: readonly string[];
+  /** The number of refused packets, or of audited connections. */
+  readonly count: number;
+  /** The time of the last counted packet, as Unix time in milliseconds. */
+  readonly lastSeen: number;
+}
+
+export type DenialTraffic = Omit<Denial, "policies" | "count" | "lastSeen">;
+
+export interface DenialFilter {
+  readonly outcome?: Denial["outcome"] | undefined;
+  readonly policy?: string | undefined;
+  /** A name, `NAME.FRAMEWORK`, a framework or an address of either end. */
+  readonly task?: string | undefined;
+  /** `tcp/80`, `80` or `tcp`. */
+  readonly port?: string | undefined;
+  readonly maxAgeMs?: number | undefined;
+}
+
+/** Denials with equal keys are added up. */
+export function denialKey({ outcome, direction, client, server, protocol, port }: DenialTraffic): string {
+  return `${outcome} ${direction} ${partyKey(client)} ${partyKey(server)} ${protocol} ${port}`;
+}
+
+const partyKeys = new WeakMap<Party, string>();
+
+/** A hash, because an identity can have kilobytes of labels. Independent of the order of the fields. */
+export function partyKey(party: Party): string {
+  const known = partyKeys.get(party);
+  if (known !== undefined) return known;
+  const { kind } = party;
+  const fields = "labels" in party ? [party.framework, party.name, party.network, party.groups, party.labels] : [];
+  const key = Bun.hash(JSON.stringify([kind, formatParty(party), ...fields])).toString(36);
+  partyKeys.set(party, key);
+  return key;
+}
+
+export function addDenials(a: Denial | undefined, b: Denial): Denial {
+  if (a === undefined) return b;
+  return { ...(b.lastSeen >= a.lastSeen ? b : a), count: a.count + b.count };
+}
+
+/** A workload is formatted as `NAME.FRAMEWORK`, which `policy check` accepts. */
+export function formatParty(party: Party): string {
+  if ("labels" in party) return `${party.name}.${party.framework}`;
+  if (party.kind === "node") return `node ${party.name}`;
+  return party.kind === "external" ? party.address : `unknown ${party.address}`;
+}
+
+export function formatDeniedPort({ protocol, port }: DenialTraffic): string {
+  if (hasPorts(protocol)) return `${protocol}/${port}`;
+  return protocol === "icmp" ? protocol : `protocol ${protocol}`;
+}
+
+export function hasPorts(protocol: string): protocol is "tcp" | "udp" | "sctp" {
+  return protocol === "tcp" || protocol === "udp" || protocol === "sctp";
+}
+
+export function matchesFilter(denial: Denial, filter: DenialFilter, now: number): boolean {
+  const { outcome, policy, task, port, maxAgeMs } = filter;
+  const listNames = (party: Party): string[] =>
+    "labels" in party ? [party.framework, party.name, formatParty(party)] : "name" in party ? [party.name] : [];
+  const { client, server, clientAddress, serverAddress, protocol } = denial;
+  return (
+    (outcome === undefined || outcome === denial.outcome) &&
+    (policy === undefined || denial.policies.includes(policy)) &&
+    (maxAgeMs === undefined || now - denial.lastSeen <= maxAgeMs) &&
+    (port === undefined || [protocol, `${denial.port}`, formatDeniedPort(denial)].includes(port)) &&
+    (task === undefined || [...listNames(client), ...listNames(server), clientAddress, serverAddress].includes(task))
+  );
+}
+
+/** Judges recorded traffic in its direction, with the identities that its ends had at the time. */
+export function decideDenial(policies: readonly Policy[], traffic: DenialTraffic): Decision {
+  return evaluate(policies, toConnection(traffic))[traffic.direction];
+}
+
+function toConnection({ client, server, clientAddress, serverAddress, protocol, port, declared }: DenialTraffic): Connection {
+  const name = declared?.name;
+  const ports = hasPorts(protocol) && name !== undefined ? [{ protocol, container: port, name }] : [];
+  const toEndpoint = (party: Party, id: string, address: string): Endpoint => {
+    if (party.kind === "node") return { kind: "node", node: party.node, address };
+    if (!("labels" in party)) return { kind: "external", address };
+    // The kernel records no exempt traffic, so the workload's node is irrelevant.
+    return { kind: "workload", address, workload: { ...party, id, node: "", addresses: [address], ports } };
+  };
+  return {
+    client: toEndpoint(client, "client", clientAddress),
+    server: toEndpoint(server, "server", serverAddress),
+    protocol: hasPorts(protocol) ? protocol : "icmp",
+    port,
+  };
+}

@@ -1,0 +1,58 @@
+import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../facts/identity.ts";
+import { compareText } from "../../lib/compare-text.ts";
+import type { WorkloadParty } from "../denials/denial.ts";
+import type { Match, Selector } from "../model.ts";
+
+/** The replicas that a suggested rule treats alike. */
+export interface Service {
+  readonly selector: Selector;
+  /** Words for the name of a policy. */
+  readonly title: string;
+}
+
+/** Labels that conventionally name a service. The DC/OS SDK sets `task_type`. */
+const SERVICE_LABELS = ["app.kubernetes.io/name", "app", "service", "task_type", "component", "role"];
+/** A replica number, as in `web-2` and `kafka-0-broker`. */
+const NUMBERED = /[-_.]\d+(?:$|[-_.])/;
+/** A container ID or a UUID. */
+const GENERATED = /(?:^|[-_.])[0-9a-f]{12,}(?:$|[-_.])/;
+
+export function exactly(value: string): Match {
+  return { values: [value], negated: false };
+}
+
+/** Returns undefined if the workload is known only by a name that the next instance will not have. */
+export function identifyService({ kind, framework, name, labels }: WorkloadParty): Service | undefined {
+  const byLabels = (keys: readonly string[], prefix: readonly string[]): Service => ({
+    selector: {
+      framework: exactly(framework),
+      labels: Object.fromEntries(keys.map((key) => [key, exactly(labels[key] ?? "")])),
+    },
+    title: [...prefix, ...keys.map((key) => labels[key])].join("-"),
+  });
+  const isNamed = labels["dcos.task"] !== undefined;
+  if (!isNamed && labels[COMPOSE_PROJECT] && labels[COMPOSE_SERVICE])
+    return byLabels([COMPOSE_PROJECT, COMPOSE_SERVICE], []);
+  // Docker invents a name for a container that was started without one.
+  const mayVary = NUMBERED.test(name) || GENERATED.test(name) || (!isNamed && (kind !== "task" || framework === "docker"));
+  const label = mayVary ? SERVICE_LABELS.find((key) => labels[key]) : undefined;
+  if (label !== undefined) return byLabels([label], [framework]);
+  if (GENERATED.test(name) || name === "") return undefined;
+  return { selector: { framework: exactly(framework), name: exactly(name) }, title: `${framework}-${name}` };
+}
+
+/**
+ * Returns a selector for the workloads that match both selectors. `service` has only exact values, which a workload
+ * that `scope` selects is known to have, so they can replace the conditions of `scope`.
+ */
+export function narrowSelector(scope: Selector, service: Selector): Selector {
+  const { framework, name, network, group } = { ...scope, ...service };
+  const labels = Object.entries({ ...scope.labels, ...service.labels }).sort(([a], [b]) => compareText(a, b));
+  return {
+    ...(framework && { framework }),
+    ...(name && { name }),
+    ...(network && { network }),
+    ...(group && { group }),
+    ...(labels.length > 0 && { labels: Object.fromEntries(labels) }),
+  };
+}
