@@ -5,6 +5,7 @@ import { POLICY_LIMIT } from "../policy/fields.ts";
 import type { PolicyDocument } from "../policy/format.ts";
 import type { TestResult } from "../policy/tests.ts";
 import type { PolicyWarning } from "../policy/warnings.ts";
+import type { AuditObservation, AuditOperations } from "./policy-audit.ts";
 
 const flag = v.optional(v.boolean(), false);
 
@@ -67,6 +68,7 @@ export interface PolicyListBody extends EnforcementBody {
 
 /** The operations reject with a NetError. */
 export interface PolicyOperations {
+  readonly audit: AuditOperations;
   list(): Promise<PolicyListBody>;
   enforcement(): EnforcementBody;
   change(request: PolicyRequest): Promise<PolicyChangeBody>;
@@ -77,6 +79,8 @@ export interface PolicyOperations {
 export interface PolicyState {
   /** Returns undefined while the cluster has no policy and no problem with policies. */
   observe(): PolicyObservation | undefined;
+  /** Returns undefined while the cluster has no policy. */
+  observeAudit(): AuditObservation | undefined;
   /** Loads the implementation, which a cluster without policies does not need. */
   load(): Promise<PolicyOperations>;
 }

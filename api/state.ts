@@ -128,7 +128,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   overlay: () => notStarted("overlay"),
   settings: () => notStarted("settings"),
   networks: () => notStarted("network"),
-  policy: () => ({ observe: () => undefined, load: () => notStarted("policy") }),
+  policy: () => ({ observe: () => undefined, observeAudit: () => undefined, load: () => notStarted("policy") }),
   dcosCluster: () => notStarted("dcos-cluster"),
   dns: () => undefined,
   vips: () => undefined,

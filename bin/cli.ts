@@ -27,6 +27,7 @@ import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addOverlay } from "./commands/overlay.ts";
 import { addPing } from "./commands/ping.ts";
 import { addPolicy } from "./commands/policy.ts";
+import { addPolicyAudit } from "./commands/policy-audit.ts";
 import { addPool } from "./commands/pool.ts";
 import { addPreflight } from "./commands/preflight.ts";
 import { addReport } from "./commands/report.ts";
@@ -94,7 +95,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addAgent(program, app);
   addStatus(program, app);
   addNetwork(program, app);
-  addPolicy(program, app);
+  addPolicyAudit(addPolicy(program, app), app);
   addCompose(program, app);
   addOverlay(program, app);
   addNodeIdentity(addNode(program, app), app);

@@ -55,6 +55,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "policy show": ["dcos-net policy show shop-db", "dcos-net policy show >policies.yaml"],
   "policy rm": ["dcos-net policy rm shop-db", "dcos-net policy rm shop-db shop-web --dry-run"],
   "policy test": ["dcos-net policy test", "dcos-net policy test --offline policies"],
+  "policy denied": ["dcos-net policy denied --since 1h", "dcos-net policy denied --task db.shop --outcome refused"],
+  "policy suggest": ["dcos-net policy suggest >suggested.yaml", "dcos-net policy suggest --enforce >shop.yaml"],
   "pool create": ["dcos-net pool create web.json --dry-run", "dcos-net pool create web.json"],
   "pool update": ["dcos-net pool update web.yaml", "jq '.haproxy.stats = null' web.json | dcos-net pool update -"],
   "pool diff": ["dcos-net pool diff web.json", "dcos-net pool diff web.json --json | jq .reload"],

@@ -157,7 +157,7 @@ function requirePassed(tests: readonly TestResult[]): void {
   throw new NetError("conflict", { tried: TRIED, said, remedy: "correct the rules or the tests; nothing was changed" });
 }
 
-function toTopology(cluster: Cluster | undefined): TestTopology {
+export function toTopology(cluster: Cluster | undefined): TestTopology {
   const { overlays = [], nodes = [] } = cluster ?? {};
   return {
     networks: overlays.flatMap(({ name, v4, v6 }) =>

@@ -1,8 +1,11 @@
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { POLICY_RULES, type PolicyObservations } from "../../diagnosis/rules/policy.ts";
+import { POLICY_LABEL_RULES, type PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
 import { NetError } from "../../lib/error.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureContext, FeatureFindings, RunningFeature } from "../feature.ts";
+import { AUDIT_METRICS } from "./audit/metrics.ts";
+import { auditRoutes } from "./audit/routes.ts";
 import { POLICY_METRICS } from "./metrics.ts";
 import { policyRoutes } from "./routes.ts";
 import type { RunningPolicies } from "./start.ts";
@@ -12,17 +15,17 @@ interface PolicyLoader extends RunningFeature {
   load(): Promise<RunningPolicies>;
 }
 
-const findings: FeatureFindings<PolicyObservations> = {
-  rules: POLICY_RULES,
-  observe: (state) => ({ policy: state.policy().observe() }),
+const findings: FeatureFindings<PolicyObservations & PolicyLabelObservations> = {
+  rules: [...POLICY_RULES, ...POLICY_LABEL_RULES],
+  observe: (state) => ({ policy: state.policy().observe(), truncatedLabels: state.policy().observeAudit()?.truncated }),
 };
 
 /** Network policies. The implementation is loaded when the cluster stores its first policy, or for a command. */
 export const policyFeature: Feature<PolicyLoader> = {
   name: "policy",
   start: startOnDemand,
-  routes: policyRoutes,
-  metrics: POLICY_METRICS,
+  routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
+  metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
   findings,
 };
 
@@ -44,7 +47,9 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
   if (!context.isStatic && definition.records().some(({ kind }) => kind === policyKind.name)) await update();
   return {
     load,
-    state: { policy: () => ({ observe: () => running?.observe(), load }) },
+    state: {
+      policy: () => ({ observe: () => running?.observe(), observeAudit: () => running?.audit.observe(), load }),
+    },
     reload: (config) => running?.reload(config),
     overlayApplied: (overlay) => running?.overlayApplied(overlay),
     stateChanged: () => running?.stateChanged(),

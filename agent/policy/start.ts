@@ -20,6 +20,7 @@ import { toDocument } from "../../policy/format.ts";
 import type { PolicySet } from "../../policy/model.ts";
 import { selects } from "../../policy/selector.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../feature.ts";
+import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { listEnforcement } from "./enforcement.ts";
 import type { PolicySource } from "./source.ts";
@@ -31,6 +32,7 @@ const BEHIND_GRACE_MS = 20_000;
 /** Supplies the stored policies to the enforcer, publishes the enforcer's state, and serves the commands. */
 export class RunningPolicies implements RunningFeature, PolicySource, PolicyOperations {
   readonly workloads: SharedWorkloads;
+  readonly audit: PolicyAudit;
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #store: PolicyStore;
@@ -50,6 +52,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     this.#source = source;
     this.#store = new PolicyStore(source.definition, () => clock.now());
     this.workloads = new SharedWorkloads(context, source);
+    this.audit = new PolicyAudit(context, source, this);
     this.#changeContext = { source, store: this.#store, workloads: this.workloads, clock, log };
     this.#cancelSyncWatch = source.definition.onSyncState(() => this.#notifyListeners());
   }
@@ -135,6 +138,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
 
   async stop(reason: StopReason): Promise<void> {
     this.#cancelSyncWatch();
+    this.workloads.stop();
+    await this.audit.stop();
     await this.#enforcer?.stop(reason);
   }
 

@@ -23,6 +23,8 @@ export function addPolicyAudit(policy: Command, app: App): void {
     .description("print policies that allow the audited traffic; exits 1 if the records of a node are missing")
     .option("--policy <name>", "only the traffic that this audit policy recorded")
     .option("--since <duration>", SINCE_HELP, parseDuration)
-    .addOption(new Option("--enforce", "end the audit: include all audit policies, in the mode enforce").conflicts("policy"))
+    .addOption(
+      new Option("--enforce", "end the audit: include all audit policies, in the mode enforce").conflicts("policy"),
+    )
     .action(async (options: SuggestOptions) => (await load()).suggestPolicies(app, options));
 }

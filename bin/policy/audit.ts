@@ -44,7 +44,10 @@ export async function suggestPolicies(app: App, options: SuggestOptions): Promis
   if (options.json === true) return;
   const notes = [
     ...(policies.length === 0 ? ["no rules to suggest"] : []),
-    ...omitted.flatMap(({ reason, traffic }) => [`not allowed, because ${reason}:`, ...traffic.map((line) => `  ${line}`)]),
+    ...omitted.flatMap(({ reason, traffic }) => [
+      `not allowed, because ${reason}:`,
+      ...traffic.map((line) => `  ${line}`),
+    ]),
     ...failedTests.map(({ policy, index, failure }) => `test ${index + 1} of policy ${policy} would fail: ${failure}`),
     ...formatGaps(body),
   ];

@@ -109,7 +109,15 @@ export function decideDenial(policies: readonly Policy[], traffic: DenialTraffic
   return evaluate(policies, toConnection(traffic))[traffic.direction];
 }
 
-function toConnection({ client, server, clientAddress, serverAddress, protocol, port, declared }: DenialTraffic): Connection {
+function toConnection({
+  client,
+  server,
+  clientAddress,
+  serverAddress,
+  protocol,
+  port,
+  declared,
+}: DenialTraffic): Connection {
   const name = declared?.name;
   const ports = hasPorts(protocol) && name !== undefined ? [{ protocol, container: port, name }] : [];
   const toEndpoint = (party: Party, id: string, address: string): Endpoint => {

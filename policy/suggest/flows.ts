@@ -28,19 +28,29 @@ const MAX_EPHEMERAL_PORTS = 4;
 const MAX_EXTERNAL_ADDRESSES = 64;
 
 /** Converts the audited traffic that the policies still do not allow. Yields undefined for other traffic. */
-export function* listFlows(policies: readonly Policy[], denials: readonly Denial[]): Generator<Flow | OmittedTraffic | undefined> {
+export function* listFlows(
+  policies: readonly Policy[],
+  denials: readonly Denial[],
+): Generator<Flow | OmittedTraffic | undefined> {
   const audited = denials.filter(({ outcome }) => outcome === "audited");
   const ephemeral = Map.groupBy(audited.filter(isInEphemeralRange), pairKey);
-  const external = Map.groupBy(audited.filter((denial) => peerOf(denial).kind === "external"), listenerKey);
+  const external = Map.groupBy(
+    audited.filter((denial) => peerOf(denial).kind === "external"),
+    listenerKey,
+  );
   for (const denial of audited) {
     const decision = decideDenial(policies, denial);
-    const scope = decision.outcome === "audited" ? policies.find(({ name }) => name === decision.policies[0]) : undefined;
+    const scope =
+      decision.outcome === "audited" ? policies.find(({ name }) => name === decision.policies[0]) : undefined;
     const objector = scope && policies.find((policy) => expectsRefusal(policy, denial));
     if (scope === undefined) yield undefined;
     else if (objector !== undefined) yield { denial, reason: `a test of policy ${objector.name} expects a refusal` };
     else if (isInEphemeralRange(denial) && !isServicePort(denial, ephemeral.get(pairKey(denial)) ?? []))
       yield { denial, reason: "the port looks ephemeral; if a service listens on it, declare the port or add a rule" };
-    else if (peerOf(denial).kind === "external" && (external.get(listenerKey(denial))?.length ?? 0) > MAX_EXTERNAL_ADDRESSES)
+    else if (
+      peerOf(denial).kind === "external" &&
+      (external.get(listenerKey(denial))?.length ?? 0) > MAX_EXTERNAL_ADDRESSES
+    )
       yield { denial, reason: `more than ${MAX_EXTERNAL_ADDRESSES} external addresses; add a rule with their prefix` };
     else yield toFlow(denial, scope);
   }

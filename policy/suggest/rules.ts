@@ -18,11 +18,13 @@ const STRANGER: TestEnd = { kind: "task", selector: { framework: exactly("unlist
 
 /** Returns rules that allow exactly the flows of one subject. Peers that use the same ports share a rule. */
 export function buildRules(flows: readonly Flow[]): SuggestedRule[] {
-  const byPeer = groupSorted(flows, ({ denial, peer }) => `${denial.direction} ${JSON.stringify(peer)}`).map((group) => ({
-    direction: group[0].denial.direction,
-    peer: group[0].peer,
-    ports: mergePorts(group.map(({ port }) => port)),
-  }));
+  const byPeer = groupSorted(flows, ({ denial, peer }) => `${denial.direction} ${JSON.stringify(peer)}`).map(
+    (group) => ({
+      direction: group[0].denial.direction,
+      peer: group[0].peer,
+      ports: mergePorts(group.map(({ port }) => port)),
+    }),
+  );
   return groupSorted(byPeer, ({ direction, ports }) => `${direction} ${ports.map(formatPortRule)}`).flatMap((group) => {
     const [{ direction, ports: allPorts }] = group;
     const allPeers = group.map(({ peer }) => peer);
@@ -48,12 +50,16 @@ function toTestEnd(peer: Peer): TestEnd {
 
 /** Removes duplicates and joins adjacent numbers. */
 function mergePorts(ports: readonly PortRule[]): PortRule[] {
-  const keyOf = (port: PortRule) => `${port.protocol} ${port.kind === "name" ? `~${port.name}` : `${port.first}`.padStart(5)}`;
+  const keyOf = (port: PortRule) =>
+    `${port.protocol} ${port.kind === "name" ? `~${port.name}` : `${port.first}`.padStart(5)}`;
   const merged: PortRule[] = [];
   for (const [port] of groupSorted(ports, keyOf)) {
     const last = merged.at(-1);
     const isAdjacent =
-      last?.kind === "range" && port.kind === "range" && last.protocol === port.protocol && last.last + 1 === port.first;
+      last?.kind === "range" &&
+      port.kind === "range" &&
+      last.protocol === port.protocol &&
+      last.last + 1 === port.first;
     if (isAdjacent) merged[merged.length - 1] = { ...last, last: port.last };
     else merged.push(port);
   }

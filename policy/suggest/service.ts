@@ -34,7 +34,8 @@ export function identifyService({ kind, framework, name, labels }: WorkloadParty
   if (!isNamed && labels[COMPOSE_PROJECT] && labels[COMPOSE_SERVICE])
     return byLabels([COMPOSE_PROJECT, COMPOSE_SERVICE], []);
   // Docker invents a name for a container that was started without one.
-  const mayVary = NUMBERED.test(name) || GENERATED.test(name) || (!isNamed && (kind !== "task" || framework === "docker"));
+  const mayVary =
+    NUMBERED.test(name) || GENERATED.test(name) || (!isNamed && (kind !== "task" || framework === "docker"));
   const label = mayVary ? SERVICE_LABELS.find((key) => labels[key]) : undefined;
   if (label !== undefined) return byLabels([label], [framework]);
   if (GENERATED.test(name) || name === "") return undefined;

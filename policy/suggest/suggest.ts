@@ -88,5 +88,7 @@ function fits(policy: Policy): boolean {
   const { ingress = [], egress = [], tests } = policy;
   // The mode `enforce` is the longer word.
   const bytes = Buffer.byteLength(JSON.stringify(toDocument({ ...policy, mode: "enforce" })));
-  return Math.max(ingress.length, egress.length, tests.length) <= POLICY_LIMIT.list && bytes <= POLICY_LIMIT.documentBytes;
+  return (
+    Math.max(ingress.length, egress.length, tests.length) <= POLICY_LIMIT.list && bytes <= POLICY_LIMIT.documentBytes
+  );
 }

@@ -3,7 +3,13 @@ import type { NftTimedElement } from "../../../kernel/nft/elements.ts";
 import type { Family } from "../../../lib/address.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
-import { addDenials, type Denial, type DenialTraffic, decideDenial, denialKey } from "../../../policy/denials/denial.ts";
+import {
+  addDenials,
+  type Denial,
+  type DenialTraffic,
+  decideDenial,
+  denialKey,
+} from "../../../policy/denials/denial.ts";
 import type { DenialLog } from "../../../policy/denials/log.ts";
 import type { PartyResolver } from "../../../policy/denials/parties.ts";
 import { DIRECTIONS, type Direction, type Policy } from "../../../policy/model.ts";

@@ -6,7 +6,13 @@ import type { Clock } from "../../../lib/clock.ts";
 import { compareText } from "../../../lib/compare-text.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { forEachSliced } from "../../../lib/time-slice.ts";
-import { addDenials, type Denial, type DenialFilter, denialKey, matchesFilter } from "../../../policy/denials/denial.ts";
+import {
+  addDenials,
+  type Denial,
+  type DenialFilter,
+  denialKey,
+  matchesFilter,
+} from "../../../policy/denials/denial.ts";
 import type { DenialLog } from "../../../policy/denials/log.ts";
 import { packDenials, unpackDenials } from "../../../policy/denials/packed.ts";
 
@@ -82,7 +88,8 @@ export async function gatherDenials(
       merged.set(key, { denial: addDenials(known?.denial, denial), nodes: names });
     });
     responded++;
-    if (state === "failed" || !hasTable) return { state: "not-enforcing", cause: cause || "the node has no policy rules" };
+    if (state === "failed" || !hasTable)
+      return { state: "not-enforcing", cause: cause || "the node has no policy rules" };
     if (isCut) return { state: "overflowed", cause: `the cluster has more than ${MAX_GATHERED} entries; use a filter` };
     return hasOverflowed ? { state: "overflowed", cause: "the node has lost some of its records" } : undefined;
   };

@@ -127,7 +127,9 @@ export class DenialRecorder {
       const topology = cluster && describeTopology(cluster, self, this.#context.config, undefined);
       // Every node has the gateway of a flat network, and a container reaches the one on its own node.
       const nodes = [...(topology?.nodes ?? [])].sort(([a], [b]) => Number(a === self) - Number(b === self));
-      const pairs = nodes.flatMap(([id, { own, gateways }]) => [...own, ...gateways].map((ip) => [formatIp(ip), id] as const));
+      const pairs = nodes.flatMap(([id, { own, gateways }]) =>
+        [...own, ...gateways].map((ip) => [formatIp(ip), id] as const),
+      );
       return { nodes: new Map(pairs), ranges: topology?.site.networks.flatMap(({ ranges }) => ranges) ?? [] };
     });
     return new PartyResolver({

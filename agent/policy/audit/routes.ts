@@ -12,10 +12,22 @@ export function auditRoutes(state: ApiState): Route[] {
     get(
       "/v1/policy/denials",
       coalesceRequests(async (query) => {
-        const { outcome, since, limit, port, ...names } = readQuery(query, ["outcome", "policy", "task", "port", "since", "limit"]);
+        const { outcome, since, limit, port, ...names } = readQuery(query, [
+          "outcome",
+          "policy",
+          "task",
+          "port",
+          "since",
+          "limit",
+        ]);
         if (port !== undefined && !PORT.test(port))
           throw invalidQuery(`${JSON.stringify(port.slice(0, 60))} is not a port such as tcp/80, tcp, 80 or icmp`);
-        const filter = { ...names, port, outcome: readChoice("outcome", outcome, ["refused", "audited"]), ...readAge(since) };
+        const filter = {
+          ...names,
+          port,
+          outcome: readChoice("outcome", outcome, ["refused", "audited"]),
+          ...readAge(since),
+        };
         const maxEntries = readNumber("limit", limit, { min: 1, max: 10_000, fallback: 100 });
         return ok(await (await load()).listDenials(filter, maxEntries));
       }),
