@@ -9,6 +9,7 @@ import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { GROWTH } from "../bench/growth.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
+import { LABELS } from "../bench/labels.ts";
 import { LEASES } from "../bench/leases.ts";
 import { MANY_NETWORKS } from "../bench/many-networks.ts";
 import type { Benchmark } from "../bench/measurement.ts";
@@ -38,6 +39,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   PLAIN,
   CHAIN,
   BURST,
+  LABELS,
   LEASES,
   PEERS_PROGRAMMED,
   TUNNEL,

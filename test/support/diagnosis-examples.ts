@@ -8,6 +8,7 @@ import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PolicyObservations } from "../../diagnosis/rules/policy.ts";
+import type { PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
@@ -22,6 +23,7 @@ type Example = SettingsObservations &
   DnsObservations &
   VipObservations &
   TlsObservations &
+  PolicyLabelObservations &
   PolicyObservations &
   PoolObservations &
   BalancerObservations;
@@ -376,6 +378,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       },
     },
   ],
+  "policy-labels": [{ truncatedLabels: ["web.shop"] }],
   "policy-failed": [
     policyExample("failed", "the kernel module br_netfilter is not loaded", "run `modprobe br_netfilter`"),
   ],

@@ -15,7 +15,7 @@ const topology = {
   networks: [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }],
   nodeAddresses: { client: ["44.128.0.1"], server: ["10.0.0.1"] },
 };
-const AUDIT = { name: "audit", mode: "audit", tasks: { framework: "shop" }, ingress: [], egress: [] };
+const AUDIT = { name: "audit", mode: "audit", tasks: { framework: "shop" }, ingress: [] };
 const NODE: Party = { kind: "node", node: "n1", name: "one" };
 
 function finish<T>(steps: Generator<void, T>): T {
@@ -97,7 +97,8 @@ describe("policy suggestions", () => {
     const first = suggest([denial()]).applied.map(toDocument);
     expect(suggest([denial()], first).documents).to.deep.equal([]);
     const [extended, ...others] = suggest([denial(), denial({ port: 5433 })], first).documents;
-    expect([extended?.name, (extended?.["ingress"] as unknown[]).length, others]).to.deep.equal(["shop-db", 2, []]);
+    expect([extended?.name, others]).to.deep.equal(["shop-db", []]);
+    expect(extended?.["ingress"]).to.have.length(2);
   });
 
   it("does not replace an unrelated policy that has the same name", () => {
@@ -108,8 +109,8 @@ describe("policy suggestions", () => {
   it("joins adjacent ports, and names a port that is allocated per task", () => {
     const declared = { name: "admin", isDynamic: true };
     const denials = [...[80, 81, 82, 443].map((port) => denial({ port })), denial({ port: 31_007, declared })];
-    const [rule] = suggest(denials).documents[0]?.["ingress"] as { ports: string[] }[];
-    expect(rule?.ports).to.deep.equal(["tcp/80-82", "tcp/443", "tcp/admin"]);
+    const ports = ["tcp/80-82", "tcp/443", "tcp/admin"];
+    expect(suggest(denials).documents[0]).to.have.deep.nested.property("ingress[0].ports", ports);
   });
 
   it("allows a high port that is declared or used repeatedly", () => {
@@ -167,7 +168,7 @@ describe("policy suggestions", () => {
       ),
     );
     const property = fc.property(fc.shuffledSubarray(universe), (observed) => {
-      const { applied } = suggest(observed, [AUDIT], true);
+      const { applied } = suggest(observed, [{ ...AUDIT, egress: [] }], true);
       const outcomes = universe.map((traffic) => decideDenial(applied, traffic).outcome);
       expect(outcomes).to.deep.equal(universe.map((traffic) => (observed.includes(traffic) ? "allowed" : "refused")));
     });

@@ -1,0 +1,101 @@
+import { writeFileSync } from "node:fs";
+import { expect } from "chai";
+import type { DenialsBody } from "../../api/policy-audit.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { imageScript, nameServer } from "../support/peer-image.ts";
+import { describePeer } from "../support/peer-needs.ts";
+import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const IMAGE = "busybox:test";
+const COMPOSE = { "com.docker.compose.project": "shop", "com.docker.compose.service": "web" };
+const CLIENTS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
+  bare: {},
+  "shop-web-1": { ...COMPOSE, "com.docker.compose.container-number": "1", DB_PASSWORD: "not-replicated" },
+  registered: { "dcos.framework": "ops", "dcos.task": "backup", role: "backup" },
+  verbose: Object.fromEntries(Array.from({ length: 70 }, (_, n) => [`label${n}`, "x"])),
+};
+
+if (IS_FULL)
+  describePeer(
+    "the identities of Docker containers",
+    { programs: ["dockerd", "docker", "runc", "busybox"] },
+    function () {
+      this.timeout(TEST_LIMIT_MS);
+      const lab = new ClusterLab();
+      let server = "";
+
+      before(async () => {
+        await sweepLabs();
+        await lab.up("--nodes", "2", "--docker");
+        const tar = lab.path(1, "rootfs.tar");
+        await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
+        for (const host of [1, 2]) await docker(host, "import", tar, IMAGE);
+        await run(2, "db", { role: "db" });
+        for (const [name, labels] of Object.entries(CLIENTS)) await run(1, name, labels);
+        server = await docker(2, "inspect", "--format", "{{.NetworkSettings.Networks.dcos.IPAddress}}", "db");
+      });
+      printsLogsOfFailures(() => lab.labs.logs());
+      after(() => lab.labs.clear());
+
+      const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
+
+      function run(host: number, name: string, labels: Readonly<Record<string, string>>): Promise<string> {
+        const options = Object.entries(labels).map(([key, value]) => `--label=${key}=${value}`);
+        return docker(
+          host,
+          "run",
+          "--detach",
+          "--name",
+          name,
+          "--network",
+          "dcos",
+          ...options,
+          IMAGE,
+          ...nameServer(name),
+        );
+      }
+
+      async function connects(client: string): Promise<boolean> {
+        const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | busybox nc -w ${PROBE_SECONDS} ${server} 80 || true`;
+        return (await docker(1, "exec", client, "sh", "-c", script)).includes("db");
+      }
+
+      async function apply(policy: object): Promise<void> {
+        writeFileSync(
+          lab.path(1, "policy.json"),
+          JSON.stringify({ name: "db", tasks: { labels: { role: "db" } }, ...policy }),
+        );
+        await lab.command(1, "policy", "apply", lab.path(1, "policy.json"));
+      }
+
+      it("reach another node for containers with and without dcos-net labels", async () => {
+        await apply({ mode: "audit", ingress: [] });
+        for (const name of ["bare", "shop-web-1", "registered"])
+          await retry(async () => expect(await connects(name), name).to.equal(true));
+        const { denials }: DenialsBody = JSON.parse(await lab.command(2, "policy", "denied", "--json"));
+        const container = { kind: "container", framework: "docker", network: "dcos", groups: [] };
+        expect(denials.map(({ client }) => client)).to.have.deep.members([
+          { ...container, name: "bare", labels: {} },
+          { ...container, name: "shop-web-1", labels: COMPOSE },
+          { ...container, kind: "task", framework: "ops", name: "backup", labels: CLIENTS["registered"] },
+        ]);
+        expect(await lab.command(2, "facts", "--json")).not.to.contain("not-replicated");
+      });
+
+      it("are reported if their labels exceed the limit", async () => {
+        await retry(async () => {
+          expect((await lab.tryCommand(1, "status")).stdout).to.match(/verbose\.docker[\s\S]*exceed the limits/);
+        });
+      });
+
+      it("select a new replica of a Compose service, and no other container", async () => {
+        await apply({ ingress: [{ from: [{ framework: "docker", labels: COMPOSE }] }] });
+        await run(1, "shop-web-2", COMPOSE);
+        await retry(async () => expect(await connects("shop-web-2")).to.equal(true));
+        expect(await connects("bare")).to.equal(false);
+      });
+    },
+  );
