@@ -1,6 +1,6 @@
 import type { AttachmentFact, EndpointFact, TaskFact } from "../facts/fact.ts";
 import { PODMAN_FRAMEWORK } from "../facts/sources/podman-files.ts";
-import { discoveryName, type Task, type TaskAddress } from "../facts/task.ts";
+import { discoveryName, type Task, type TaskAddress, type TaskPort } from "../facts/task.ts";
 import { compareText } from "../lib/compare-text.ts";
 import type { Workload, WorkloadPort } from "./model.ts";
 
@@ -97,7 +97,7 @@ export function describeFact(fact: WorkloadFact, isLost: boolean, context: Claim
     labels,
     omittedLabels: omitted,
     addresses: NONE,
-    ports: isTask && fact.body.ports.length > 0 ? listPorts(fact) : NONE,
+    ports: isTask ? listPorts(fact) : NONE,
     isLost,
   };
 }
@@ -107,12 +107,10 @@ function findNode({ owner, body: { observer, agent } }: TaskFact, { nodeAt }: Cl
   return observer === "node" ? owner : (agent.addresses.map(nodeAt).find((node) => node !== undefined) ?? agent.id);
 }
 
-function listPorts({ body }: TaskFact): WorkloadPort[] {
-  return body.ports.flatMap(({ protocol, container, host, name }) =>
-    container === undefined
-      ? []
-      : { protocol, container, ...(host !== undefined && { host }), ...(name !== undefined && { name }) },
-  );
+/** Shares the task's list if possible, to save memory. */
+function listPorts({ body: { ports } }: TaskFact): readonly WorkloadPort[] {
+  const hasContainerPort = (port: TaskPort): port is TaskPort & WorkloadPort => port.container !== undefined;
+  return ports.every(hasContainerPort) ? ports : ports.filter(hasContainerPort);
 }
 
 /** Omits the addresses of another node's local bridges, because every node uses the same range for those. */

@@ -41,7 +41,7 @@ describe("workload index", () => {
       node: "b",
       network: "dcos",
       addresses: ["9.0.1.6", "fd01::6"],
-      ports: [{ protocol: "tcp", container: 80, name: "http" }],
+      ports: [{ protocol: "tcp", container: 80, name: "http", vips: ["/app:80"] }],
       ...identity,
     });
     expect(index.at("10.255.0.6")).to.deep.include({ network: "closed", ...identity });
