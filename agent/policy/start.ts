@@ -23,6 +23,7 @@ import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from 
 import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { listEnforcement } from "./enforcement.ts";
+import { startEnforcer } from "./enforcer.ts";
 import type { PolicySource } from "./source.ts";
 import { SharedWorkloads } from "./workloads.ts";
 
@@ -143,9 +144,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     await this.#enforcer?.stop(reason);
   }
 
-  #startEnforcer(): RunningFeature | undefined {
-    this.#report({ revision: "", problem: { cause: "this build has no enforcer", remedy: "upgrade the node" } });
-    return undefined;
+  #startEnforcer(): RunningFeature {
+    return startEnforcer(this.#context, this, this.workloads, (enforcement) => this.#report(enforcement));
   }
 
   #report(enforcement: Enforcement): void {

@@ -1,6 +1,5 @@
 import type { AuditObservation } from "../../../api/policy-audit.ts";
 import type { NftTimedElement } from "../../../kernel/nft/elements.ts";
-import type { Family } from "../../../lib/address.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
 import {
@@ -12,14 +11,15 @@ import {
 } from "../../../policy/denials/denial.ts";
 import type { DenialLog } from "../../../policy/denials/log.ts";
 import type { PartyResolver } from "../../../policy/denials/parties.ts";
-import { DIRECTIONS, type Direction, type Policy } from "../../../policy/model.ts";
+import type { Policy } from "../../../policy/model.ts";
 import {
   DENIAL_SET_SIZE,
+  DENIAL_SETS,
   DENIAL_TIMEOUT_MS,
+  type DenialSet,
   decodeElement,
   defineDenialSets,
 } from "../../../policy/table/denial-sets.ts";
-import { FAMILIES } from "../../../policy/table/keys.ts";
 
 export interface CollectorOptions {
   readonly log: DenialLog;
@@ -33,11 +33,7 @@ export interface CollectorOptions {
   readonly clock: Clock;
 }
 
-interface KernelSet {
-  readonly name: string;
-  readonly outcome: Denial["outcome"];
-  readonly direction: Direction;
-  readonly family: Family;
+interface KernelSet extends DenialSet {
   /** The last counter of each element, and the time at which the element expires. */
   readonly counters: Map<string, { readonly packets: number; readonly expiresAt: number }>;
   isFull: boolean;
@@ -59,14 +55,7 @@ export class DenialCollector {
   constructor(options: CollectorOptions) {
     this.#options = options;
     this.collectedAt = options.restoredUntil;
-    this.#sets = (["refused", "audited"] as const).flatMap((outcome) =>
-      DIRECTIONS.flatMap((direction) =>
-        FAMILIES.map((family) => {
-          const { name } = defineDenialSets(outcome, direction)[family];
-          return { name, outcome, direction, family, counters: new Map(), isFull: false };
-        }),
-      ),
-    );
+    this.#sets = DENIAL_SETS.map((set) => ({ ...set, counters: new Map(), isFull: false }));
   }
 
   observe(): Omit<AuditObservation, "truncated"> {
@@ -92,7 +81,7 @@ export class DenialCollector {
     const found = new Map<string, Denial>();
     try {
       for (const set of this.#sets) {
-        const elements = await readSet(set.name);
+        const elements = await readSet(defineDenialSets(set.outcome, set.direction)[set.family].name);
         hasTable ||= elements !== undefined;
         if (elements === undefined) set.counters.clear();
         await runSliced(this.#readElements(set, elements ?? [], found), clock);
