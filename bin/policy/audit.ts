@@ -56,7 +56,9 @@ export async function suggestPolicies(app: App, options: SuggestOptions): Promis
 
 function query(app: App, options: CommonOptions, path: string, own: Record<string, string | number | undefined>) {
   const all = { ...own, policy: options.policy, since: options.since && options.since / 1000 };
-  const pairs = Object.entries(all).flatMap(([key, value]) => (value === undefined ? [] : [[key, String(value)]]));
+  const pairs = Object.entries(all).flatMap(([key, value]) =>
+    value === undefined ? [] : [[key, String(value)] as [string, string]],
+  );
   return queryAgent(app, options, `${path}?${new URLSearchParams(pairs)}`);
 }
 

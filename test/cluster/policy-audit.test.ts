@@ -19,7 +19,7 @@ describeLab("a policy audit on two hosts", function () {
     await sweepLabs();
     await lab.up("--nodes", "2");
     const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", "served"];
-    await Promise.all([run(2, "db", serve), run(1, "web", serve), run(1, "job"), run(2, "idle"), run(1, "plain")]);
+    await Promise.all([run(2, "db", serve), run(1, "web", serve), run(1, "job"), run(1, "idle"), run(1, "plain")]);
     // Without its task file, the container is a plain CNI caller.
     const tasks = lab.path(1, "tasks");
     for (const name of readdirSync(tasks))
@@ -102,16 +102,17 @@ describeLab("a policy audit on two hosts", function () {
     expect(await lab.command(2, "policy", "suggest")).to.equal("");
     await apply(await lab.command(1, "policy", "suggest", "--enforce"));
     expect(await connects("web", "db")).to.equal(true);
-    const others = [connects("idle", "db", PROBE_SECONDS), connects("db", "web", PROBE_SECONDS)];
+    const others = ["idle", "plain"].map((client) => connects(client, "db", PROBE_SECONDS));
     expect(await Promise.all(others)).to.deep.equal([false, false]);
   });
 
   it("lists the refused traffic with the responsible policies, and counts it", async () => {
-    expect((await listDenied(1, "--outcome", "refused")).rows).to.have.members([
+    const { rows } = await listDenied(2, "--outcome", "refused");
+    expect(rows.map((row) => row.replace(/\S+\.cni /, "ID.cni "))).to.have.members([
       "refused egress idle.lab db.lab tcp/80 audit",
-      "refused egress db.lab web.lab tcp/80 audit",
+      "refused ingress ID.cni db.lab tcp/80 audit,lab-db",
     ]);
-    const metrics = await lab.onHost(2, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    const metrics = await lab.onHost(1, "curl", "-sS", "http://127.0.0.1:62080/metrics");
     expect(metrics).to.match(/^dcos_net_policy_refused_packets_total\{direction="egress"\} [1-9]/m);
   });
 
