@@ -54,6 +54,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "policy ls": ["dcos-net policy ls", "dcos-net policy ls --json | jq '.nodes[] | select(.state != \"enforcing\")'"],
   "policy show": ["dcos-net policy show shop-db", "dcos-net policy show >policies.yaml"],
   "policy rm": ["dcos-net policy rm shop-db", "dcos-net policy rm shop-db shop-web --dry-run"],
+  "policy check": ["dcos-net policy check web.shop db.shop 5432", "dcos-net policy check web 192.0.2.1 udp/53 --json"],
   "policy test": ["dcos-net policy test", "dcos-net policy test --offline policies"],
   "policy denied": ["dcos-net policy denied --since 1h", "dcos-net policy denied --task db.shop --outcome refused"],
   "policy suggest": ["dcos-net policy suggest >suggested.yaml", "dcos-net policy suggest --enforce >shop.yaml"],

@@ -193,6 +193,10 @@ export class StaticCluster implements ClusterSource {
   /** A static cluster has no policies. */
   publishEnforcement(): void {}
 
+  publishTunnelSources(sources: readonly string[] | undefined): void {
+    this.#ownFacts.publishTunnelSources(sources);
+  }
+
   publishMetadata(metadata: NodeMetadata): void {
     this.#ownFacts.publishMetadata(metadata);
   }

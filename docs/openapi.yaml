@@ -271,6 +271,27 @@ paths:
             application/json:
               schema: { type: object, required: [generation, total, tasks], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, tasks: { type: array, items: { $ref: "#/components/schemas/Task" } } } }
         default: { $ref: "#/components/responses/Error" }
+  /v1/policy/denials:
+    get:
+      operationId: policyDenials
+      summary: List the cluster's refused and audited traffic
+      parameters:
+        - { name: outcome, in: query, schema: { enum: [refused, audited] } }
+        - { name: policy, in: query, schema: { type: string } }
+        - { name: task, in: query, schema: { type: string } }
+        - { name: port, in: query, schema: { type: string } }
+        - { name: since, in: query, schema: { type: integer, minimum: 1, maximum: 2592000 } }
+        - { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 10000 } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/policy/suggestions:
+    get:
+      operationId: policySuggestions
+      summary: Generate policies from audited traffic
+      parameters:
+        - { name: policy, in: query, schema: { type: string } }
+        - { name: since, in: query, schema: { type: integer, minimum: 1, maximum: 2592000 } }
+        - { name: mode, in: query, schema: { enum: [audit, enforce] } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/facts:
     get:
       operationId: facts
@@ -426,6 +447,7 @@ components:
         mode: { enum: [host, bridge, container] }
         runtime: { enum: [mesos, docker, other] }
         ports: { type: array, items: { type: object, required: [protocol, vips] } }
+        identity: { type: object, properties: { labels: { type: object }, groups: { type: array, items: { type: string } }, omitted: { type: integer } } }
         state: { enum: [preparing, running, killing, terminal] }
         health: { enum: [healthy, unhealthy, unknown] }
         owner: { type: string }

@@ -7,6 +7,11 @@ export interface Nftables {
    * for creating an existing object, ENOENT for deleting a missing object, or EBUSY for an object in use.
    */
   run(commands: readonly string[]): void;
+  /**
+   * Runs encoded requests as one transaction. From the first call on, all methods share one socket, so all of them can
+   * change a table that this socket owns.
+   */
+  transaction(requests: readonly Request[]): void;
   /** Lists the elements of a set or map. Returns undefined if the table or set is missing. */
   elements(family: string, table: string, set: string): NftElement[] | undefined;
   /**
@@ -20,8 +25,6 @@ export interface Nftables {
    * for an existing element, or ENOENT for a missing element or set.
    */
   changeElements(family: string, table: string, changes: readonly NftElementsChange[]): void;
-  /** Sends encoded messages as one atomic transaction, for rules that must not pay for parsing nft syntax. */
-  transaction(requests: readonly Request[]): void;
   /** Lists raw elements without duplicates. Returns undefined if the table or set is missing. */
   rawElements(family: string, table: string, set: string): NftRawElement[] | undefined;
   /** Watches a table, which need not exist yet. */

@@ -65,11 +65,11 @@ export function failingKernel(kernel: Kernel, decide: Decide): Kernel {
 function failingNftables(nftables: Nftables, decide: Decide): Nftables {
   return {
     run: (commands) => withFailure(decide, () => nftables.run(commands)),
+    transaction: (requests) => withFailure(decide, () => nftables.transaction(requests)),
     elements: (...set) => withFailure(decide, () => nftables.elements(...set)),
     chains: (...table) => withFailure(decide, () => nftables.chains(...table)),
     table: (...table) => withFailure(decide, () => nftables.table(...table)),
     changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
-    transaction: (requests) => withFailure(decide, () => nftables.transaction(requests)),
     rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),

@@ -82,7 +82,7 @@ export class PolicyAudit implements AuditOperations {
       policies: this.#policies.current().policies,
       denials: entries.map(({ denial }) => denial),
       enforce,
-      topology: toTopology(this.#source.current()?.cluster),
+      topology: toTopology(this.#source.current()?.cluster, this.#context.config),
     });
     const { policies, omitted, failedTests } = await runSliced(steps, this.#context.clock);
     const byReason = [...Map.groupBy(omitted, ({ reason }) => reason)].map(([reason, group]) => {
