@@ -14,6 +14,7 @@ import { SEED } from "../../support/seed.ts";
 const topology = {
   networks: [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }],
   nodeAddresses: { client: ["44.128.0.1"], server: ["10.0.0.1"] },
+  dns: [],
 };
 const AUDIT = { name: "audit", mode: "audit", tasks: { framework: "shop" }, ingress: [] };
 const NODE: Party = { kind: "node", node: "n1", name: "one" };
