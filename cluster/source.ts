@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { Enforcement, NodeMetadata } from "../facts/kinds/node.ts";
+import type { Enforcement, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
@@ -136,6 +136,8 @@ export interface ClusterSource {
   publishMetadata(metadata: NodeMetadata): void;
   /** Publishes the state of network policy on this node. */
   publishEnforcement(enforcement: Enforcement | undefined): void;
+  /** Publishes the addresses that VIP labels must not claim. */
+  publishReserved(reserved: NodeReserved): void;
   /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
   publishTunnelSources(sources: readonly string[] | undefined): void;
   /** Reloads the source's configuration files. */

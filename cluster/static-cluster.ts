@@ -1,5 +1,5 @@
 import type { Fact } from "../facts/fact.ts";
-import type { NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
@@ -192,6 +192,10 @@ export class StaticCluster implements ClusterSource {
 
   /** A static cluster has no policies. */
   publishEnforcement(): void {}
+
+  publishReserved(reserved: NodeReserved): void {
+    this.#ownFacts.publishReserved(reserved);
+  }
 
   publishTunnelSources(sources: readonly string[] | undefined): void {
     this.#ownFacts.publishTunnelSources(sources);

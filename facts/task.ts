@@ -203,3 +203,11 @@ export function copyIdentity(source: Task, task: Task): Task {
   if (identity === task.identity && executor === task.executor) return task;
   return { ...task, ...(identity && { identity }), ...(executor && { executor }) };
 }
+
+/** The task source under which a node publishes its layer 7 pools. */
+export const POOL_SOURCE = "balancer";
+
+/** Returns true if the task stands for a layer 7 pool. Tasks can choose a framework name, but not this ID prefix. */
+export function isPoolTask({ framework }: Task): boolean {
+  return framework.id.startsWith(`${POOL_SOURCE}.`);
+}

@@ -11,6 +11,7 @@ import type { PolicyObservations } from "../../diagnosis/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
 import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
+import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 
@@ -24,6 +25,7 @@ type Example = SettingsObservations &
   ListenerObservations &
   DnsObservations &
   VipObservations &
+  SharingObservations &
   TlsObservations &
   PolicyLabelObservations &
   PolicyObservations &
@@ -314,6 +316,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
   "vip-closed": [{ vips: { labels: [], idle: [], isBlockedByClosedNetworks: true } }],
+  "label-shared": [
+    {
+      sharedClaims: [
+        {
+          target: "shop.example.com",
+          cause: 'several frameworks route this hostname: /blog of framework "marketing", /shop of framework "sales"',
+        },
+      ],
+    },
+  ],
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],
