@@ -26,6 +26,8 @@ export interface Model {
   readonly invalidSettings: readonly Input[];
   /** Renders the resources. Return the same paths for every input. */
   documents(input: Input): Documents;
+  /** Passes the resources that need a command to the running agent. Called after each start and each change. */
+  submit?(host: Host, input: Input): Promise<void>;
   /** Shell commands that each damage the state of the enabled feature in a way that `state` shows. */
   interference(input: Input): readonly string[];
   /** Matches the commands that replace a managed route with an administrator's route, which the agent must keep.
