@@ -2,6 +2,7 @@ import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import type { CniServerReport } from "../diagnosis/rules/cni-server.ts";
 import type { ObservedDefinition } from "../diagnosis/rules/definition.ts";
+import type { IsolationObservation } from "../diagnosis/rules/isolation.ts";
 import type { MigrationReport, PublisherReport } from "../diagnosis/rules/migration.ts";
 import type { DnsState } from "../dns/report.ts";
 import type { DrainFact } from "../facts/fact.ts";
@@ -93,6 +94,8 @@ export interface FeatureState {
   readonly settings: () => SettingsState;
   readonly bindings: () => BindingsState;
   readonly networks: () => NetworksState;
+  /** Returns undefined unless the cluster has an isolated overlay. */
+  readonly isolation?: () => IsolationObservation | undefined;
   readonly dcosCluster: () => MigrationOperations;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;

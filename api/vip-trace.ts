@@ -1,4 +1,5 @@
 import { collectBackends } from "../l4lb/row.ts";
+import { isSharedBackend } from "../l4lb/shared-backend.ts";
 import type { TraceHop, VipTraceQuery } from "../l4lb/trace-types.ts";
 import { type Family, formatIp } from "../lib/address.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
@@ -17,6 +18,8 @@ export interface TracedService {
     readonly port: number;
     readonly weight: number;
     readonly task: string;
+    /** Set if other networks can use the backend even on an isolated overlay. */
+    readonly shared?: true;
   }[];
 }
 
@@ -53,6 +56,7 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
         port: backend.port,
         weight: backend.weight,
         task: backend.members.map(({ fact }) => fact.body.id).join(" "),
+        ...(isSharedBackend(backend, protocol) && { shared: true as const }),
       })),
     };
   });

@@ -9,6 +9,7 @@ import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
+import { ISOLATION_FEATURE } from "../overlay/isolation.ts";
 import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
@@ -239,7 +240,7 @@ export class ClusterMode implements ClusterSource {
       wish: allocationRequest,
       versions,
       bootId: options.bootId,
-      features: [DEFINITION_FEATURE],
+      features: [DEFINITION_FEATURE, ISOLATION_FEATURE],
       ...buildL7Field(config),
     };
     this.#ownFacts = new OwnFacts(

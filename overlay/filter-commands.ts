@@ -86,4 +86,4 @@ export function matchVip(verdict: string): string[] {
  */
 export const MID_STREAM = "ct state new tcp flags & (syn | ack) != syn";
 
-export const ACCEPT_ICMP_ERRORS = "ct state related meta l4proto { icmp, ipv6-icmp } accept";
+export const ACCEPT_ICMP_ERRORS = "ct state related meta l4proto { icmp, icmpv6 } accept";

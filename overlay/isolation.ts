@@ -17,6 +17,9 @@ import { buildServiceSets } from "./service-sets.ts";
 
 export { ISOLATION_TABLE };
 
+/** A node lists this feature in its node fact if it has these rules. Older releases check only overlay bridges. */
+export const ISOLATION_FEATURE = "isolation";
+
 /** The DNS server's listen addresses, inherited from DC/OS. */
 const DNS = {
   4: ["198.51.100.1", "198.51.100.2", "198.51.100.3"],
@@ -40,7 +43,7 @@ const HOST_REPLY_RULES = [
   "ct state related accept",
   "ct status dnat accept",
   ...matchVip("accept"),
-  "meta l4proto { icmp, ipv6-icmp } accept",
+  "meta l4proto { icmp, icmpv6 } accept",
   ...perFamily("IP saddr @dns# meta l4proto { tcp, udp } th sport 53 accept"),
 ];
 

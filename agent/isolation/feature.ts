@@ -1,5 +1,11 @@
+import { ISOLATION_RULES } from "../../diagnosis/rules/isolation.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import type { VipReport } from "../../l4lb/report.ts";
+import { memoLast } from "../../lib/memo.ts";
+import type { Overlay } from "../../overlay/cluster.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, RunningFeature } from "../feature.ts";
+import { observeIsolation } from "./observe.ts";
 import { IsolationServices } from "./services.ts";
 
 interface RunningIsolation extends RunningFeature {
@@ -9,7 +15,7 @@ interface RunningIsolation extends RunningFeature {
 /** Connects the tasks and the virtual IPs to the isolation table. The overlay feature owns the table. */
 export const isolationFeature: Feature<RunningIsolation> = {
   name: "isolation",
-  async start({ config, kernel, get }) {
+  async start({ config, kernel, get, state, isStatic }) {
     const { source } = get(clusterFeature);
     const services = new IsolationServices({
       nftables: kernel.nftables,
@@ -17,6 +23,27 @@ export const isolationFeature: Feature<RunningIsolation> = {
       isComplete: () => source.isSettled,
       hasVips: config.l4lb !== "off",
     });
-    return { services, stateChanged: () => services.settle(), stop: () => services.stop() };
+    let isolated: readonly Overlay[] = [];
+    // The tasks are an argument only to invalidate the cache. A static cluster has no facts about other nodes.
+    const observe = memoLast(
+      (overlays: readonly Overlay[], nodes: Snapshot["nodes"], _tasks: object, vips: VipReport | undefined) =>
+        observeIsolation(overlays, isStatic ? [] : nodes.values(), vips?.rows() ?? []),
+    );
+    const isolation = () => {
+      if (isolated.length === 0) return undefined;
+      const { nodes, tasks } = source.facts.view.snapshot();
+      return observe(isolated, nodes, tasks, state.vips()?.current());
+    };
+    return {
+      services,
+      state: { isolation },
+      overlayApplied({ cluster }) {
+        const current = cluster.overlays.filter((overlay) => overlay.isolated);
+        if (!Bun.deepEquals(current, isolated)) isolated = current;
+      },
+      stateChanged: () => services.settle(),
+      stop: () => services.stop(),
+    };
   },
+  findings: { rules: ISOLATION_RULES, observe: (state) => ({ isolation: state.isolation?.() }) },
 };

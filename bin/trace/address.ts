@@ -30,7 +30,7 @@ export interface Target {
 
 /**
  * Traces the path to an address: its owner, the route, other programs' firewall rules, small and full-size pings, and
- * TCP connections. Stops early if no route exists. If a closed or internal network explains a failure, that explanation
+ * TCP connections. Stops early if no route exists. If a restricted network explains a failure, that explanation
  * replaces the failed hops.
  */
 export async function traceTarget(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {

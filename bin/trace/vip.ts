@@ -7,7 +7,7 @@ import type { App } from "../app.ts";
 import type { ApiOptions } from "../commands/api-option.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import { fetchTraceContext } from "./any.ts";
-import { diagnoseClosedNetwork } from "./closed.ts";
+import { diagnoseClosedNetwork, diagnoseUnsharedBackend } from "./closed.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { explainFailure, type TraceContext } from "./reasons.ts";
@@ -47,7 +47,9 @@ export async function traceVipBackends(
   if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
   const served = new Set(results.flatMap(({ isConnected, family }) => (isConnected ? family : [])));
   const serviceHops = await Promise.all(
-    services.filter(({ family }) => served.has(family)).map((each) => probeService(context, origin, each)),
+    services
+      .filter(({ family, protocol }) => protocol === "udp" || served.has(family))
+      .map((each) => probeService(context, origin, each)),
   );
   return [...all, ...answers, ...serviceHops.flat()];
 }
@@ -117,6 +119,13 @@ function describeProbe({ result, milliseconds }: ProbeResult, from: string): str
 async function probeService(context: TraceContext, origin: TraceOrigin, service: TracedService): Promise<Hop[]> {
   const { protocol, ip, port } = service;
   const name = `${protocol} ${formatEndpoint(ip, port)}`;
+  // This check needs no probe, which could succeed by chance if only some backends are blocked.
+  const [unshared] = service.backends
+    .filter(({ weight, shared }) => weight > 0 && shared !== true)
+    .slice(0, MAX_PROBED_BACKENDS)
+    .flatMap((backend) => diagnoseUnsharedBackend(context, origin, parseIp(backend.ip)) ?? []);
+  if (unshared !== undefined)
+    return [{ hop: "filter", ok: false, text: `${name}: ${unshared.cause}`, remedy: unshared.remedy }];
   if (protocol === "udp") return [];
   const probed = await probe({ kernel: origin.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
   const { result } = probed;
@@ -135,8 +144,10 @@ async function probeService(context: TraceContext, origin: TraceOrigin, service:
 function diagnoseSocketDataplane(context: TraceContext, origin: TraceOrigin, service: TracedService): Hop | undefined {
   const finding = context.findings.find(({ kind, owner }) => kind === "vip-closed" && owner === undefined);
   if (finding === undefined) return undefined;
+  // Isolated overlays let the connections of the socket data plane pass.
+  const closedOnly = { ...context, networks: context.networks.map((network) => ({ ...network, isolated: false })) };
   const [block] = service.backends
     .slice(0, MAX_PROBED_BACKENDS)
-    .flatMap(({ ip }) => diagnoseClosedNetwork(context, origin, parseIp(ip)) ?? []);
+    .flatMap(({ ip }) => diagnoseClosedNetwork(closedOnly, origin, parseIp(ip)) ?? []);
   return block && { hop: "filter", ok: false, text: `${finding.cause}, and ${block.cause}`, remedy: finding.remedy };
 }

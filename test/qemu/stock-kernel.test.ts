@@ -218,8 +218,8 @@ describePeer("Debian's stock kernel", NEEDS, function () {
       describe(command === "true" ? "without br_netfilter" : "with br_netfilter", () => {
         before(() => vm.must(command));
 
-        it("connects all networks through virtual IPs, except for an internal network and its own host", async () => {
-          const expected = listExpected((overlay, server) => overlay !== "inner" || server !== "host-local");
+        it("connects all networks through virtual IPs", async () => {
+          const expected = listExpected(() => true);
           expect(await probe(vipOf)).to.deep.equal(expected);
         });
 

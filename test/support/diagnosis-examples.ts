@@ -5,6 +5,7 @@ import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
+import type { IsolationObservations } from "../../diagnosis/rules/isolation.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
@@ -24,6 +25,7 @@ type Example = SettingsObservations &
   DnsObservations &
   VipObservations &
   SharingObservations &
+  IsolationObservations &
   TlsObservations &
   PoolObservations &
   BalancerObservations;
@@ -436,6 +438,13 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "static-address-duplicate": [
     { networks: { duplicates: [{ address: "172.20.0.2", holders: ["dns on node-a", "dns on node-b"] }] } },
+  ],
+  "isolation-unenforced": [
+    { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
+    { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
+  ],
+  "isolation-mixed-vip": [
+    { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
   ],
   "network-unsupported": [{ networks: { olderNodes: ["node-b"] } }],
   "network-conflict": [

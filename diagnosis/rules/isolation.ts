@@ -1,0 +1,60 @@
+import { truncateList } from "../../lib/log.ts";
+import type { DiagnosisRule } from "../rule.ts";
+
+const MAX_NAMES_SHOWN = 10;
+
+/** The state of isolation in a cluster that has an isolated overlay. */
+export interface IsolationObservation {
+  /** Names of the nodes that run a release with incomplete isolation rules. */
+  readonly olderNodes: readonly string[];
+  /** Names of the nodes in the DC/OS mode, which has no isolation rules. */
+  readonly dcosNodes: readonly string[];
+  /** Virtual IPs whose backends admit different clients. `overlays` names those that have an unshared backend. */
+  readonly mixedVips: readonly { readonly vip: string; readonly overlays: readonly string[] }[];
+}
+
+export interface IsolationObservations {
+  readonly isolation?: IsolationObservation | undefined;
+}
+
+const formatNames = (names: readonly string[]): string => truncateList(names, MAX_NAMES_SHOWN).join(", ");
+
+export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = [
+  {
+    kind: "isolation-unenforced",
+    severity: "notice",
+    *find({ isolation }) {
+      const { olderNodes = [], dcosNodes = [] } = isolation ?? {};
+      if (olderNodes.length > 0) {
+        yield {
+          object: "isolated overlays",
+          cause: `these nodes run an older release and do not fully enforce isolation: ${formatNames(olderNodes)}`,
+          remedy: "upgrade the nodes",
+          impact: "other networks can reach isolated containers through these nodes, and their tasks cannot be shared",
+        };
+      }
+      if (dcosNodes.length > 0) {
+        yield {
+          object: "isolated overlays on DC/OS hosts",
+          cause: `these nodes are in the DC/OS mode and do not enforce isolation: ${formatNames(dcosNodes)}`,
+          remedy: "switch the nodes to the full mode, or remove the isolated key from the overlays",
+          impact: "other networks can reach isolated containers through these nodes",
+        };
+      }
+    },
+  },
+  {
+    kind: "isolation-mixed-vip",
+    severity: "notice",
+    *find({ isolation }) {
+      for (const { vip, overlays } of isolation?.mixedVips ?? []) {
+        yield {
+          object: `virtual IP ${vip}`,
+          cause: `its backends on isolated overlay ${formatNames(overlays)} are not shared, and other backends admit other clients`,
+          remedy: "set the label L4LB_SHARED=true on all of its tasks, or use a separate virtual IP for each network",
+          impact: "clients on other networks are refused whenever an unshared backend is selected",
+        };
+      }
+    },
+  },
+];
