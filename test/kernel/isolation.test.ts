@@ -17,6 +17,7 @@ describe("isolated overlays", () => {
   let stranger: Container;
   let local: Container;
   let routed: Container;
+  let docker: Container;
   const peers: Peer[] = [];
   const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
   const peerIn = async ({ kernel }: Container) => {
@@ -31,7 +32,9 @@ describe("isolated overlays", () => {
     stranger = network.addMachine();
     local = network.addBridgeContainer(1);
     routed = network.addBridgeContainer(2, false);
+    docker = network.serve(network.addDockerContainer("red"));
     await network.waitFor([
+      docker,
       on(1, "red", 2),
       ...[1, 2].flatMap((node) => Object.keys(TENANTS).map((name) => on(node, name))),
     ]);
@@ -60,6 +63,16 @@ describe("isolated overlays", () => {
             "local network to an open overlay": [local, on(node, "open"), "passes"],
           }));
       }
+
+      it("connect the Docker half and the CNI half of a subnet", () =>
+        network.expect({
+          "Docker to CNI": [docker, on(1, "red"), "passes"],
+          "CNI to Docker": [on(1, "red"), docker, "passes"],
+          "CNI on another host to Docker": [on(2, "red"), docker, "passes"],
+          "Docker to an open overlay": [docker, on(1, "open"), "refused"],
+          "open overlay to Docker": [on(1, "open"), docker, "refused"],
+          "local network to Docker": [local, docker, "refused"],
+        }));
 
       it("let new neighbors find each other", async () => {
         const index = isBridgeFiltered ? 10 : 12;

@@ -121,16 +121,41 @@ export class ClosedNetwork {
     return this.#addOutsider(`bridged${number}`, node, "docker0", ["172.17.0.", "fd17::"]);
   }
 
+  /** Creates a container on an overlay's Docker bridge on node 1, which has the upper half of the node's subnets. */
+  addDockerContainer(overlay: string): Container {
+    const number = this.cluster.overlays.findIndex(({ name }) => name === overlay);
+    const [node, bridge] = [this.hosts.node(1), `d-${overlay}`];
+    const [v4, v6] = [`10.${64 + number}.0.`, `fd01:${number + 1}::8000:0:`];
+    const container = this.hosts.namespace(bridge);
+    node.kernel.setSysctl("net/ipv6/conf/default/accept_dad", "0");
+    node.kernel.apply([
+      { do: "link.add", link: { kind: "bridge", name: bridge, up: true } },
+      ...addAddresses(bridge, [`${v4}129/25`, `${v6}1/81`]),
+    ]);
+    plug(node, `p${bridge}`, container, "eth0", bridge);
+    container.kernel.apply([
+      ...addAddresses("eth0", [`${v4}130/25`, `${v6}2/81`]),
+      ...addDefaultRoutes(`${v4}129`, `${v6}1`),
+    ]);
+    return { ...container, addresses: [`${v4}130`, `${v6}2`] };
+  }
+
   #addOutsider(name: string, at: TestNamespace, bridge: string, [v4, v6]: readonly [string, string]): Container {
     const outsider = this.hosts.namespace(name);
     plug(at, name, outsider, "eth0", bridge);
     outsider.kernel.apply([
       ...addAddresses("eth0", [`${v4}99/24`, `${v6}99/64`]),
-      { do: "route.add", route: { dst: parsePrefix("0.0.0.0/0"), gateway: parseIp(`${v4}1`) } },
-      { do: "route.add", route: { dst: parsePrefix("::/0"), gateway: parseIp(`${v6}1`) } },
+      ...addDefaultRoutes(`${v4}1`, `${v6}1`),
     ]);
     return { ...outsider, addresses: [`${v4}99`, `${v6}99`] };
   }
+}
+
+function addDefaultRoutes(v4: string, v6: string): Operation[] {
+  return [
+    { do: "route.add", route: { dst: parsePrefix("0.0.0.0/0"), gateway: parseIp(v4) } },
+    { do: "route.add", route: { dst: parsePrefix("::/0"), gateway: parseIp(v6) } },
+  ];
 }
 
 export function addAddresses(dev: string, texts: readonly string[]): Operation[] {
