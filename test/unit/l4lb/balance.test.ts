@@ -24,9 +24,10 @@ describe("load balancing labels", () => {
   });
 
   it("are reported and treated as unset if invalid", () => {
-    const { balance, problems } = read({ scheduler: "random", affinity: "86401", weight: "-1" });
+    const { balance, problems } = read({ scheduler: "random", affinity: "86401", weight: "-1", shared: "yes" });
     expect(balance).to.deep.equal({ scheduler: undefined, affinity: undefined, weight: 1 });
     expect(problems).to.deep.equal([
+      'L4LB_SHARED "yes" is not true or false',
       'L4LB_SCHEDULER "random" is not one of wlc, rr, sh, mh',
       'L4LB_AFFINITY "86401" is not an integer from 0 to 86400',
       'L4LB_WEIGHT "-1" is not an integer from 0 to 65535',
