@@ -177,6 +177,8 @@ export interface Rule {
   readonly family: 4 | 6;
   readonly from?: Prefix;
   readonly to?: Prefix;
+  /** Matches one destination port. Kernels before Linux 4.17 ignore this selector. */
+  readonly toPort?: { readonly protocol: "tcp" | "udp"; readonly port: number };
   readonly table: number;
   /** If omitted, the kernel inserts the rule ahead of the existing rules. */
   readonly priority?: number;

@@ -13,13 +13,16 @@ const FRA_SRC = 2;
 const FRA_PRIORITY = 6;
 const FRA_TABLE = 15;
 const FRA_PROTOCOL = 21;
+const FRA_IP_PROTO = 22;
+const FRA_DPORT_RANGE = 24;
+const IP_PROTOCOL = { tcp: 6, udp: 17 } as const;
 const FR_ACT_TO_TBL = 1;
 const FIB_RULE_HEADER_LENGTH = 12;
 
 /** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
 export function encodeRuleMessage(
   verb: "add" | "delete",
-  { family, from, to, table, priority, protocol }: Rule,
+  { family, from, to, toPort, table, priority, protocol }: Rule,
 ): Uint8Array {
   const writer = new MessageWriter(
     verb === "add" ? RTM_NEWRULE : RTM_DELRULE,
@@ -40,6 +43,10 @@ export function encodeRuleMessage(
   if (priority !== undefined) writer.attributeU32(FRA_PRIORITY, priority);
   if (table >= 256) writer.attributeU32(FRA_TABLE, table);
   if (protocol !== undefined) writer.attributeU8(FRA_PROTOCOL, protocol);
+  if (toPort !== undefined) {
+    writer.attributeU8(FRA_IP_PROTO, IP_PROTOCOL[toPort.protocol]);
+    writer.attribute(FRA_DPORT_RANGE, new Uint8Array(Uint16Array.of(toPort.port, toPort.port).buffer));
+  }
   return writer.finish();
 }
 
@@ -58,13 +65,23 @@ export function decodeRule({ payload }: Message): Rule | undefined {
   const from = decodePrefix(attributes.get(FRA_SRC), readU8(payload, 2));
   const table = attributes.get(FRA_TABLE);
   const priority = attributes.get(FRA_PRIORITY);
+  const toPort = decodePort(attributes.get(FRA_IP_PROTO), attributes.get(FRA_DPORT_RANGE));
   return {
     family,
     table: table === undefined ? readU8(payload, 4) : readU32(table),
     priority: priority === undefined ? 0 : readU32(priority),
     ...(to === undefined ? {} : { to }),
     ...(from === undefined ? {} : { from }),
+    ...(toPort === undefined ? {} : { toPort }),
   };
+}
+
+/** Returns undefined unless the rule matches exactly one TCP or UDP port. */
+function decodePort(ipProtocol: Uint8Array | undefined, range: Uint8Array | undefined): Rule["toPort"] {
+  const protocol = (["tcp", "udp"] as const).find((name) => IP_PROTOCOL[name] === ipProtocol?.[0]);
+  if (protocol === undefined || range?.length !== 4) return undefined;
+  const [port, last] = new Uint16Array(Uint8Array.from(range).buffer);
+  return port !== undefined && port === last ? { protocol, port } : undefined;
 }
 
 function decodePrefix(bytes: Uint8Array | undefined, length: number): Prefix | undefined {

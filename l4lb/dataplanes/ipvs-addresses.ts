@@ -73,6 +73,11 @@ export class IpvsAddresses {
     }
   }
 
+  /** Returns the source address for local clients, as of the last `prepare`. */
+  sourceOf(family: Family): Ip | undefined {
+    return this.#sources.get(family);
+  }
+
   has(ip: Ip): boolean {
     return this.#routes.has(formatIp(ip));
   }

@@ -42,6 +42,8 @@ const CHAINS: readonly Chain[] = [
     name: "postrouting",
     hook: "type nat hook postrouting priority 90 ;",
     rules: perFamily((family) => ({
+      // A packet that still has the address is for another port, which belongs to the host that really has the address.
+      untranslated: `${FAMILY_KEYWORD[family]} daddr @${SET[family]} return`,
       translated: `ct original ${FAMILY_KEYWORD[family]} daddr @${SET[family]} goto translated`,
     })),
   },

@@ -1,6 +1,7 @@
 import type { IpvsOperation, IpvsServiceState } from "../../kernel/ipvs.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { IpvsAddresses } from "./ipvs-addresses.ts";
+import { IpvsPortRules } from "./ipvs-port-rules.ts";
 import { isMarked } from "./ipvs-service.ts";
 
 /**
@@ -11,6 +12,8 @@ export function releaseIpvsToDcos(kernel: Kernel): void {
   const services = kernel.ipvs.services().filter(isMarked);
   // Routes come first: until its mark is cleared, a service can still be found after an interruption.
   new IpvsAddresses(kernel).release();
+  // The daemon adds a local route for each address that lacks one.
+  new IpvsPortRules(kernel, () => undefined).reconcile([]);
   for (const error of kernel.ipvs.attempt(services.flatMap((service) => planRelease(kernel, service)))) {
     if (error !== undefined) throw error;
   }

@@ -3,13 +3,15 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { hasErrno, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import type { BackendCounters, Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
+import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
+import type { BackendCounters, Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import { compareBackends, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
 import { IpvsAddresses } from "./ipvs-addresses.ts";
 import { createIpvsFirewall, type IpvsFirewall, NO_FIREWALL } from "./ipvs-firewall.ts";
 import { MirroredIpvsDataplane } from "./ipvs-mirrored.ts";
 import { IpvsNamespaces } from "./ipvs-namespaces.ts";
+import { IpvsPortRules, PORT_RULES_SINCE } from "./ipvs-port-rules.ts";
 import {
   FALLBACK_SCHEDULER,
   isMarked,
@@ -32,6 +34,8 @@ export interface IpvsOptions {
    * fixed order would favor the same backend on every node and for every service.
    */
   readonly random: () => number;
+  /** Ignored in the DC/OS mode and before Linux 4.17, where a virtual IP takes its whole address. */
+  readonly isExclusive?: IsExclusive | undefined;
   /** The directory in which the `dcos-l4lb` CNI plugin registers containers that need a copy of the virtual IPs. */
   readonly namespaces?: { readonly files: Pick<Files, "list" | "read">; readonly directory: string };
   /** Selects the DC/OS mode, in which iptables rules replace the nftables table. The caller maintains those rules. */
@@ -64,6 +68,8 @@ interface PendingChange {
 class IpvsDataplane implements Dataplane {
   readonly kind = "ipvs";
   readonly #addresses: IpvsAddresses;
+  /** Undefined if every virtual IP takes its whole address. */
+  readonly #portRules: IpvsPortRules | undefined;
   readonly #firewall: IpvsFirewall;
   readonly #sets: IpvsSets | undefined;
   /** The names of managed services. Undefined before the first read. */
@@ -76,6 +82,10 @@ class IpvsDataplane implements Dataplane {
   ) {
     this.#addresses = new IpvsAddresses(kernel);
     const { dcos } = options;
+    const hasPortRules = dcos === undefined && isReleaseAtLeast(options.release, PORT_RULES_SINCE);
+    this.#portRules = hasPortRules
+      ? new IpvsPortRules(kernel, (family) => this.#addresses.sourceOf(family))
+      : undefined;
     this.#firewall = isContainer || dcos !== undefined ? NO_FIREWALL : createIpvsFirewall(kernel);
     this.#sets = !isContainer && dcos?.hasSets === true ? new IpvsSets(kernel, dcos.onSetProblem) : undefined;
   }
@@ -87,8 +97,10 @@ class IpvsDataplane implements Dataplane {
     // The sysctls exist only after the IPVS module is loaded. Listing the services above has loaded the module.
     const created = [...this.#applySysctls(), ...inherited];
     created.push(...(this.#sets?.prepare(own.map(({ key }) => key)) ?? []));
-    created.push(...this.#addresses.prepare(unique(own.map(({ key }) => key.ip))));
-    created.push(...this.#firewall.prepare(this.#addresses.all()));
+    const shared = own.map(({ key }) => key).filter((key) => this.#isShared(key));
+    created.push(...this.#addresses.prepare(unique(own.flatMap(({ key }) => (this.#isShared(key) ? [] : key.ip)))));
+    created.push(...this.#firewall.prepare(unique([...this.#addresses.all(), ...shared.map(({ ip }) => ip)])));
+    created.push(...(this.#portRules?.reconcile(shared) ?? []));
     const { unavailableReason } = this.#firewall;
     return unavailableReason === undefined
       ? { created }
@@ -124,7 +136,8 @@ class IpvsDataplane implements Dataplane {
     const keys = pendingChanges.map(({ key }) => key);
     this.#sets?.add(keys.filter((key) => own.has(serviceName(key))));
     this.#sets?.delete(keys.filter((key) => !own.has(serviceName(key))));
-    this.#addLocalAddresses(pendingChanges);
+    this.#addLocalAddresses(pendingChanges.filter(({ key }) => !this.#isShared(key)));
+    this.#changePortRules(pendingChanges.filter(({ key }) => this.#isShared(key)));
     return pendingChanges.map(({ error }) => error);
   }
 
@@ -140,6 +153,7 @@ class IpvsDataplane implements Dataplane {
       ({ key }) => ({ do: "service.delete", service: toIpvsKey(key) }) as const,
     );
     const outcome = this.kernel.ipvs.attempt(deletions);
+    this.#portRules?.reconcile([]);
     this.#addresses.remove();
     this.#firewall.remove();
     this.#sets?.prepare([]);
@@ -150,6 +164,29 @@ class IpvsDataplane implements Dataplane {
   close(): void {
     this.#sets?.close();
     this.#managedNames = undefined;
+  }
+
+  /** Returns true if the service must leave the other ports of its address alone. */
+  #isShared({ ip }: ServiceKey): boolean {
+    return this.#portRules !== undefined && this.options.isExclusive?.(ip) === false;
+  }
+
+  /** Call after creating the services, for the same reason as `#addLocalAddresses`. */
+  #changePortRules(pendingChanges: readonly PendingChange[]): void {
+    const isNew = ({ change, error }: PendingChange) =>
+      change.do === "put" && change.before === undefined && !isConflict(error);
+    const added = pendingChanges.filter(isNew);
+    const deleted = pendingChanges.filter(({ change, error }) => change.do === "delete" && error === undefined);
+    try {
+      this.#firewall.change(unique(added.map(({ key }) => key.ip)));
+    } catch (error) {
+      if (!(error instanceof NetError)) throw error;
+      for (const pending of added) pending.error ??= error;
+    }
+    for (const [verb, group] of [["add", added] as const, ["delete", deleted] as const]) {
+      const outcome = this.#portRules?.[verb](group.map(({ key }) => key));
+      for (const [index, pending] of group.entries()) pending.error ??= outcome?.[index];
+    }
   }
 
   #loadManagedNames(): Set<string> {

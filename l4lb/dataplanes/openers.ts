@@ -33,7 +33,12 @@ export function createDataplaneFactories(
     const paths = { bpffs: dirname(pins), directory: basename(pins) };
     return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup }, isExclusive);
   };
-  const options = { release: release(), random: Math.random, namespaces: { files: linuxFiles, directory } };
+  const options = {
+    release: release(),
+    random: Math.random,
+    isExclusive,
+    namespaces: { files: linuxFiles, directory },
+  };
   if (settings.migration_mode === "dcos") {
     const dcos = { hasSets: settings.dcos_ipset === "on", onSetProblem };
     return new Map([["ipvs", (kernel: Kernel) => openIpvsDataplane(kernel, { ...options, dcos })]]);

@@ -5,7 +5,7 @@ import type { VipEntry } from "../../api/vips.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
-import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("label claims in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -31,9 +31,10 @@ describeLab("label claims in a running cluster", function () {
     writeFileSync(`${pathOf(name)}.new`, JSON.stringify({ framework, tasks: [task] }));
     renameSync(`${pathOf(name)}.new`, pathOf(name));
   }
-  const curl = (host: number, ...args: string[]) =>
-    lab.onHost(host, "curl", "-sS", "--max-time", String(REPLY_MS / 1000), ...args);
-  const api = async <T>(host: number, path: string) => JSON.parse(await curl(host, `127.0.0.1:62080${path}`)) as T;
+  const curl = (host: number, seconds: number, ...args: string[]) =>
+    lab.onHost(host, "curl", "-sS", "--max-time", String(seconds), ...args);
+  const api = async <T>(host: number, path: string) =>
+    JSON.parse(await curl(host, REPLY_SECONDS, `127.0.0.1:62080${path}`)) as T;
   const cli = (host: number, line: string) => lab.onHost(host, "dcos-net", ...line.split(" "));
   const served = async (host: number) =>
     (await api<VipEntry[]>(host, "/v1/vips")).flatMap(({ vip }) => (vip.includes(".dcos-net.") ? [] : vip)).join();
@@ -45,7 +46,11 @@ describeLab("label claims in a running cluster", function () {
       (all) => all.includes(text) === isExpected,
     );
   const fetches = (expected: string, ...args: string[]) =>
-    eventuallyEquals(HANG_MS, async () => (await curl(1, ...args).catch(String)).split("\n")[0] ?? "", expected);
+    eventuallyEquals(
+      HANG_MS,
+      async () => (await curl(1, PROBE_SECONDS, ...args).catch(String)).split("\n")[0] ?? "",
+      expected,
+    );
 
   it("refuses the addresses of nodes, containers and DNS on every node", async () => {
     const shop = addresses.get("shop");

@@ -7,17 +7,22 @@ import type { FakeStack } from "./state.ts";
  * `ip rule add`. A rule without a priority is inserted just before the second rule; the first is the local table lookup
  * (fib_default_rule_pref).
  */
-export function addRule(stack: FakeStack, { family, from, to, table, priority }: Rule): void {
+export function addRule(stack: FakeStack, { family, from, to, toPort, table, priority }: Rule): void {
   const position = priority ?? Math.max(0, (rulesOf(stack, family)[1]?.priority ?? 1) - 1);
   const rule: Rule = {
     family,
     table,
     priority: position,
     ...(to === undefined ? {} : { to }),
+    ...(toPort === undefined ? {} : { toPort }),
     ...(from === undefined ? {} : { from }),
   };
   const same = (other: Rule) =>
-    other.priority === position && other.table === table && equalTo(other.from, from) && equalTo(other.to, to);
+    other.priority === position &&
+    other.table === table &&
+    equalTo(other.from, from) &&
+    equalTo(other.to, to) &&
+    Bun.deepEquals(other.toPort, toPort);
   if (rulesOf(stack, family).some(same)) throw new KernelRefusal("EEXIST");
   if (family === 6) stack.tables6.add(table);
   const later = stack.rules.findIndex((other) => other.family === family && (other.priority ?? 0) > position);
@@ -32,6 +37,7 @@ export function deleteRule(stack: FakeStack, wanted: Rule): void {
       rule.table === wanted.table &&
       (wanted.priority === undefined || rule.priority === wanted.priority) &&
       (wanted.from === undefined || equalTo(rule.from, wanted.from)) &&
+      (wanted.toPort === undefined || Bun.deepEquals(rule.toPort, wanted.toPort)) &&
       (wanted.to === undefined || equalTo(rule.to, wanted.to)),
   );
   if (index < 0) throw new KernelRefusal("ENOENT");

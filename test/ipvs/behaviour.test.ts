@@ -10,6 +10,7 @@ import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
 import { vipBehaviour } from "../support/vip-behaviour.ts";
 import type { VipHarness } from "../support/vip-harness.ts";
+import { isExclusiveInSuite } from "../support/vip-shared-address.ts";
 
 const random = seededRandom(SEED);
 
@@ -18,7 +19,7 @@ const harness: VipHarness = {
   unavailable: () => undefined,
   open(node) {
     masqueradeByIptables(node);
-    return openIpvsDataplane(withSyncConntrack(node), { release: release(), random });
+    return openIpvsDataplane(withSyncConntrack(node), { release: release(), random, isExclusive: isExclusiveInSuite });
   },
   balances: MAX_BACKENDS_BY_SCHEDULER,
   connections: 2000,
@@ -56,7 +57,7 @@ const harness: VipHarness = {
   left: (node) => run(node, "ipvsadm --save -n").split("\n").sort().join("\n"),
 };
 
-vipBehaviour(harness);
+vipBehaviour({ ...harness, sharesAddresses: true, dropsSharedIpv4: true });
 
 // The modes share all code but the host rules, which dcos-mode.test.ts covers at every level.
 if (byLevel(false, true)) {

@@ -61,6 +61,25 @@ describePeer("layer 7: the life cycle of a pool", { programs: ["haproxy"] }, () 
     await node.stop();
   });
 
+  it("gets its virtual IP only after HAProxy listens, and keeps it through an agent restart", async () => {
+    const readPorts = () =>
+      [...node.view.snapshot().tasks.values()].find(({ body }) => body.name === "fresh")?.body.ports.length ?? 0;
+    const seen: string[] = [];
+    const cancel = node.view.subscribe(() => {
+      const state = readPorts() === 0 ? "absent" : node.logged(/balancer started.*fresh/) ? "listening" : "early";
+      if (state !== (seen.at(-1) ?? "absent")) seen.push(state);
+    });
+    await store(buildDefinition("fresh", [await freePort()]));
+    await until(() => readPorts() > 0, "the pool has a virtual IP");
+    await node.leave();
+    await start();
+    await until(() => findDocumentReport(l7, "fresh")?.state() === "applied", "the pool is applied");
+    cancel();
+    await pools.write("fresh", undefined);
+    await until(() => findDocumentReport(l7, "fresh") === undefined, "the pool is removed");
+    expect(seen).to.deep.equal(["listening"]);
+  });
+
   it("shows its configuration and endpoints", async () => {
     expect((await api.run("lb-config", "web")).output).to.include(`bind 127.0.0.1:${port}`);
     expect(await (await fetch(`${api.url}/v2/pools/web/lbconfig`)).text()).to.include(`bind 127.0.0.1:${port}`);

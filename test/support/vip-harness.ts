@@ -19,6 +19,8 @@ export interface VipHarness {
   readonly masqueradesAll?: true;
   /** True if `open` passes `isExclusiveInSuite` to the data plane. */
   readonly sharesAddresses?: true;
+  /** True if a service without backends on a shared IPv4 address drops connections instead of rejecting them. */
+  readonly dropsSharedIpv4?: true;
   /** Creates the cgroup for test processes. Only socket-level data planes need one. */
   openCgroup?(): { readonly path: string; close(): void };
   /**

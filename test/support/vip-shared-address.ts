@@ -3,7 +3,9 @@ import type { IsExclusive } from "../../l4lb/dataplane.ts";
 import { contains, parsePrefix } from "../../lib/address.ts";
 import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS, BACKEND_PORT } from "./vip-network.ts";
+import type { PeerTarget } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
+import { PROBE_MS } from "./wait.ts";
 
 /** The remote machine's network, and a range to which the node has no route. */
 const SHARED_RANGES = ["10.88.0.0/24", "fd88::/64", "10.99.0.0/24", "fd99::/64"].map(parsePrefix);
@@ -35,13 +37,19 @@ export function sharedAddressCases(current: () => VipFixture): void {
     });
 
     it(`takes only its own protocol, and returns the port when removed (IPv${family})`, async () => {
-      const { peers, want } = current();
-      const answers = async () => [await peers.node.probe(direct, 1), await peers.client.probe(direct, 1)];
+      const { peers, want, harness } = current();
+      const answers = async (target: PeerTarget = direct) => [
+        await peers.node.probe(target, 1),
+        await peers.client.probe(target, 1),
+      ];
       want(service(name(BACKEND_PORT), [backend]));
       expect(await answers()).to.deep.equal([{ [backend]: 1 }, { [backend]: 1 }]);
       expect(await peers.client.probeUdp(direct)).to.match(new RegExp(`^${address} hello `));
       want(service(name(BACKEND_PORT), []));
-      for (const answer of await answers()) expect(Object.keys(answer)[0]).to.be.oneOf(["refused", "unreachable"]);
+      const isSilent = family === 4 && harness.dropsSharedIpv4 === true;
+      for (const answer of await answers(isSilent ? { ...direct, timeoutMs: PROBE_MS } : direct)) {
+        expect(Object.keys(answer)[0]).to.be.oneOf(isSilent ? ["timeout"] : ["refused", "unreachable"]);
+      }
       want();
       expect(await answers()).to.deep.equal([{ [address]: 1 }, { [address]: 1 }]);
     });

@@ -128,7 +128,12 @@ describe("IPVS data plane on the fake kernel", () => {
       expect(note).to.equal("note");
       expect(rules(TABLE[1], "translated")).to.deep.equal(rest);
     }
-    expect(rules(TABLE[1], "postrouting")).to.deep.equal(["translated IPv4", "translated IPv6"]);
+    expect(rules(TABLE[1], "postrouting")).to.deep.equal([
+      "untranslated IPv4",
+      "translated IPv4",
+      "untranslated IPv6",
+      "translated IPv6",
+    ]);
   });
 
   it("keeps an address whose service returns between two prepare calls", () => {
