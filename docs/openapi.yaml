@@ -278,6 +278,26 @@ paths:
             application/json:
               schema: { type: object, required: [generation, total, tasks], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, tasks: { type: array, items: { $ref: "#/components/schemas/Task" } } } }
         default: { $ref: "#/components/responses/Error" }
+  /v1/policies:
+    get: { operationId: policies, summary: List the network policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+    post:
+      operationId: changePolicies
+      summary: Apply and remove network policies
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, properties: { apply: { type: array, maxItems: 2000, items: { type: object } }, remove: { type: array, maxItems: 2000, items: { type: string } }, prune: { type: boolean }, dryRun: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/policy/nodes:
+    get: { operationId: policyNodes, summary: Show which nodes enforce the policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/policy/tests:
+    get: { operationId: policyTests, summary: Run the tests of the policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/policy/check:
+    get:
+      operationId: policyCheck
+      summary: Check a connection against the policies
+      parameters:
+        - { name: from, in: query, required: true, schema: { type: string }, example: 192.0.2.1 }
+        - { name: to, in: query, required: true, schema: { type: string }, example: 9.0.0.2 }
+        - { name: port, in: query, required: true, schema: { type: string }, example: tcp/80 }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/policy/denials:
     get:
       operationId: policyDenials

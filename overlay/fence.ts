@@ -1,61 +1,80 @@
-import type { Overlay } from "./cluster.ts";
+import { contains, formatIp, type Ip, parsePrefix } from "../lib/address.ts";
 
-/** One end of a connection. Containers on local networks, such as Docker's default bridge, are `outside`. */
-export type FenceEnd = Overlay | "node" | "outside";
-
-/** How the client addresses the server. */
-export type Access =
-  | { readonly kind: "direct" }
-  /** A query to the DNS server of the client's node, or a ping to the client's gateway. */
-  | { readonly kind: "host-service" }
-  | { readonly kind: "vip"; readonly isShared: boolean }
-  | { readonly kind: "published"; readonly isOnClientNode: boolean };
+export interface FencedNetwork {
+  readonly name: string;
+  readonly subnet?: string | undefined;
+  readonly subnet6?: string | undefined;
+  readonly isolated?: boolean | undefined;
+  readonly closed?: boolean | undefined;
+  readonly internal?: boolean | undefined;
+}
 
 export interface FenceBlock {
   readonly cause: string;
   readonly remedy: string;
 }
 
-/**
- * Explains why an isolated, closed or internal overlay blocks a connection, if one does. It mirrors the rules of
- * isolated.ts and closed.ts.
- */
-export function explainFence(client: FenceEnd, server: FenceEnd, access: Access): FenceBlock | undefined {
-  if (client === "node" || access.kind === "host-service") return undefined;
-  const [source, target] = [client, server].map((end) => (typeof end === "string" ? undefined : end));
-  if (source === target && source !== undefined && access.kind !== "published") return undefined;
-  return (source && explainExit(source, target, access)) ?? (target && explainEntry(target, access));
+/** A direct connection from a container. */
+export interface Connection {
+  readonly from: Ip;
+  readonly to: Ip;
+  /** True if `to` is an address of the container's host. */
+  readonly isToHost: boolean;
 }
 
-function explainExit({ name, isolated, closed, internal }: Overlay, target: Overlay | undefined, access: Access) {
-  if (access.kind === "vip") return undefined;
-  const remedy = "connect through a virtual IP, or attach the client to a second network";
-  if (isolated && !(access.kind === "published" && access.isOnClientNode)) {
-    return {
-      cause: `network ${name} is isolated, so its containers cannot connect to other networks or hosts`,
-      remedy,
-    };
-  }
-  if (internal === true) {
-    return {
-      cause: `network ${name} is internal, so its containers cannot connect to other networks or hosts`,
-      remedy,
-    };
-  }
-  if (closed !== true || target === undefined || access.kind !== "direct") return undefined;
-  return { cause: `network ${name} is closed, which blocks direct connections to network ${target.name}`, remedy };
+function findNetwork(networks: readonly FencedNetwork[], ip: Ip): FencedNetwork | undefined {
+  return networks.find(({ subnet, subnet6 }) => {
+    const range = ip.family === 4 ? subnet : subnet6;
+    return range !== undefined && contains(parsePrefix(range), ip);
+  });
 }
 
-function explainEntry({ name, isolated, closed }: Overlay, access: Access): FenceBlock | undefined {
-  if (isolated && access.kind === "vip" && !access.isShared) {
-    return {
-      cause: `network ${name} is isolated, and the virtual IP is not shared with other networks`,
-      remedy: "add the label L4LB_SHARED=true to the server",
-    };
-  }
-  if (access.kind !== "direct" || !(isolated || closed === true)) return undefined;
+/** Applies the rules of isolated.ts to a connection that a virtual IP has sent to an unshared backend. */
+export function explainUnshared(
+  networks: readonly FencedNetwork[],
+  { from, to, isToHost }: Connection,
+): FenceBlock | undefined {
+  const target = findNetwork(networks, to);
+  if (isToHost || target?.isolated !== true || target === findNetwork(networks, from)) return undefined;
   return {
-    cause: `network ${name} is ${isolated ? "isolated" : "closed"}, which blocks direct connections from outside`,
-    remedy: `attach the client to network ${name}, or connect through a published port or a ${isolated ? "shared " : ""}virtual IP`,
+    cause: `backend ${formatIp(to)} is on isolated network ${target.name} and is not shared with other networks`,
+    remedy: `set the label L4LB_SHARED=true on the backend's task, or attach the client to network ${target.name}`,
   };
+}
+
+/** Applies the rules of closed.ts and isolated.ts to a direct connection. */
+export function explainBlock(
+  networks: readonly FencedNetwork[],
+  { from, to, isToHost }: Connection,
+): FenceBlock | undefined {
+  const [source, target] = [from, to].map((ip) => findNetwork(networks, ip));
+  const address = formatIp(to);
+  if (target !== undefined && !isToHost) {
+    const restricted = [target, source].find((network) => network?.closed === true || network?.isolated === true);
+    if (restricted === undefined || source === target) return undefined;
+    const client = source === undefined ? `address ${formatIp(from)}` : `network ${source.name}`;
+    const vip = target.isolated === true ? "a virtual IP with the label L4LB_SHARED=true" : "a virtual IP";
+    return {
+      cause: `network ${restricted.name} is ${restricted.isolated === true ? "isolated" : "closed"}, which blocks direct connections from ${client} to ${address} on network ${target.name}`,
+      remedy: `attach the client to network ${target.name}, or connect through ${source?.isolated === true ? "" : "a published port or "}${vip}`,
+    };
+  }
+  if (source?.isolated === true) {
+    const exceptions = isToHost ? ", except for DNS and published ports" : "";
+    return {
+      cause: `network ${source.name} is isolated, so its containers cannot connect to ${address}${exceptions}`,
+      remedy: "connect through a virtual IP, or attach the container to a second network that is not isolated",
+    };
+  }
+  if (source?.internal !== true) return undefined;
+  return {
+    cause: `network ${source.name} is internal, so its containers cannot connect to ${address}`,
+    remedy: "attach the container to a second network that is not internal",
+  };
+}
+
+/** Applies the rules to a connection to a published port. `to` is the node's address, not the container's. */
+export function explainPublished(networks: readonly FencedNetwork[], connection: Connection): FenceBlock | undefined {
+  const isOwnNodeOpen = connection.isToHost && findNetwork(networks, connection.from)?.internal !== true;
+  return isOwnNodeOpen ? undefined : explainBlock(networks, connection);
 }

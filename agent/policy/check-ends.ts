@@ -1,7 +1,7 @@
 import type { ApiState } from "../../api/state.ts";
 import { buildVipTrace } from "../../api/vip-trace.ts";
-import { isSharedPort } from "../../facts/task.ts";
-import { collectBackends, type VipRow } from "../../l4lb/row.ts";
+import { collectBackends } from "../../l4lb/row.ts";
+import { isSharedBackend } from "../../l4lb/shared-backend.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
@@ -108,17 +108,13 @@ function findBackends(directory: Directory, name: string, port: ProbedPort): Tar
   const { protocol } = port;
   if (!("port" in port) || state.vips()?.current() === undefined) return [];
   const { rows } = buildVipTrace(state, { name, port: port.port, protocol });
-  return rows.flatMap(collectBackends).map(({ ip, port: number, members }) => ({
-    party: findHolder(directory, formatIp(ip)),
-    port: { protocol, port: number },
-    vip: { isShared: isSharedBackend(members, protocol, number) },
-  }));
-}
-
-function isSharedBackend(members: VipRow["members"], protocol: string, number: number): boolean {
-  return members
-    .flatMap(({ fact }) => fact.body.ports)
-    .some((port) => port.protocol === protocol && [port.container, port.host].includes(number) && isSharedPort(port));
+  return rows.flatMap((row) =>
+    collectBackends(row).map((backend) => ({
+      party: findHolder(directory, formatIp(backend.ip)),
+      port: { protocol, port: backend.port },
+      vip: { isShared: isSharedBackend(backend, row.service.protocol) },
+    })),
+  );
 }
 
 function toWorkloadParty(workload: IndexedWorkload): Party {

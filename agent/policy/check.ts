@@ -1,9 +1,9 @@
 import type { NodeEnforcement } from "../../api/policies.ts";
 import type { CheckBody, CheckedPath, CheckQuery } from "../../api/policy-check.ts";
-import { formatIp, parseIp } from "../../lib/address.ts";
+import { formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
-import { type Access, explainFence, type FenceEnd } from "../../overlay/fence.ts";
+import { explainBlock, explainPublished, explainUnshared, type FenceBlock } from "../../overlay/fence.ts";
 import { findOverlayContaining } from "../../overlay/subnet.ts";
 import { evaluate } from "../../policy/evaluate.ts";
 import { explainDecision } from "../../policy/explain.ts";
@@ -79,20 +79,23 @@ function checkPair(context: CheckContext, client: Party, target: Target): Checke
       protocol: port.protocol,
       port: published?.port ?? number,
     };
-    const access = findAccess(context, connection, target, published !== undefined);
+    const network = findFence(context, { client, from, dialed, target, isPublished: published !== undefined });
     const ends = {
       client: { kind: client.kind, name: client.name, address: from },
       server: { kind: server.kind, name: server.name, address: to },
     };
-    return { ...ends, ...judge(context, connection, access) };
+    return { ...ends, ...judge(context, connection, network) };
   });
 }
 
-function judge(context: CheckContext, connection: Connection, access: Access): Omit<CheckedPath, "client" | "server"> {
+function judge(
+  context: CheckContext,
+  connection: Connection,
+  network: FenceBlock | undefined,
+): Omit<CheckedPath, "client" | "server"> {
   const { policies, topology } = context;
   const { client, server } = connection;
   const { allowed, egress, ingress } = evaluate(policies, connection, topology.site.dns.map(formatIp));
-  const network = explainFence(toFenceEnd(context, client), toFenceEnd(context, server), access);
   return {
     port: formatProbedPort(connection),
     allowed: allowed && network === undefined,
@@ -103,16 +106,37 @@ function judge(context: CheckContext, connection: Connection, access: Access): O
   };
 }
 
-function findAccess({ topology }: CheckContext, connection: Connection, { vip }: Target, isPublished: boolean): Access {
-  const { client, server, protocol, port } = connection;
-  if (vip !== undefined) return { kind: "vip", isShared: vip.isShared };
-  const node = client.kind === "workload" ? client.workload.node : undefined;
-  if (isPublished) {
-    return { kind: "published", isOnClientNode: server.kind === "workload" && server.workload.node === node };
-  }
-  const isDns = port === 53 && protocol !== "sctp";
-  const services = isDns ? topology.site.dns : protocol === "icmp" ? topology.nodes.get(node ?? "")?.gateways : [];
-  return { kind: services?.some((ip) => formatIp(ip) === server.address) ? "host-service" : "direct" };
+interface Route {
+  readonly client: Party;
+  readonly from: string;
+  /** The target's address, before a published port is translated. */
+  readonly dialed: string;
+  readonly target: Target;
+  readonly isPublished: boolean;
+}
+
+/** Explains why an isolated, closed or internal overlay blocks the connection, if one does. */
+function findFence(context: CheckContext, route: Route): FenceBlock | undefined {
+  const { client, target, isPublished } = route;
+  if (client.kind === "node" || target.vip?.isShared === true || isHostService(context, route)) return undefined;
+  const networks = context.cluster.overlays.map(({ v4, v6, ...overlay }) => ({
+    ...overlay,
+    subnet: v4 && formatPrefix(v4.subnet),
+    subnet6: v6 && formatPrefix(v6.subnet),
+  }));
+  const { party } = target;
+  const isToHost = party.kind === "node" && client.kind === "workload" && party.node === client.workload.node;
+  const connection = { from: parseIp(route.from), to: parseIp(route.dialed), isToHost };
+  if (target.vip !== undefined) return explainUnshared(networks, connection);
+  return isPublished ? explainPublished(networks, connection) : explainBlock(networks, connection);
+}
+
+/** The containers of every overlay can query their node's DNS server and ping their gateway. */
+function isHostService({ topology }: CheckContext, { client, dialed, target: { port } }: Route): boolean {
+  const gateways = client.kind === "workload" ? topology.nodes.get(client.workload.node)?.gateways : undefined;
+  const isDns = "port" in port && port.port === 53 && port.protocol !== "sctp";
+  const addresses = isDns ? topology.site.dns : port.protocol === "icmp" ? gateways : undefined;
+  return addresses?.some((ip) => formatIp(ip) === dialed) === true;
 }
 
 function toEndpoint(party: Party, address: string): Endpoint {
@@ -120,13 +144,9 @@ function toEndpoint(party: Party, address: string): Endpoint {
   return party.kind === "node" ? { kind: "node", node: party.node, address } : { kind: "external", address };
 }
 
-function toFenceEnd({ cluster }: CheckContext, { kind, address }: Endpoint): FenceEnd {
-  if (kind === "node") return "node";
-  return (address === undefined ? undefined : findOverlayContaining(cluster.overlays, parseIp(address))) ?? "outside";
-}
-
 function listWarnings(context: CheckContext, end: Endpoint, { outcome }: Decision): string[] {
-  const isOnOverlay = typeof toFenceEnd(context, end) !== "string";
+  const isOnOverlay =
+    end.address !== undefined && findOverlayContaining(context.cluster.overlays, parseIp(end.address)) !== undefined;
   if (end.kind === "external" && isOnOverlay) return [`no known task or container has the address ${end.address}`];
   if (end.kind !== "workload" || outcome === "open") return [];
   if (!isOnOverlay) return [`${end.address} is not on an overlay, so policies are not enforced for it`];

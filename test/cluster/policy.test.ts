@@ -108,6 +108,16 @@ describeLab("the policy commands", function () {
   });
 
   if (IS_FULL) {
+    it("reports that an isolated overlay blocks a connection that the policies allow", async () => {
+      await lab.command(1, "network", "create", "red", "--isolated");
+      await lab.prints(1, "network inspect red", /^n1 .* ok/m);
+      await lab.serve(1, "vault", "--overlay", "red");
+      const { stdout } = await lab.prints(1, "policy check web vault 80", /^REFUSED/);
+      expect(stdout).to.include("network red is isolated");
+      await lab.expectConnection("web", "vault", "refused");
+      expect((await lab.run(1, "policy check n2 vault 80")).status).to.equal(0);
+    });
+
     it("restores the saved policies after a restart without any peer", async () => {
       for (const host of [2, 1]) await lab.signal(host, "SIGKILL");
       await lab.onHost(1, "nft", "delete table inet dcos_policy");

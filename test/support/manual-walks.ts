@@ -105,6 +105,15 @@ export const WALKS: readonly Walk[] = [
     steps: { "dcos-net vip show": { prints: /^(?=.*9\.0\.0\.\d+:8080)(?=.*9\.0\.1\.\d+:8080)/s } },
   },
   {
+    page: "docs/policy.md",
+    on: ["a"],
+    steps: {
+      "dcos-net policy apply shop.yaml --dry-run": { prints: /would create policy shop-db/ },
+      "docker exec blog-web": { status: 1, prints: /refused/ },
+      "dcos-net policy check": { prints: /ingress rule 1 of policy shop-db/ },
+    },
+  },
+  {
     page: "docs/api.md",
     on: ["a"],
     replace: {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { explainBlock, explainUnshared } from "../../../../bin/trace/closed.ts";
-import { parseIp } from "../../../../lib/address.ts";
+import { parseIp } from "../../../lib/address.ts";
+import { explainBlock, explainPublished, explainUnshared } from "../../../overlay/fence.ts";
 
 const NETWORKS = [
   { name: "dcos", subnet: "9.0.0.0/8" },
@@ -25,6 +25,14 @@ describe("the explanation of a blocked connection", () => {
     const cause = "network inner is internal, so its containers cannot connect to";
     expect(explain("10.2.0.2", "192.0.2.1")).to.equal(`${cause} 192.0.2.1`);
     expect(explain("10.2.0.2", "10.2.0.1", true)).to.equal(`${cause} 10.2.0.1`);
+  });
+
+  it("opens published ports to isolated containers only on their own node, and never to internal ones", () => {
+    const isBlocked = (from: string, isToHost: boolean) =>
+      explainPublished(NETWORKS, { from: parseIp(from), to: parseIp("192.168.7.1"), isToHost }) !== undefined;
+    const clients = ["9.0.0.2", "10.1.0.2", "10.2.0.2", "10.3.0.2"];
+    expect(clients.map((from) => isBlocked(from, true))).to.deep.equal([false, false, true, false]);
+    expect(clients.map((from) => isBlocked(from, false))).to.deep.equal([false, false, true, true]);
   });
 
   it("names the isolated network on either side", () => {
