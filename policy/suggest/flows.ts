@@ -1,5 +1,8 @@
 import { formatPrefix, hostPrefix, parseIp } from "../../lib/address.ts";
 import { type Denial, decideDenial, formatDeniedPort, formatParty, hasPorts, type Party } from "../denials/denial.ts";
+import { parsePolicy } from "../document.ts";
+import { PolicyError } from "../fields.ts";
+import { toDocument } from "../format.ts";
 import type { Peer, Policy, PortRule, TestEnd } from "../model.ts";
 import { selects } from "../selector.ts";
 import { identifyService, narrowSelector, type Service } from "./service.ts";
@@ -33,26 +36,37 @@ export function* listFlows(
   denials: readonly Denial[],
 ): Generator<Flow | OmittedTraffic | undefined> {
   const audited = denials.filter(({ outcome }) => outcome === "audited");
-  const ephemeral = Map.groupBy(audited.filter(isInEphemeralRange), pairKey);
-  const external = Map.groupBy(
-    audited.filter((denial) => peerOf(denial).kind === "external"),
-    listenerKey,
-  );
+  /** The connections to each undeclared high port between two services, and the external peers of each port. */
+  const highPorts = new Map<string, Map<number, number>>();
+  const externalPeers = new Map<string, Set<string>>();
+  for (const denial of audited) {
+    const peer = peerOf(denial);
+    if (isInEphemeralRange(denial)) {
+      const ports = highPorts.get(pairKey(denial)) ?? new Map<number, number>();
+      highPorts.set(pairKey(denial), ports.set(denial.port, (ports.get(denial.port) ?? 0) + denial.count));
+    }
+    if (peer.kind === "external")
+      externalPeers.set(
+        listenerKey(denial),
+        (externalPeers.get(listenerKey(denial)) ?? new Set<string>()).add(peer.address),
+      );
+    yield undefined;
+  }
+  const findObjection = (denial: Denial): string | undefined => {
+    const objector = policies.find((policy) => expectsRefusal(policy, denial));
+    if (objector !== undefined) return `a test of policy ${objector.name} expects a refusal`;
+    if (isInEphemeralRange(denial) && !isServicePort(denial.port, highPorts.get(pairKey(denial))))
+      return "the port looks ephemeral; if a service listens on it, declare the port or add a rule";
+    const peers = peerOf(denial).kind === "external" ? (externalPeers.get(listenerKey(denial))?.size ?? 0) : 0;
+    if (peers <= MAX_EXTERNAL_ADDRESSES) return undefined;
+    return `the port has more than ${MAX_EXTERNAL_ADDRESSES} external peers; add a rule with their prefix`;
+  };
   for (const denial of audited) {
     const decision = decideDenial(policies, denial);
     const scope =
       decision.outcome === "audited" ? policies.find(({ name }) => name === decision.policies[0]) : undefined;
-    const objector = scope && policies.find((policy) => expectsRefusal(policy, denial));
-    if (scope === undefined) yield undefined;
-    else if (objector !== undefined) yield { denial, reason: `a test of policy ${objector.name} expects a refusal` };
-    else if (isInEphemeralRange(denial) && !isServicePort(denial, ephemeral.get(pairKey(denial)) ?? []))
-      yield { denial, reason: "the port looks ephemeral; if a service listens on it, declare the port or add a rule" };
-    else if (
-      peerOf(denial).kind === "external" &&
-      (external.get(listenerKey(denial))?.length ?? 0) > MAX_EXTERNAL_ADDRESSES
-    )
-      yield { denial, reason: `more than ${MAX_EXTERNAL_ADDRESSES} external addresses; add a rule with their prefix` };
-    else yield toFlow(denial, scope);
+    const reason = scope && findObjection(denial);
+    yield reason === undefined ? scope && toFlow(denial, scope) : { denial, reason };
   }
 }
 
@@ -83,12 +97,17 @@ function toFlow(denial: Denial, scope: Policy): Flow | OmittedTraffic {
   if (service === undefined || peer === undefined)
     return { denial, reason: "a container has only a generated name; give it a name or the label app" };
   const name = declared?.isDynamic && /^(?=.*[A-Za-z])\w[\w.-]*$/.test(declared.name ?? "") ? declared.name : undefined;
-  return {
-    denial,
-    subject: { title: service.title, selector: narrowSelector(scope.tasks, service.selector) },
-    peer,
-    port: name === undefined ? { kind: "range", protocol, first: port, last: port } : { kind: "name", protocol, name },
-  };
+  const selector = narrowSelector(scope.tasks, service.selector);
+  const rule: PortRule =
+    name === undefined ? { kind: "range", protocol, first: port, last: port } : { kind: "name", protocol, name };
+  // A task's name can contain characters that a selector cannot.
+  try {
+    parsePolicy(toDocument({ name: "check", mode: "audit", tasks: selector, ingress: [{ peers: [peer] }], tests: [] }));
+  } catch (error) {
+    if (!(error instanceof PolicyError)) throw error;
+    return { denial, reason: "a selector cannot express the name of one of the tasks" };
+  }
+  return { denial, subject: { title: service.title, selector }, peer, port: rule };
 }
 
 function toPeer(party: Party): Peer | undefined {
@@ -104,9 +123,8 @@ function isInEphemeralRange({ port, declared }: Denial): boolean {
   return port >= FIRST_EPHEMERAL_PORT && declared === undefined;
 }
 
-function isServicePort({ port }: Denial, ofPair: readonly Denial[]): boolean {
-  const connections = ofPair.reduce((sum, other) => sum + (other.port === port ? other.count : 0), 0);
-  return connections >= MIN_CONNECTIONS && new Set(ofPair.map((other) => other.port)).size <= MAX_EPHEMERAL_PORTS;
+function isServicePort(port: number, ofPair: ReadonlyMap<number, number> = new Map()): boolean {
+  return (ofPair.get(port) ?? 0) >= MIN_CONNECTIONS && ofPair.size <= MAX_EPHEMERAL_PORTS;
 }
 
 function subjectOf({ direction, client, server }: Denial): Party {

@@ -77,6 +77,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
       runtime: "docker",
       ports: [{ protocol: "tcp", host: 31_000, container: 80, vips: [] }],
       agentPorts: [31_000],
+      identity: { labels: { "dcos.framework": "shop", "dcos.task": "web" } },
       state: "running",
       health: "unknown",
       observer: "node",
@@ -122,7 +123,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
       const address = { address: "10.78.0.9", network: "shop_back" };
       const aliases = [id, "pg", "sql"];
       const networks = [{ overlay: "red", network: "shop_back", addresses: ["10.78.0.9"], aliases, links }];
-      await published([{ id, name: "db_1", networks }]);
+      await published([{ id, name: "db_1", networks, identity: { labels: { "dcos.framework": "shop" } } }]);
       expect(sink.named("db_1")?.addresses).to.deep.equal([address]);
 
       await machine.docker("kill", "--signal", "SIGURG", "db_1");

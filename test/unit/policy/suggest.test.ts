@@ -125,6 +125,7 @@ describe("policy suggestions", () => {
     ICMP: [[denial({ protocol: "icmp", port: 0 })], "without ports"],
     "an unknown container": [[denial({ client: { kind: "unknown", address: "9.0.1.2" } })], "no known container"],
     "a generated name": [[denial({ client: party("0123456789ab", { kind: "attachment" }) })], "generated name"],
+    "a name with a trailing space": [[denial({ client: party("web ") })], "cannot express"],
     "many external clients": [Array.from({ length: 65 }, (_, n) => denial(external(`192.0.2.${n}`))), "external"],
   };
   for (const [title, [denials, reason]] of Object.entries(omissions))
