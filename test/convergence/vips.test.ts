@@ -111,12 +111,14 @@ const model: Model = {
   invalidSettings: [{ l4lb_pool: "12.0.0.9-12.0.0.1" }, { l4lb: "iptables" }],
   documents: ({ first, second }) => ({
     [NODES_FILE]: { nodes: [SELF] },
-    [`${TASK_DIR}/fixed.json`]: backend(8000, { vips: ["192.0.2.1:80"] }),
+    [`${TASK_DIR}/fixed.json`]: backend(8000, { vips: ["192.0.2.1:80", "11.0.0.1:80", "12.0.0.1:80"] }),
     [`${TASK_DIR}/first.json`]: first as object | undefined,
     [`${TASK_DIR}/second.json`]: second as object | undefined,
   }),
   foreignReplacement: /^ip route replace /,
-  interference({ l4lb, l4lb_bpf_dir: pins }) {
+  interference({ l4lb, l4lb_bpf_dir: pins, l4lb_pool: pool }) {
+    // The host has a default route, so only addresses in the pool get a route to the device.
+    const routed = pool === undefined ? "11.0.0.1" : "12.0.0.1";
     if (l4lb === "socket")
       return ["", "links/connect4", "maps/services", "maps/slots"].map((p) => `rm -r ${pins}/${p}`);
     return [
@@ -132,8 +134,8 @@ const model: Model = {
       "ip link delete minuteman",
       "ip link set minuteman down",
       RENAME_LINK,
-      "ip route delete 192.0.2.1",
-      "ip route replace blackhole 192.0.2.1",
+      `ip route delete ${routed}`,
+      `ip route replace blackhole ${routed}`,
     ];
   },
   async setUp(host) {
