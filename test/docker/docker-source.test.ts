@@ -123,12 +123,13 @@ describeDocker("the Docker task source with a real engine", [], () => {
       const address = { address: "10.78.0.9", network: "shop_back" };
       const aliases = [id, "pg", "sql"];
       const networks = [{ overlay: "red", network: "shop_back", addresses: ["10.78.0.9"], aliases, links }];
-      await published([{ id, name: "db_1", networks, identity: { labels: { "dcos.framework": "shop" } } }]);
+      const identity = { labels: { "dcos.framework": "shop" } };
+      await published([{ id, name: "db_1", networks, identity }]);
       expect(sink.named("db_1")?.addresses).to.deep.equal([address]);
 
       await machine.docker("kill", "--signal", "SIGURG", "db_1");
       await machine.docker("rename", "db_1", "db_2");
-      await published([{ id, name: "db_2", networks }]);
+      await published([{ id, name: "db_2", networks, identity }]);
       expect(sink.named("db_2")?.state).to.equal("running");
       await machine.docker("kill", "--signal", "SIGWINCH", "db_2");
       await eventuallyTask("db_2", (task) => expect(task?.state).to.equal("killing"));
@@ -136,7 +137,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
       await machine.docker("network", "disconnect", "shop_back", "db_2");
       await published([]);
       await machine.docker("network", ...connect, "db_2");
-      await published([{ id, name: "db_2", networks }]);
+      await published([{ id, name: "db_2", networks, identity }]);
       await machine.docker("kill", "db_2");
       await published([]);
     } finally {
