@@ -56,6 +56,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "policy rm": ["dcos-net policy rm shop-db", "dcos-net policy rm shop-db shop-web --dry-run"],
   "policy check": ["dcos-net policy check web.shop db.shop 5432", "dcos-net policy check web 192.0.2.1 udp/53 --json"],
   "policy test": ["dcos-net policy test", "dcos-net policy test --offline policies"],
+  "policy denied": ["dcos-net policy denied --since 1h", "dcos-net policy denied --task db.shop --outcome refused"],
+  "policy suggest": ["dcos-net policy suggest >suggested.yaml", "dcos-net policy suggest --enforce >shop.yaml"],
   "pool create": ["dcos-net pool create web.json --dry-run", "dcos-net pool create web.json"],
   "pool update": ["dcos-net pool update web.yaml", "jq '.haproxy.stats = null' web.json | dcos-net pool update -"],
   "pool diff": ["dcos-net pool diff web.json", "dcos-net pool diff web.json --json | jq .reload"],

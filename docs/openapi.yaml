@@ -278,6 +278,47 @@ paths:
             application/json:
               schema: { type: object, required: [generation, total, tasks], properties: { generation: { type: integer }, total: { type: integer }, next: { type: string }, tasks: { type: array, items: { $ref: "#/components/schemas/Task" } } } }
         default: { $ref: "#/components/responses/Error" }
+  /v1/policies:
+    get: { operationId: policies, summary: List the network policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+    post:
+      operationId: changePolicies
+      summary: Apply and remove network policies
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, properties: { apply: { type: array, maxItems: 2000, items: { type: object } }, remove: { type: array, maxItems: 2000, items: { type: string } }, prune: { type: boolean }, dryRun: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/policy/nodes:
+    get: { operationId: policyNodes, summary: Show which nodes enforce the policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/policy/tests:
+    get: { operationId: policyTests, summary: Run the tests of the policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+  /v1/policy/check:
+    get:
+      operationId: policyCheck
+      summary: Check a connection against the policies
+      parameters:
+        - { name: from, in: query, required: true, schema: { type: string }, example: 192.0.2.1 }
+        - { name: to, in: query, required: true, schema: { type: string }, example: 9.0.0.2 }
+        - { name: port, in: query, required: true, schema: { type: string }, example: tcp/80 }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/policy/denials:
+    get:
+      operationId: policyDenials
+      summary: List the cluster's refused and audited traffic
+      parameters:
+        - { name: outcome, in: query, schema: { enum: [refused, audited] } }
+        - { name: policy, in: query, schema: { type: string } }
+        - { name: task, in: query, schema: { type: string } }
+        - { name: port, in: query, schema: { type: string } }
+        - { name: since, in: query, schema: { type: integer, minimum: 1, maximum: 2592000 } }
+        - { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 10000 } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/policy/suggestions:
+    get:
+      operationId: policySuggestions
+      summary: Generate policies from audited traffic
+      parameters:
+        - { name: policy, in: query, schema: { type: string } }
+        - { name: since, in: query, schema: { type: integer, minimum: 1, maximum: 2592000 } }
+        - { name: mode, in: query, schema: { enum: [audit, enforce] } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/facts:
     get:
       operationId: facts
@@ -433,6 +474,7 @@ components:
         mode: { enum: [host, bridge, container] }
         runtime: { enum: [mesos, docker, other] }
         ports: { type: array, items: { type: object, required: [protocol, vips] } }
+        identity: { type: object, properties: { labels: { type: object }, groups: { type: array, items: { type: string } }, omitted: { type: integer } } }
         state: { enum: [preparing, running, killing, terminal] }
         health: { enum: [healthy, unhealthy, unknown] }
         owner: { type: string }

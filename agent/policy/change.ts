@@ -160,7 +160,7 @@ function requirePassed(tests: readonly TestResult[]): void {
   throw new NetError("conflict", { tried: TRIED, said, remedy: "correct the rules or the tests; nothing was changed" });
 }
 
-function toTopology(cluster: Cluster | undefined, config: ChangeContext["config"]): TestTopology {
+export function toTopology(cluster: Cluster | undefined, config: ChangeContext["config"]): TestTopology {
   const { overlays = [], nodes = [] } = cluster ?? {};
   return {
     networks: overlays.flatMap(({ name, v4, v6 }) =>

@@ -183,7 +183,7 @@ export class PolicyReconciler {
     const { config, kernel } = this.#options.context;
     const hasIpvs = detectIpvs(kernel);
     if (cluster !== undefined && (cluster !== this.#cluster || hasIpvs !== this.#topology?.site.hasIpvs)) {
-      this.#topology = describeTopology(cluster, { self: this.#source.self.id, config, hasIpvs }, this.#topology);
+      this.#topology = describeTopology(cluster, this.#source.self.id, config, this.#topology, hasIpvs);
     }
     this.#cluster = cluster;
     return this.#topology;

@@ -22,6 +22,7 @@ import { toDocument } from "../../policy/format.ts";
 import type { Policy, PolicySet } from "../../policy/model.ts";
 import { selects } from "../../policy/selector.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../feature.ts";
+import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { checkConnection } from "./check.ts";
 import { listEnforcement } from "./enforcement.ts";
@@ -36,6 +37,7 @@ const BEHIND_GRACE_MS = 20_000;
 /** Supplies the stored policies to the enforcer, publishes the enforcer's state, and serves the commands. */
 export class RunningPolicies implements RunningFeature, PolicySource, PolicyOperations {
   readonly workloads: SharedWorkloads;
+  readonly audit: PolicyAudit;
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #store: PolicyStore;
@@ -55,6 +57,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     this.#source = source;
     this.#store = new PolicyStore(source.definition, () => clock.now());
     this.workloads = new SharedWorkloads(context, source);
+    this.audit = new PolicyAudit(context, source, this);
     this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };
     this.#cancelSyncWatch = source.definition.onSyncState(() => this.#notifyListeners());
   }
@@ -150,6 +153,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
 
   async stop(reason: StopReason): Promise<void> {
     this.#cancelSyncWatch();
+    this.workloads.stop();
+    await this.audit.stop();
     await this.#enforcer?.stop(reason);
   }
 

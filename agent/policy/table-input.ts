@@ -13,17 +13,13 @@ export interface Topology {
   readonly nodes: ReadonlyMap<string, NodeAddresses>;
 }
 
-export interface TopologyHost extends Pick<Site, "hasIpvs"> {
-  /** This node's ID. */
-  readonly self: string;
-  readonly config: Pick<Config, "dns_addresses">;
-}
-
 /** Reuses the objects of `previous` that have not changed, so that the compiler skips them. */
 export function describeTopology(
   cluster: Cluster,
-  { self, config, hasIpvs }: TopologyHost,
+  self: string,
+  config: Pick<Config, "dns_addresses">,
   previous: Topology | undefined,
+  hasIpvs = false,
 ): Topology {
   const site: Site = {
     node: self,

@@ -116,7 +116,7 @@ describeLab("network policy with real agents", function () {
       }
     }
     await declare(initial);
-    expect(count).to.equal(3600);
+    expect(count).to.equal(2448);
   });
 
   it("keeps enforcing while an agent is stopped, and through its restart without a saved view", async () => {

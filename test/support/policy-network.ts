@@ -54,10 +54,10 @@ export class PolicyNetwork extends TenantNetwork {
       isProtectionEnabled: () => this.isProtected,
     });
     const config = { dns_addresses: DNS_ADDRESSES.join(" ") };
-    const host = { self: this.nodeId(number), config, hasIpvs: detectIpvs(this.node(number).kernel) };
+    const hasIpvs = detectIpvs(this.node(number).kernel);
     this.#tables.set(number, {
       table,
-      topology: describeTopology(this.cluster, host, undefined),
+      topology: describeTopology(this.cluster, this.nodeId(number), config, undefined, hasIpvs),
     });
   }
 

@@ -129,7 +129,7 @@ export class PolicyTraffic {
         connect: { hostname: via.address, port: via.port },
         socket: { data: (_: unknown, data: Buffer) => receive(data), error() {} },
       };
-      const client = await from.kernel.enter(() => Bun.udpSocket(options));
+      const client = await from.kernel.enter((): Promise<Bun.udp.ConnectedSocket<"buffer">> => Bun.udpSocket(options));
       this.#closers.push(() => client.close());
       senders.client = (text) => void client.send(text);
     }
