@@ -1,4 +1,4 @@
-import type { AssignmentFact, NodeProblem } from "../facts/fact.ts";
+import type { NodeProblem } from "../facts/fact.ts";
 import type { Enforcement, NodeKeys, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
@@ -10,7 +10,7 @@ import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { ISOLATION_FEATURE } from "../overlay/isolation.ts";
-import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
+import { explainAssignment } from "./assignment-problem.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
 import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
@@ -581,22 +581,10 @@ export class ClusterMode implements ClusterSource {
     const { conflict } = this.facts;
     if (conflict !== undefined) return conflict;
     if (this.#host.problem !== undefined) return this.#host.problem;
-    const own = this.facts.view.snapshot().assignments.get(this.self.id);
-    const refusals = own === undefined ? [] : listRejections(own);
-    if (refusals.length > 0) return `the overlay leader rejected the allocation request: ${refusals.join("; ")}`;
-    if (own !== undefined) return undefined;
-    if (!this.isSettled) return "waiting for the initial sync with the cluster";
-    return "no assignment for this node yet: the overlay leader has not responded";
+    return explainAssignment(this.facts.view.snapshot().assignments.get(this.self.id), this.isSettled);
   }
 }
 
 function formatAddresses({ address, address6 }: OwnAddresses): string[] {
   return [address, address6].flatMap((ip) => (ip === undefined ? [] : formatIp(ip)));
-}
-
-function listRejections({ body }: AssignmentFact): string[] {
-  const overlayRejections = listOverlayAssignments(body).flatMap(({ name, refusal }) =>
-    refusal === undefined ? [] : `${name}: ${refusal}`,
-  );
-  return body.refusal === undefined ? overlayRejections : [body.refusal, ...overlayRejections];
 }

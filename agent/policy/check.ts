@@ -74,7 +74,9 @@ function checkPair(context: CheckContext, client: Party, target: Target): Checke
     );
     if (from === undefined || dialed === undefined || to === undefined) return [];
     const connection = {
-      client: toEndpoint(client, from),
+      client: isMasqueraded(context, client, server)
+        ? ({ kind: "external", address: from } as const)
+        : toEndpoint(client, from),
       server: toEndpoint(server, to),
       protocol: port.protocol,
       port: published?.port ?? number,
@@ -137,6 +139,13 @@ function isHostService({ topology }: CheckContext, { client, dialed, target: { p
   const isDns = "port" in port && port.port === 53 && port.protocol !== "sctp";
   const addresses = isDns ? topology.site.dns : port.protocol === "icmp" ? gateways : undefined;
   return addresses?.some((ip) => formatIp(ip) === dialed) === true;
+}
+
+/** A container on a single-host network has no identity on other nodes, which see the address of its node. */
+function isMasqueraded({ cluster }: CheckContext, client: Party, server: Party): boolean {
+  if (client.kind !== "workload" || server.kind !== "workload") return false;
+  const { node, network } = client.workload;
+  return node !== server.workload.node && !cluster.overlays.some(({ name }) => name === network);
 }
 
 function toEndpoint(party: Party, address: string): Endpoint {
