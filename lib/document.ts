@@ -98,9 +98,9 @@ export function parseFileContent(content: Uint8Array | string, path: string, syn
  * rejected, because YAML would read them as strings.
  */
 function readYaml<T>(text: string, parse: (text: string) => T): T {
-  const looksLikeJson = /^\s*[[{]\s*["/{]/.test(text) && tryJson(text) === undefined;
+  const looksLikeJson = /^\s*(?:[[{]\s*["/{]|\/[/*])/.test(text) && tryJson(text) === undefined;
   const withoutStrings = looksLikeJson ? text.replace(/"(?:[^"\\]|\\.)*"/g, '""') : "";
-  if (/[\s,[{]\/[/*]/.test(withoutStrings)) throw loadJson().jsonSyntaxError(text);
+  if (/(?:^|[\s,[{])\/[/*]/.test(withoutStrings)) throw loadJson().jsonSyntaxError(text);
   try {
     return parse(text);
   } catch (error) {

@@ -104,6 +104,7 @@ describe("reading policy files", () => {
     ["name: Shop DB", 1, "not a valid name"],
     ["apiVersion: networking.k8s.io/v1\nkind: NetworkPolicy\nspec: {}", 1, "Kubernetes"],
     ['{\n  "name": "db"\n  "tasks": {}\n}', 2, "missing comma"],
+    ['// shop\n{"name": "db"}', 1, "does not allow comments"],
     ["# nothing\n", 1, "no policy"],
     [`${HEAD}egress: [${"{},".repeat(257)}]`, 3, "more than 256"],
     [`${HEAD}egress: &a [*a]`, 3, "found a list"],
