@@ -26,7 +26,7 @@ const BULK = [
   /^(?:maintainer|build-date|vcs-ref|vcs-type)$/,
 ];
 const CREDENTIAL_KEY =
-  /passw(?:or)?d|passphrase|secret|token|credential|authorization|(?:api|access|private)key|[._-](?:key|auth|pass|pwd)$/i;
+  /pass(?:word|wd|phrase)|secret|token|credential|authorization|(?:api|access|private)key|[._-](?:key|auth|pass|pwd)$/i;
 /** A user and password before a host, a JSON web token, and the prefixes of common access keys. */
 const CREDENTIAL_VALUE = /:[^/@]+@|^eyJ[\w-]+\.|^(?:AKIA[A-Z\d]{16}$|gh[opsu]_\w{30}|glpat-|xox[abp]-|sk_live_)/;
 

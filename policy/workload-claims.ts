@@ -156,7 +156,7 @@ export function listPodClaims(pod: string, claims: Iterable<Claim>): Claim[] {
   return [...claims].filter((claim) => claim.pod === pod).sort(compareIds);
 }
 
-/** Gives a pod the labels, groups and ports of all its tasks. If their labels differ, the first task's value is used. */
+/** Gives a pod the labels, groups and ports of all its tasks. In a conflict, the first task's label is used. */
 export function mergePod(first: IndexedWorkload, claims: readonly Claim[]): IndexedWorkload {
   const tasks = claims.map(({ workload }) => workload);
   return {

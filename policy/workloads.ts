@@ -78,7 +78,7 @@ export class WorkloadIndex extends AddressHolders {
     this.#settle();
   }
 
-  /** True once a missing workload can be assumed not to exist. Never reverts. Subscribers are notified of the change. */
+  /** True once a missing workload can be assumed not to exist. Never reverts. Subscribers are notified. */
   get isComplete(): boolean {
     return this.#isComplete;
   }

@@ -5,7 +5,8 @@ import { type NftTimedElement, readTimedElements } from "./elements.ts";
 
 /**
  * Reads a set that traffic updates. Returns undefined if the set is missing. The system calls run on another thread,
- * so the event loop only decodes one datagram at a time. If the set grows meanwhile, elements can be missing or repeated.
+ * so the event loop only decodes one datagram at a time. If the set grows meanwhile, elements can be missing or
+ * repeated.
  */
 export async function readTimedSet(family: string, table: string, set: string): Promise<NftTimedElement[] | undefined> {
   const socket = Netlink.open(NETLINK_NETFILTER);

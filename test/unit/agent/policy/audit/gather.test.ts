@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { answerDenials, gatherDenials } from "../../../../agent/policy/audit/gather.ts";
-import type { NodeEnforcement } from "../../../../api/policies.ts";
-import { NoResponseError, type Rpc } from "../../../../cluster/rpc/rpc.ts";
-import type { Denial, DenialFilter } from "../../../../policy/denials/denial.ts";
-import { DenialLog, MAX_DENIALS } from "../../../../policy/denials/log.ts";
-import { denial, party } from "../../../support/denials.ts";
+import { answerDenials, gatherDenials } from "../../../../../agent/policy/audit/gather.ts";
+import type { NodeEnforcement } from "../../../../../api/policies.ts";
+import { NoResponseError, type Rpc } from "../../../../../cluster/rpc/rpc.ts";
+import type { Denial, DenialFilter } from "../../../../../policy/denials/denial.ts";
+import { DenialLog, MAX_DENIALS } from "../../../../../policy/denials/log.ts";
+import { denial, party } from "../../../../support/denials.ts";
 
 const NOW = 10_000;
 

@@ -1,15 +1,15 @@
 import { expect } from "chai";
 import fc from "fast-check";
 import { parse } from "yaml";
-import { parsePrefix } from "../../../lib/address.ts";
-import { type Denial, decideDenial, type Party } from "../../../policy/denials/denial.ts";
-import { parsePolicy } from "../../../policy/document.ts";
-import { formatPolicy, toDocument } from "../../../policy/format.ts";
-import type { Policy } from "../../../policy/model.ts";
-import { suggestPolicies } from "../../../policy/suggest/suggest.ts";
-import { runTests } from "../../../policy/tests.ts";
-import { denial, party } from "../../support/denials.ts";
-import { SEED } from "../../support/seed.ts";
+import { parsePrefix } from "../../../../lib/address.ts";
+import { type Denial, decideDenial, type Party } from "../../../../policy/denials/denial.ts";
+import { parsePolicy } from "../../../../policy/document.ts";
+import { formatPolicy, toDocument } from "../../../../policy/format.ts";
+import type { Policy } from "../../../../policy/model.ts";
+import { suggestPolicies } from "../../../../policy/suggest/suggest.ts";
+import { runTests } from "../../../../policy/tests.ts";
+import { denial, party } from "../../../support/denials.ts";
+import { SEED } from "../../../support/seed.ts";
 
 const topology = {
   networks: [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }],
