@@ -124,12 +124,14 @@ export class PolicyTraffic {
         senders.server = (reply) => void socket.send(reply, peer.port, peer.address);
         receive(text);
       });
-      const options: Bun.udp.ConnectSocketOptions<"buffer"> = {
-        hostname: wildcardFor(via.address),
-        connect: { hostname: via.address, port: via.port },
-        socket: { data: (_: unknown, data: Buffer) => receive(data), error() {} },
-      };
-      const client = await from.kernel.enter((): Promise<Bun.udp.ConnectedSocket<"buffer">> => Bun.udpSocket(options));
+      const socket = { data: (_: unknown, data: Buffer) => receive(data), error() {} };
+      const client = await from.kernel.enter(() =>
+        Bun.udpSocket({
+          hostname: wildcardFor(via.address),
+          connect: { hostname: via.address, port: via.port },
+          socket,
+        }),
+      );
       this.#closers.push(() => client.close());
       senders.client = (text) => void client.send(text);
     }
