@@ -10,7 +10,7 @@ import { listPoliciesForTests } from "./tests.ts";
 
 const MAX_NAMES_SHOWN = 5;
 /** The number of different running tasks per end with which a test is repeated. */
-const MAX_TESTED_WORKLOADS = 8;
+const MAX_TESTED_WORKLOADS = 4;
 
 /** A valid part of a policy that probably does not do what its author expects. */
 export interface PolicyWarning {
@@ -26,35 +26,68 @@ export interface RunningTasks {
   readonly overlays: ReadonlySet<string>;
 }
 
+/** The running tasks, prepared for many lookups. */
+interface TaskFinder extends Omit<RunningTasks, "workloads"> {
+  select(selector: Selector): readonly Workload[];
+}
+
 /**
  * Reviews the policies in `reviewed`, which are part of `all`. Without `running`, only the documents are examined.
- * Yields after each step; see `runSliced`.
+ * Warnings must not delay a change indefinitely, so the review ends once `isLate` returns true. Yields after each step;
+ * see `runSliced`.
  */
 export function* findWarnings(
   reviewed: readonly Policy[],
   all: readonly Policy[],
   running?: RunningTasks,
+  isLate = (): boolean => false,
 ): Generator<void, PolicyWarning[]> {
   const warnings: PolicyWarning[] = [];
-  const tasks = running && { ...running, workloads: withoutReplicas(running.workloads) };
+  const tasks = running && createTaskFinder(running);
   const inForce = listPoliciesForTests(all);
   for (const policy of reviewed) {
     const warn = (path: Path, message: string | undefined): void => {
       if (message !== undefined) warnings.push({ policy: policy.name, path, message });
     };
-    for (const message of tasks === undefined ? [] : reviewSubject(policy.tasks, tasks)) warn(["tasks"], message);
-    for (const { path, selector } of listPeerSelectors(policy)) {
-      yield;
-      warn(path, reviewLabels(selector));
-      warn(path, tasks && reviewPeer(selector, tasks));
+    if (isLate()) {
+      warn(["name"], "the time for warnings ran out, so this policy and the following ones were not reviewed");
+      break;
     }
-    for (const { path, message } of tasks === undefined ? [] : reviewPortNames(policy, tasks)) warn(path, message);
-    for (const [index, test] of policy.tests.entries()) {
-      warn(["tests", index], tasks && (yield* reviewTest(inForce[policy.mode], policy, test, tasks.workloads)));
-    }
+    for (const { path, selector } of listPeerSelectors(policy)) warn(path, reviewLabels(selector));
+    if (tasks !== undefined) yield* compareWithTasks(inForce[policy.mode], policy, tasks, warn);
     yield;
   }
   return warnings;
+}
+
+function* compareWithTasks(
+  policies: readonly Policy[],
+  policy: Policy,
+  tasks: TaskFinder,
+  warn: (path: Path, message: string | undefined) => void,
+): Generator<void> {
+  for (const message of reviewSubject(policy.tasks, tasks)) warn(["tasks"], message);
+  for (const { path, selector } of listPeerSelectors(policy)) {
+    yield;
+    warn(path, reviewPeer(selector, tasks));
+  }
+  for (const { path, message } of reviewPortNames(policy, tasks)) warn(path, message);
+  for (const [index, test] of policy.tests.entries()) {
+    warn(["tests", index], yield* reviewTest(policies, policy, test, tasks));
+  }
+}
+
+/** Most selectors name a task or a framework, so they need not examine all tasks. */
+function createTaskFinder({ workloads: all, ...rest }: RunningTasks): TaskFinder {
+  const workloads = withoutReplicas(all);
+  const [byName, byFramework] = (["name", "framework"] as const).map((key) => {
+    const groups = Map.groupBy(workloads, (workload) => workload[key]);
+    return ({ [key]: match }: Selector) =>
+      match === undefined || match.negated ? undefined : match.values.flatMap((value) => groups.get(value) ?? []);
+  });
+  const select = (selector: Selector): Workload[] =>
+    (byName?.(selector) ?? byFramework?.(selector) ?? workloads).filter((workload) => selects(selector, workload));
+  return { ...rest, select };
 }
 
 /** Keeps one of the workloads that no selector or port name can distinguish. */
@@ -74,8 +107,8 @@ function listPeerSelectors(policy: Policy): { path: Path; selector: Selector }[]
   );
 }
 
-function* reviewSubject(selector: Selector, { workloads, hostMode, overlays }: RunningTasks): Generator<string> {
-  const selected = workloads.filter((workload) => selects(selector, workload));
+function* reviewSubject(selector: Selector, { select, hostMode, overlays }: TaskFinder): Generator<string> {
+  const selected = select(selector);
   const onHost = hostMode.filter((task) => selects(selector, task));
   const offOverlay = selected.filter(({ network }) => !overlays.has(network ?? ""));
   if (selected.length + onHost.length === 0) yield `${formatSelector(selector)} matches no running task`;
@@ -83,8 +116,8 @@ function* reviewSubject(selector: Selector, { workloads, hostMode, overlays }: R
   if (offOverlay.length > 0) yield `the policy has no effect outside overlay networks: ${listNames(offOverlay)}`;
 }
 
-function reviewPortNames({ tasks, ingress = [] }: Policy, { workloads }: RunningTasks) {
-  const servers = workloads.filter((workload) => selects(tasks, workload));
+function reviewPortNames({ tasks, ingress = [] }: Policy, { select }: TaskFinder) {
+  const servers = select(tasks);
   return ingress.flatMap(({ ports = [] }, rule) =>
     ports.flatMap((port, index) => {
       if (port.kind !== "name" || servers.length === 0) return [];
@@ -103,13 +136,13 @@ function reviewLabels(selector: Selector): string | undefined {
   return `any task can give itself the labels in ${formatSelector(selector)}; add "framework" or "network" to this peer`;
 }
 
-function reviewPeer(selector: Selector, { workloads, hostMode }: RunningTasks): string | undefined {
+function reviewPeer(selector: Selector, { select, hostMode }: TaskFinder): string | undefined {
   const isEveryTask = Object.keys(selector).length === 0;
   const onHost = isEveryTask ? [] : hostMode.filter((task) => selects(selector, task));
   if (onHost.length > 0) {
     return `tasks in host mode count as their node, so only the peer "nodes" matches them: ${listNames(onHost)}`;
   }
-  if (isEveryTask || workloads.some((workload) => selects(selector, workload))) return undefined;
+  if (isEveryTask || select(selector).length > 0) return undefined;
   return `${formatSelector(selector)} matches no running task`;
 }
 
@@ -118,26 +151,28 @@ function* reviewTest(
   policies: readonly Policy[],
   owner: Policy,
   test: PolicyTest,
-  workloads: readonly Workload[],
+  { select }: TaskFinder,
 ): Generator<void, string | undefined> {
   const [clients = [], servers = []] = [test.from, test.to].map((end): Endpoint[] => {
     if (end?.kind === "address") return [{ kind: "external", address: end.address }];
     if (end?.kind === "nodes") return [];
-    return workloads
-      .filter((workload) => selects(end?.selector ?? owner.tasks, workload))
+    return select(end?.selector ?? owner.tasks)
       .slice(0, MAX_TESTED_WORKLOADS)
       .map((workload) => ({ kind: "workload", workload, address: workload.addresses[0] ?? "" }));
   });
+  if (clients.length === 0 || servers.length === 0) return undefined;
   const probed = readProbedPort(test.port, []);
+  const ends = [...clients, ...servers].flatMap((end) => (end.kind === "workload" ? end.workload : []));
+  const relevant = policies.filter(({ tasks }) => ends.some((workload) => selects(tasks, workload)));
   for (const [client, server] of clients.flatMap((from) => servers.map((to) => [from, to] as const))) {
     yield;
     const port = resolvePort(probed, server.kind === "workload" ? server.workload.ports : []);
     if (port === undefined || client.address === server.address) continue;
-    const verdict = evaluate(policies, { client, server, protocol: probed.protocol, port });
+    const verdict = evaluate(relevant, { client, server, protocol: probed.protocol, port });
     if (verdict.allowed === (test.expect === "allowed")) continue;
-    const ends = `${formatEnd(client)} to ${formatEnd(server)}`;
+    const route = `${formatEnd(client)} to ${formatEnd(server)}`;
     const outcome = `${verdict.allowed ? "allowed" : "refused"}: ${explainVerdict(policies, verdict)}`;
-    return `among the running tasks that match this test, the connection from ${ends} is ${outcome}`;
+    return `among the running tasks that match this test, the connection from ${route} is ${outcome}`;
   }
   return undefined;
 }

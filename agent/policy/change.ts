@@ -33,6 +33,7 @@ const TRIED = "change the policies";
 const MAX_NAMES_LOGGED = 20;
 /** A review must end early enough that a change is not stored after its request has timed out. */
 const REVIEW_LIMIT_MS = 20_000;
+const WARNINGS_LIMIT_MS = 3000;
 
 /** Validates, tests and stores a change as a whole. A dry run returns failed tests instead of throwing. */
 export async function changePolicies(context: ChangeContext, request: PolicyRequest): Promise<PolicyChangeBody> {
@@ -80,9 +81,14 @@ export async function reviewPolicies(
   const cluster = source.current()?.cluster;
   const tests = await run(runTests(all, toTopology(cluster, config)));
   const overlays = new Set(cluster?.overlays.map(({ name }) => name));
-  const warnings = await workloads.use((index) =>
-    run(findWarnings(reviewed, all, { workloads: [...index.all()], hostMode: [...index.hostModeTasks()], overlays })),
-  );
+  const warnings = await workloads.use((index) => {
+    const running = { workloads: [...index.all()], hostMode: [...index.hostModeTasks()], overlays };
+    const until = Math.min(deadline, clock.monotonic() + WARNINGS_LIMIT_MS);
+    return runSliced(
+      findWarnings(reviewed, all, running, () => clock.monotonic() > until),
+      clock,
+    );
+  });
   return { tests, warnings };
 }
 

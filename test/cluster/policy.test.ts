@@ -137,6 +137,6 @@ describeLab("the policy commands", function () {
     expect((await lab.run(1, "policy rm closed web-to-db")).stdout).to.include("the cluster has no policies");
     await lab.expectConnection("blog", "db", "allowed");
     expect(await lab.onHost(1, "nft", "list", "tables")).not.to.include("dcos_policy");
-    await lab.agree([1, 2], 2);
+    for (const host of [1, 2]) await lab.prints(host, "status", /^(?!.*network polic)/s);
   });
 });

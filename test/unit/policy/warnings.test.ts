@@ -33,6 +33,16 @@ describe("policy warnings", () => {
     expect(await review({ ingress })).to.deep.equal([]);
   });
 
+  it("say where they stop if the time runs out", async () => {
+    const policies = ["a", "b", "c"].map((name) => parsePolicy({ name, tasks: { name: "db" }, ingress: [] }));
+    let calls = 0;
+    const warnings = await runSliced(
+      findWarnings(policies, policies, RUNNING, () => calls++ > 0),
+      fakeClock(),
+    );
+    expect(warnings.map(({ policy }) => policy)).to.deep.equal(["b"]);
+  });
+
   for (const [title, fields, expected] of [
     ["a subject without tasks", { tasks: { name: "dbb" } }, "tasks: { name: dbb } matches no running task"],
     ["a peer without tasks", { egress: [{ to: [{ name: "x" }] }] }, "egress[0].to[0]: { name: x } matches no"],
