@@ -98,7 +98,7 @@ function attach(
   const allocatesAfterLink = config.ipam !== undefined && isExternalIpam(config.ipam.type);
   const earlyAllocation = allocatesAfterLink ? undefined : allocate();
   const bridge = ensureBridge(kernel, config);
-  if (config.guard !== undefined) loadRare().ensureBridgeNetfilter(kernel, config.guard, config.bridge);
+  if (config.guard !== undefined) loadRare().ensureBridgeOptions(kernel, config.guard, config.bridge);
   if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());

@@ -2,7 +2,7 @@
  * Code that a basic bridge ADD or DEL does not need, bundled as one lazily loaded chunk. Loading costs about 1 µs per
  * function and 50 µs per chunk.
  */
-export { ensureBridgeNetfilter } from "../firewall/guard.ts";
+export { ensureBridgeOptions } from "../firewall/guard.ts";
 export { removeLegacyMasquerade } from "../firewall/legacy-rules.ts";
 export { collectGarbage } from "../ipam/gc.ts";
 export { computeUsage } from "../ipam/usage.ts";

@@ -1,5 +1,5 @@
 import type { ConfigObject } from "../cni/config.ts";
-import { ensureBridgeNetfilter } from "../firewall/guard.ts";
+import { ensureBridgeOptions } from "../firewall/guard.ts";
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
@@ -241,7 +241,7 @@ export class NetworkDriver {
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, buildFirewallSpec(network, joined, overlay));
-    if (overlay.guard !== undefined) ensureBridgeNetfilter(kernel, overlay.guard, network.bridge);
+    if (overlay.guard !== undefined) ensureBridgeOptions(kernel, overlay.guard, network.bridge);
     await sandboxes.joined(network, joined);
     return {
       InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },

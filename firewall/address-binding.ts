@@ -3,7 +3,6 @@ import { formatIp, type Ip } from "../lib/address.ts";
 import type { FirewallChain, FirewallElement, FirewallEntry, FirewallTable } from "./commands.ts";
 import { digest, type Owner } from "./owner.ts";
 
-const FOREIGN_MAC = "iifname . ether saddr != @macs drop";
 /** The target address of a neighbor advertisement (RFC 4861 section 4.4). nft 1.0.6 has no name for this field. */
 const TARGET = "@th,64,128";
 
@@ -29,7 +28,7 @@ export const ADDRESS_BINDING: FirewallTable = {
     {
       name: "from_port",
       rules: [
-        FOREIGN_MAC,
+        "iifname . ether saddr != @macs drop",
         // `ether type` shows a VLAN tag, whereas the matches below would look behind it.
         "ether type != { ip, ip6, arp } drop",
         "iifname . ip saddr @sources4 accept",
@@ -42,12 +41,6 @@ export const ADDRESS_BINDING: FirewallTable = {
       name: "prerouting",
       hook: "type filter hook prerouting priority -300;",
       rules: ["iifname @bound_ports goto from_port"],
-    },
-    {
-      // Frames for 01:80:c2:00:00:0x skip the prerouting hook, but the bridge still learns their source address.
-      name: "input",
-      hook: "type filter hook input priority -300;",
-      rules: [`iifname @bound_ports ${FOREIGN_MAC}`],
     },
   ],
   describe: ({ key: [port] }) => `the address binding of bridge port ${port}`,

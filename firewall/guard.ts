@@ -1,4 +1,4 @@
-import type { Kernel } from "../kernel/kernel.ts";
+import type { Kernel, Link, Operation } from "../kernel/kernel.ts";
 import { NetError } from "../lib/error.ts";
 import { type NetworkGuard, READY_SET } from "../lib/network-guard.ts";
 
@@ -21,8 +21,30 @@ export function missingTableError(network: string, table: string): NetError {
   });
 }
 
-/** A bridge that a plugin or Docker has just created lacks this option until the agent's next pass. */
-export function ensureBridgeNetfilter(kernel: Kernel, { bridgeNetfilter }: NetworkGuard, bridge: string): void {
-  if (bridgeNetfilter !== true || kernel.link(bridge)?.bridge?.callsNetfilter === true) return;
-  kernel.apply([{ do: "link.set", dev: bridge, set: { callsNetfilter: true } }]);
+/**
+ * Returns the change, if any, that gives a bridge the options of its guard. LLDP frames pass no firewall hook, so an
+ * address binding alone would not keep the bridge from learning a forged MAC address.
+ */
+export function planBridgeOptions({ name, bridge }: Link, guard: NetworkGuard | undefined): Operation[] {
+  const wanted = {
+    callsNetfilter: guard?.bridgeNetfilter === true,
+    noLinkLocalLearning: guard?.bindAddresses === true,
+  };
+  const { callsNetfilter = false, noLinkLocalLearning = false } = bridge ?? wanted;
+  if (callsNetfilter === wanted.callsNetfilter && noLinkLocalLearning === wanted.noLinkLocalLearning) return [];
+  return [{ do: "link.set", dev: name, set: { bridge: wanted } }];
+}
+
+/** A bridge that a plugin or the Docker driver has just created would lack its options until the agent's next pass. */
+export function ensureBridgeOptions(
+  kernel: Kernel,
+  { bindAddresses, bridgeNetfilter }: NetworkGuard,
+  name: string,
+): void {
+  // A runtime's cached configuration may be outdated, so only the agent disables an option.
+  const bridge = {
+    ...(bridgeNetfilter && { callsNetfilter: true }),
+    ...(bindAddresses && { noLinkLocalLearning: true }),
+  };
+  if (bindAddresses || bridgeNetfilter) kernel.apply([{ do: "link.set", dev: name, set: { bridge } }]);
 }

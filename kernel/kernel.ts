@@ -76,11 +76,9 @@ export interface Link {
     | undefined;
   /**
    * Set for bridges. `active` means that a port is operational (IF_OPER_UP). A new bridge is `running` even without
-   * ports. For `callsNetfilter`, see {@link LinkChanges}.
+   * ports. The {@link BridgeOptions} are present only if they are enabled.
    */
-  readonly bridge:
-    | { readonly vlanFiltering: boolean; readonly active: boolean; readonly callsNetfilter?: true }
-    | undefined;
+  readonly bridge: ({ readonly vlanFiltering: boolean; readonly active: boolean } & BridgeOptions) | undefined;
   readonly bridgePort:
     | { readonly hairpin: boolean; readonly isolated: boolean; readonly forwarding: boolean }
     | undefined;
@@ -102,8 +100,14 @@ export interface LinkChanges {
    * set, even to the same value.
    */
   readonly arpNotify?: boolean;
+  readonly bridge?: BridgeOptions;
+}
+
+export interface BridgeOptions {
   /** Passes a bridge's IPv4 and IPv6 frames through the IP firewall, regardless of the sysctls. Needs br_netfilter. */
   readonly callsNetfilter?: boolean;
+  /** Learns no MAC addresses from frames for 01:80:c2:00:00:0x (no_linklocal_learn, Linux 5.0). */
+  readonly noLinkLocalLearning?: boolean;
 }
 
 /** Settings of a bridge port. */

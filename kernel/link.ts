@@ -2,7 +2,17 @@ import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { fromCString } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network, readU32 } from "./attribute.ts";
-import type { Link, LinkChanges, LinkSpec, Mac, Netns, PortChanges, VethSpec, VxlanSpec } from "./kernel.ts";
+import type {
+  BridgeOptions,
+  Link,
+  LinkChanges,
+  LinkSpec,
+  Mac,
+  Netns,
+  PortChanges,
+  VethSpec,
+  VxlanSpec,
+} from "./kernel.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h, linux/if.h, linux/if_link.h and linux/veth.h. */
@@ -34,6 +44,8 @@ const IFLA_INFO_SLAVE_DATA = 5;
 const IFLA_BR_VLAN_FILTERING = 7;
 const IFLA_BR_NF_CALL_IPTABLES = 36;
 const IFLA_BR_NF_CALL_IP6TABLES = 37;
+const IFLA_BR_MULTI_BOOLOPT = 46;
+const NO_LINK_LOCAL_LEARNING = 0x1;
 const NF_CALL_ATTRIBUTES = [IFLA_BR_NF_CALL_IPTABLES, IFLA_BR_NF_CALL_IP6TABLES];
 const IFLA_BRPORT_STATE = 1;
 const IFLA_BRPORT_MODE = 4;
@@ -120,15 +132,20 @@ export function encodeLinkSet(index: number, changes: LinkChanges, master: numbe
   if (changes.alias !== undefined) writer.attribute(IFLA_IFALIAS, encodeAlias(changes.alias));
   if (changes.arpNotify !== undefined) writeInetSetting(writer, IPV4_DEVCONF_ARP_NOTIFY, changes.arpNotify ? 1 : 0);
   if (changes.netns !== undefined) writer.attributeU32(IFLA_NET_NS_FD, descriptorOf(changes.netns));
-  if (changes.callsNetfilter !== undefined) writeNetfilterCalls(writer, changes.callsNetfilter);
+  if (changes.bridge !== undefined) writeBridgeOptions(writer, changes.bridge);
   return writer.finish();
 }
 
-function writeNetfilterCalls(writer: MessageWriter, isEnabled: boolean): void {
+function writeBridgeOptions(writer: MessageWriter, { callsNetfilter, noLinkLocalLearning }: BridgeOptions): void {
   writer.nest(IFLA_LINKINFO, (info) => {
     info.attributeText(IFLA_INFO_KIND, "bridge");
     info.nest(IFLA_INFO_DATA, (data) => {
-      for (const type of NF_CALL_ATTRIBUTES) data.attributeU8(type, isEnabled ? 1 : 0);
+      if (callsNetfilter !== undefined)
+        for (const type of NF_CALL_ATTRIBUTES) data.attributeU8(type, Number(callsNetfilter));
+      if (noLinkLocalLearning === undefined) return;
+      // struct br_boolopt_multi: the values and their mask.
+      const option = Uint32Array.of(noLinkLocalLearning ? NO_LINK_LOCAL_LEARNING : 0, NO_LINK_LOCAL_LEARNING);
+      data.attribute(IFLA_BR_MULTI_BOOLOPT, new Uint8Array(option.buffer));
     });
   });
 }
@@ -199,7 +216,7 @@ const LINK_ATTRIBUTES = [
   IFLA_IFALIAS,
 ];
 const INFO_ATTRIBUTES = [IFLA_INFO_KIND, IFLA_INFO_DATA, IFLA_INFO_SLAVE_KIND, IFLA_INFO_SLAVE_DATA];
-const BRIDGE_ATTRIBUTES = [IFLA_BR_VLAN_FILTERING, ...NF_CALL_ATTRIBUTES];
+const BRIDGE_ATTRIBUTES = [IFLA_BR_VLAN_FILTERING, IFLA_BR_MULTI_BOOLOPT, ...NF_CALL_ATTRIBUTES];
 const PORT_ATTRIBUTES = [IFLA_BRPORT_MODE, IFLA_BRPORT_ISOLATED, IFLA_BRPORT_STATE];
 
 /** Decodes an RTM_NEWLINK message. */
@@ -234,10 +251,12 @@ export function decodeLink({ payload }: Message): Link {
 
 function decodeBridge(data: Attributes, operState: number): NonNullable<Link["bridge"]> {
   const isSet = (type: number) => optionalNumber(data.get(type), readU8) === 1;
+  const options = optionalNumber(data.get(IFLA_BR_MULTI_BOOLOPT), readU32) ?? 0;
   return {
     vlanFiltering: isSet(IFLA_BR_VLAN_FILTERING),
     active: operState === IF_OPER_UP,
     ...(NF_CALL_ATTRIBUTES.every(isSet) && { callsNetfilter: true }),
+    ...((options & NO_LINK_LOCAL_LEARNING) !== 0 && { noLinkLocalLearning: true }),
   };
 }
 

@@ -2,6 +2,7 @@ import { isAttachmentIdle } from "../../cni/attachment-lock.ts";
 import { attachmentNumber } from "../../cni/container-link.ts";
 import { ADDRESS_BINDING, buildBindingEntry } from "../../firewall/address-binding.ts";
 import { addFirewall, removeFirewallWhere } from "../../firewall/firewall.ts";
+import { planBridgeOptions } from "../../firewall/guard.ts";
 import type { Owner } from "../../firewall/owner.ts";
 import { NetworkDirectory } from "../../ipam/directory.ts";
 import { leasesForInterface } from "../../ipam/lease.ts";
@@ -34,15 +35,15 @@ export class PortGuard {
 
   /** `guards` is indexed by overlay name. Failures are reported and retried. */
   reconcile(guards: ReadonlyMap<string, NetworkGuard>): void {
-    const { kernel, retries } = this.#dependencies;
-    const [bound, filtered] = [listBridges(guards, "bindAddresses"), listBridges(guards, "bridgeNetfilter")];
-    const isUnused = bound.size + filtered.size === 0;
+    const { retries } = this.#dependencies;
+    const byBridge = indexByBridge(guards);
+    const isUnused = byBridge.size === 0;
     // A runtime with a cached configuration can still add a binding.
     if (isUnused && this.#isIdle && this.#readBindings().size === 0) return;
     this.#isIdle = false;
     void retries.attempt("guard the bridge ports of containers", () => {
-      this.#reconcileBindings(bound);
-      this.#reconcileBridges(kernel.links(), filtered);
+      this.#reconcileBridges(byBridge);
+      this.#reconcileBindings(new Set(byBridge.keys().filter((name) => byBridge.get(name)?.bindAddresses)));
       this.#isIdle = isUnused;
     });
   }
@@ -103,18 +104,14 @@ export class PortGuard {
     return true;
   }
 
-  #reconcileBridges(links: readonly Link[], filtered: ReadonlySet<string>): void {
+  #reconcileBridges(guards: ReadonlyMap<string, NetworkGuard>): void {
     const { kernel, retries } = this.#dependencies;
-    const outdated = links.filter(({ name, bridge, alias = "" }) => {
-      if (bridge === undefined) return false;
-      return filtered.has(name) ? !bridge.callsNetfilter : bridge.callsNetfilter && OVERLAY_BRIDGE_ALIAS.test(alias);
-    });
-    kernel.apply(
-      outdated.map(({ name }) => ({ do: "link.set", dev: name, set: { callsNetfilter: filtered.has(name) } })),
-    );
+    const bridges = kernel.links().filter(({ alias = "" }) => OVERLAY_BRIDGE_ALIAS.test(alias));
+    kernel.apply(bridges.flatMap((link) => planBridgeOptions(link, guards.get(link.name))));
+    const isFiltering = guards.values().some(({ bridgeNetfilter }) => bridgeNetfilter);
     retries.note(
       "filter traffic within bridges",
-      filtered.size > 0 && kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) === undefined
+      isFiltering && kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) === undefined
         ? "the kernel module br_netfilter is not loaded: run `modprobe br_netfilter` and list it in /etc/modules-load.d"
         : undefined,
       "traffic between containers on the same bridge is not filtered",
@@ -122,9 +119,14 @@ export class PortGuard {
   }
 }
 
-function listBridges(guards: ReadonlyMap<string, NetworkGuard>, key: "bindAddresses" | "bridgeNetfilter"): Set<string> {
-  const names = [...guards].flatMap(([name, guard]) => (guard[key] === true ? name : []));
-  return new Set(names.flatMap((name) => [bridgeName("m", name), bridgeName("d", name)]));
+/** Returns the guards that affect bridges, by bridge name. */
+function indexByBridge(guards: ReadonlyMap<string, NetworkGuard>): Map<string, NetworkGuard> {
+  const byBridge = new Map<string, NetworkGuard>();
+  for (const [name, guard] of guards) {
+    if (!guard.bindAddresses && !guard.bridgeNetfilter) continue;
+    byBridge.set(bridgeName("m", name), guard).set(bridgeName("d", name), guard);
+  }
+  return byBridge;
 }
 
 /** Parses the alias that the CNI plugin gives a host-side veth. */

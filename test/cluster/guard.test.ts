@@ -1,0 +1,165 @@
+import { expect } from "chai";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { hasProtectedTables } from "../support/kernel-release.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { skipBecause } from "../support/needs-root.ts";
+import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const OVERLAYS = [
+  "open=10.90.0.0/16,fd00:90::/64",
+  "red=10.91.0.0/16,fd00:91::/64,isolated",
+  "blue=10.92.0.0/16,isolated",
+];
+/** The kernel state that a reboot removes, as far as isolation depends on it. */
+const LOSE_KERNEL_STATE = "nft flush ruleset; for link in vtep1024 m-open m-red m-blue; do ip link delete $link; done";
+
+describeLab("the guards of isolated networks", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = new ClusterLab();
+  const { labs } = lab;
+  const addresses = new Map<string, readonly string[]>();
+  const itAtFullLevel = IS_FULL ? it : () => {};
+
+  const shell = (host: number, script: string) => lab.onHost(host, "sh", "-ec", script);
+  const runArguments = (name: string, overlay: string, host = 1) =>
+    `lab run --node ${host} --name ${name} --overlay ${overlay} -- sleep 1d`.split(" ");
+  const address = (name: string, index = 0) => addresses.get(name)?.[index] ?? "no address";
+  const bindings = () => shell(1, "nft list table bridge dcos_bind 2>/dev/null || true");
+
+  async function run(name: string, overlay: string, host = 1): Promise<void> {
+    await labs.ok(...runArguments(name, overlay, host));
+    for (const each of (await lab.status()).containers) addresses.set(each.name, each.addresses);
+  }
+
+  async function reaches(from: string, target: string, ...options: string[]): Promise<boolean> {
+    const ping = ["ping", "-c", "1", "-W", String(PROBE_SECONDS), ...options, target];
+    return (await labs.run("lab", "exec", "--name", from, "--", ...ping)).status === 0;
+  }
+
+  const expectReach = (from: string, target: string, ...options: string[]) =>
+    retry(async () => expect(await reaches(from, target, ...options), `${from} to ${target}`).to.equal(true));
+
+  async function expectIsolation(): Promise<void> {
+    await expectReach("web", address("db"));
+    expect(await reaches("other", address("db")), "from another isolated overlay").to.equal(false);
+  }
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up("--nodes", "2", ...OVERLAYS.flatMap((overlay) => ["--overlay", overlay]));
+    await Promise.all([run("db", "red"), run("web", "red"), run("far", "red", 2), run("other", "blue")]);
+  });
+  printsLogsOfFailures(() => labs.logs());
+  after(() => labs.clear());
+
+  it("keeps a container from using or attracting its neighbor's addresses", async () => {
+    await run("thief", "red");
+    const [v4, v6] = [address("web"), address("web", 1)];
+    await lab.inContainer(
+      "thief",
+      "sh",
+      "-ec",
+      `ip address add ${v4}/25 dev eth0; ip address add ${v6}/81 dev eth0 nodad`,
+    );
+    const stolen = [reaches("thief", address("db"), "-I", v4), reaches("thief", address("db", 1), "-I", v6)];
+    expect(await Promise.all(stolen)).to.deep.equal([false, false]);
+    await Promise.all([v4, v6].flatMap((target) => [expectReach("db", target), expectReach("far", target)]));
+    const mac = /link\/ether (\S+)/.exec(await lab.inContainer("web", "ip", "link", "show", "eth0"))?.[1];
+    const neighbors = await lab.inContainer("db", "ip", "neighbor");
+    for (const target of [v4, v6]) expect(neighbors).to.include(`${target} dev eth0 lladdr ${mac}`);
+    expect(await bindings()).to.include(address("thief"));
+    await labs.ok("lab", "stop", "--name", "thief");
+    expect(await bindings()).not.to.include(address("thief"));
+  });
+
+  it("stays isolated through a flush, and restores the bindings", async function () {
+    if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
+    await lab.signal(1, "SIGSTOP");
+    try {
+      const tables = await shell(1, "nft flush ruleset; nft list tables");
+      expect(tables).to.include("dcos_overlay").and.include("dcos_tunnel");
+      await expectIsolation();
+    } finally {
+      await lab.signal(1, "SIGCONT");
+    }
+    await retry(async () =>
+      expect(await bindings())
+        .to.include(address("web"))
+        .and.include(address("web", 1)),
+    );
+  });
+
+  itAtFullLevel("follows a member that sends from another address, and names an unknown source", async () => {
+    await shell(1, "ip route add 10.78.0.0/16 dev eth0");
+    await shell(2, "ip address add 10.78.0.2/32 dev eth0; ip route add 10.77.0.1 dev eth0 src 10.78.0.2");
+    await expectReach("far", address("db"));
+    const chain = "add table ip test; add chain ip test out { type filter hook output priority 0 ; }";
+    const rule = "add rule ip test out udp dport 64000 ip saddr set 10.78.0.99";
+    await shell(2, `nft '${chain}; ${rule}'; ip address add 10.78.0.99/32 dev eth0 scope link`);
+    expect(await reaches("far", address("db"))).to.equal(false);
+    const status = async () => (await lab.tryCommand(1, "status")).stdout;
+    await retry(async () => expect(await status()).to.include("no known member: 10.78.0.99"));
+    await lab.command(1, "config", "set", "vxlan_extra_sources", "10.78.0.99/32");
+    await expectReach("far", address("db"));
+    await retry(async () => expect(await status()).not.to.include("no known member"));
+    await shell(2, "nft delete table ip test; ip route delete 10.77.0.1");
+  });
+
+  itAtFullLevel("binds and releases running containers if their network's isolation changes", async () => {
+    await Promise.all([run("early", "open"), run("peer", "open")]);
+    await lab.inContainer("early", "ip", "address", "add", "10.90.0.99/25", "dev", "eth0");
+    await expectReach("early", address("peer"), "-I", "10.90.0.99");
+    await lab.command(1, "network", "update", "open", "--isolated");
+    await retry(async () =>
+      expect(await bindings())
+        .to.include(address("early"))
+        .and.include(address("peer")),
+    );
+    expect(await reaches("early", address("peer"), "-I", "10.90.0.99")).to.equal(false);
+    for (const index of [0, 1]) await expectReach("early", address("peer", index));
+    await lab.command(1, "network", "update", "open", "--no-isolated");
+    await expectReach("early", address("peer"), "-I", "10.90.0.99");
+    expect(await bindings())
+      .to.include(address("db"))
+      .and.not.include("10.90.");
+    for (const name of ["early", "peer"]) await labs.ok("lab", "stop", "--name", name);
+  });
+
+  for (const signal of IS_FULL ? (["SIGKILL", "SIGTERM"] as const) : (["SIGTERM"] as const)) {
+    it(`stays isolated and attaches containers after ${signal}`, async () => {
+      await lab.signal(1, signal);
+      await run(`late-${signal.toLowerCase()}`, "blue");
+      expect(await bindings()).to.include(address(`late-${signal.toLowerCase()}`));
+      await expectIsolation();
+      if (signal === "SIGTERM") return;
+      await lab.start(1);
+      await lab.agree([1, 2], 2);
+    });
+  }
+
+  it("leaves a ruleset that nft can load after a clean stop", async () => {
+    await shell(1, "{ echo flush ruleset; nft list ruleset; } | nft -f -");
+    await expectIsolation();
+  });
+
+  it("delays containers at boot until they are isolated, even if the rest of the cluster is down", async () => {
+    await lab.signal(2, "SIGKILL");
+    await shell(1, LOSE_KERNEL_STATE);
+    const refused = await labs.run(...runArguments("too-early", "red"));
+    expect(refused.status).not.to.equal(0);
+    expect(refused.stderr).to.include("has not installed the network's rules");
+    await run("unaffected", "open");
+    // On a slow machine, the agent can need longer than a container waits.
+    await Promise.all([retry(() => run("waiting", "blue")), lab.start(1)]);
+    expect(await reaches("waiting", address("db"))).to.equal(false);
+    await expectIsolation();
+  });
+
+  itAtFullLevel("leaves no table or route after a crash and cleanup", async () => {
+    await lab.signal(1, "SIGKILL");
+    await lab.command(1, "cleanup", "--force");
+    expect(await shell(1, "nft list tables; ip route show proto 171; ip -6 route show proto 171")).to.equal("");
+  });
+});

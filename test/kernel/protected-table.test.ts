@@ -1,0 +1,121 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { encodeCommands } from "../../kernel/nft/batch.ts";
+import { createProtectedTable, hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
+import { openFake } from "../fake-kernel/kernel.ts";
+import { hasProtectedTables } from "../support/kernel-release.ts";
+import { type Namespace, Namespaces } from "../support/namespaces.ts";
+import { needsRoot, skipBecause } from "../support/needs-root.ts";
+
+const contents = (chain: string) => [`add chain inet t ${chain}`, `add rule inet t ${chain} drop`];
+
+describe("a protected table", () => {
+  let host: Namespace;
+  /** Stands for the agent. Closing it closes the owning socket. */
+  let agent: Kernel;
+  let close = () => {};
+  const open = (isEnabled = true) => createProtectedTable(agent.nftables, "t", () => isEnabled);
+  const shell = (script: string) => host.kernel.enter(() => Bun.spawnSync(["sh", "-ec", script]));
+  const tables = () => shell("nft list tables").stdout.toString().trim();
+  const chains = () => host.kernel.nftables.chains("inet", "t");
+  const restart = () => {
+    agent.close();
+    agent = host.kernel.within(host.netns);
+  };
+
+  beforeEach(function () {
+    needsRoot.call(this);
+    const [machine, directory] = [openLinux(), mkdtempSync(join(tmpdir(), "protected-"))];
+    const namespaces = new Namespaces(machine, directory);
+    host = namespaces.open("host");
+    agent = host.kernel.within(host.netns);
+    close = () => {
+      agent.close();
+      namespaces.close();
+      machine.close();
+      rmSync(directory, { recursive: true });
+    };
+    const table = open();
+    table.replace(contents("first"));
+    if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
+    expect(table.isProtected()).to.equal(true);
+  });
+
+  afterEach(() => close());
+
+  it("survives a flush, and only its owner can change it", () => {
+    expect(shell("nft add table ip other; nft flush ruleset").success).to.equal(true);
+    expect(tables()).to.equal("table inet t");
+    expect(shell("nft flush chain inet t first").stderr.toString()).to.include("Operation not permitted");
+    agent.nftables.run(["add chain inet t direct"]);
+    agent.nftables.run(["add chain inet t parsed { comment parsed ; }"]);
+    expect(chains()).to.deep.equal(["first", "direct", "parsed"]);
+  });
+
+  it("outlives its owner, and the next owner replaces it", () => {
+    restart();
+    expect(chains()).to.deep.equal(["first"]);
+    open().replace(contents("second"));
+    shell("nft flush ruleset");
+    expect([tables(), chains()]).to.deep.equal(["table inet t", ["second"]]);
+  });
+
+  it("keeps its rules if the new ones are invalid", () => {
+    expect(() => open().replace(["add rule inet t missing drop"])).to.throw();
+    expect([tables(), chains()]).to.deep.equal(["table inet t", ["first"]]);
+  });
+
+  it("can be replaced by encoded requests", () => {
+    restart();
+    open().replaceRaw(encodeCommands(contents("raw"), () => undefined) ?? []);
+    shell("nft flush ruleset");
+    expect(chains()).to.deep.equal(["raw"]);
+  });
+
+  it("is a plain table after its release, which earlier releases and saved rulesets can replace", () => {
+    open().release(contents("plain"));
+    restart();
+    expect(shell("{ echo flush ruleset; nft list ruleset; } | nft -f -").stderr.toString()).to.equal("");
+    expect(chains()).to.deep.equal(["plain"]);
+    expect(shell("nft 'add table inet t; delete table inet t'").success).to.equal(true);
+  });
+
+  it("loses its protection if the setting is turned off", () => {
+    open(false).replace(contents("plain"));
+    shell("nft flush ruleset");
+    expect(tables()).to.equal("");
+  });
+
+  it("makes a saved ruleset that contains it fail as a whole", () => {
+    const { stderr } = shell("nft add table ip other; { echo flush ruleset; nft list ruleset; } | nft -f -");
+    expect(stderr.toString()).to.include("Operation not permitted");
+    expect(tables()).to.include("table ip other");
+  });
+
+  it("does not disturb iptables", () => {
+    const script = "iptables-nft -A INPUT -j ACCEPT; iptables-nft-save | iptables-nft-restore; iptables-nft -F";
+    expect(shell(script).exitCode).to.equal(0);
+    expect(chains()).to.deep.equal(["first"]);
+  });
+
+  it("is removed after its owner has crashed, together with a leftover copy", () => {
+    shell("nft add table inet t_next");
+    restart();
+    expect(hasTableOrCopy(host.kernel.nftables, "t")).to.equal(true);
+    removeTable(host.kernel.nftables, "t");
+    expect(tables()).to.equal("");
+  });
+});
+
+describe("a protected table on a kernel without the flags", () => {
+  it("is a plain table", () => {
+    const { nftables } = openFake();
+    const table = createProtectedTable(nftables, "t", () => true);
+    for (const chain of ["first", "second"]) table.replace(contents(chain));
+    expect([table.isProtected(), nftables.chains("inet", "t")]).to.deep.equal([false, ["second"]]);
+  });
+});
