@@ -70,8 +70,8 @@ export function buildNetworkRecord(
       });
     }
     checkBinding(overlay, common.internal, parsed.project);
-    checkClosedBridge(overlay, bridge);
   }
+  checkClosedBridge(overlay, bridge);
   return {
     ...common,
     ...toFlatField(overlay),

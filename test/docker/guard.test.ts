@@ -35,7 +35,7 @@ if (IS_FULL) {
       await node.run("thief", "--network", "dcos", "--cap-add", "NET_ADMIN");
       const [db, db6] = [await node.address("db"), await node.address("db", "dcos", true)];
       const expectBound = () => retry(async () => expect((await bindings()).match(/ \. 9\.0\.0\./g)).to.have.length(2));
-      await node.docker("exec", "thief", "ip", "address", "add", `${SPARE}/25`, "dev", "eth0");
+      await node.docker("exec", "thief", "busybox", "ip", "address", "add", `${SPARE}/25`, "dev", "eth0");
       await retry(async () => expect(await reaches("thief", `-I ${SPARE} ${db}`)).to.equal(true));
       await isolate(true);
       await expectBound();
@@ -49,8 +49,8 @@ if (IS_FULL) {
     });
 
     it("cannot use another bridge, which the rules would not cover", async () => {
-      const options = ["-o", "overlay=closed", "-o", "com.docker.network.bridge.name=other"];
-      const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos", "--ipam-opt", "overlay=closed"];
+      const options = ["-o", "network=closed", "-o", "com.docker.network.bridge.name=other"];
+      const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "null"];
       expect(await node.refusal(...create, ...options, "other")).to.include("must use its own bridge");
     });
 
