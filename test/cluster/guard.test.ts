@@ -109,18 +109,20 @@ describeLab("the guards of isolated networks", function () {
 
   itAtFullLevel("binds and releases running containers if their network's isolation changes", async () => {
     await Promise.all([run("early", "open"), run("peer", "open")]);
-    await lab.inContainer("early", "ip", "address", "add", "10.90.0.99/25", "dev", "eth0");
-    await expectReach("early", address("peer"), "-I", "10.90.0.99");
+    // The nodes register concurrently, so either can have the first subnet.
+    const spare = address("early").replace(/\d+$/, "99");
+    await lab.inContainer("early", "ip", "address", "add", `${spare}/25`, "dev", "eth0");
+    await expectReach("early", address("peer"), "-I", spare);
     await lab.command(1, "network", "update", "open", "--isolated");
     await retry(async () =>
       expect(await bindings())
         .to.include(address("early"))
         .and.include(address("peer")),
     );
-    expect(await reaches("early", address("peer"), "-I", "10.90.0.99")).to.equal(false);
+    expect(await reaches("early", address("peer"), "-I", spare)).to.equal(false);
     for (const index of [0, 1]) await expectReach("early", address("peer", index));
     await lab.command(1, "network", "update", "open", "--no-isolated");
-    await expectReach("early", address("peer"), "-I", "10.90.0.99");
+    await expectReach("early", address("peer"), "-I", spare);
     expect(await bindings())
       .to.include(address("db"))
       .and.not.include("10.90.");
