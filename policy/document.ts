@@ -59,7 +59,9 @@ const SELECTOR_HINTS = {
   ports: '"ports" belongs to the rule; indent it like "from" or "to"',
 };
 const KUBERNETES =
-  'this is a Kubernetes manifest, not a dcos-net policy; write "name" for metadata.name, "tasks: { framework, labels }" for the namespace and podSelector, "addresses" for ipBlock, and ports as tcp/80 (see docs/policy-format.md)';
+  'this is a Kubernetes manifest, not a dcos-net policy; write "name" for metadata.name, ' +
+  '"tasks: { framework, labels }" for the namespace and podSelector, "addresses" for ipBlock, ' +
+  "and ports as tcp/80 (see docs/policy-format.md)";
 
 /** Validates a document and returns the policy in canonical form. Throws a {@link PolicyError}. */
 export function parsePolicy(value: unknown): Policy {

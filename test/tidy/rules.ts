@@ -148,6 +148,8 @@ const START_UP_ENTRY = "bin/dcos-net.ts";
 const STARTUP_DIRECTORIES = new Set(["cni", "firewall", "ipam", "kernel"]);
 
 const RECORDED = "test/golden/released/";
+/** Its matrices mark refused connections with runs of the letter X. */
+const POLICY_CASES = "test/golden/policy-cases/cases.jsonl";
 const MAX_LINES = 600;
 const MAX_COLUMNS = 120;
 
@@ -195,7 +197,10 @@ export const RULES: readonly Rule[] = [
   },
   { name: "every read has a size limit", check: unboundedReaders },
   { name: "no default exports", check: inTypeScript(/^export default\b/m) },
-  { name: "no unfinished-work markers", check: inLines(LEFTOVERS) },
+  {
+    name: "no unfinished-work markers",
+    check: (files) => inLines(LEFTOVERS)(files.filter(({ path }) => path !== POLICY_CASES)),
+  },
   { name: "no exclusive tests", check: inLines(ONLY) },
   ...Object.entries(UNREPEATABLE).map(
     ([name, pattern]): Rule => ({
