@@ -222,7 +222,7 @@ export function dispatch(key: readonly Field[], map: TableSet): Statement {
   return lookup("vmap", key, map, u32(3, REG_VERDICT));
 }
 
-/** Counts the packet in a dynamic set. If the set is full, the rest of the rule is skipped, so no verdict may follow. */
+/** Counts the packet in a dynamic set. A full set ends the rule, so no verdict may follow in the same rule. */
 export function count(key: readonly Field[], set: TableSet): Statement {
   const update = expression("dynset", (data) => {
     data.attributeText(1, set.name);

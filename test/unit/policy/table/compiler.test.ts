@@ -1,14 +1,14 @@
 import { expect } from "chai";
-import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { parsePolicy } from "../../../policy/document.ts";
-import type { Workload } from "../../../policy/model.ts";
-import { type CompilerInput, TableCompiler } from "../../../policy/table/compiler.ts";
-import type { TableChange } from "../../../policy/table/objects.ts";
-import type { NodeAddresses, Site } from "../../../policy/table/site.ts";
-import { byLevel } from "../../support/level.ts";
-import { PolicyGenerator } from "../../support/policy-generator.ts";
-import { seededRandom } from "../../support/random.ts";
-import { SEED } from "../../support/seed.ts";
+import { parseIp, parsePrefix } from "../../../../lib/address.ts";
+import { parsePolicy } from "../../../../policy/document.ts";
+import type { Workload } from "../../../../policy/model.ts";
+import { type CompilerInput, TableCompiler } from "../../../../policy/table/compiler.ts";
+import type { TableChange } from "../../../../policy/table/objects.ts";
+import type { NodeAddresses, Site } from "../../../../policy/table/site.ts";
+import { byLevel } from "../../../support/level.ts";
+import { PolicyGenerator } from "../../../support/policy-generator.ts";
+import { seededRandom } from "../../../support/random.ts";
+import { SEED } from "../../../support/seed.ts";
 
 const SITE: Site = {
   node: "n1",
