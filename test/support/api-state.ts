@@ -1,7 +1,6 @@
 import type { Access } from "../../api/access.ts";
 import { History } from "../../api/history.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
-import { INITIAL_FEATURE_STATE } from "../../api/state.ts";
 import { diagnose } from "../../diagnosis/diagnose.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";
@@ -13,6 +12,7 @@ import type { PendingRetry } from "../../lib/retries.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { drainFact, nodeFact } from "./facts.ts";
 import { observeState, RULES } from "./features.ts";
+import { SAMPLE_POLICY_STATE } from "./policy-state.ts";
 
 /** 2027-01-15T08:00:00Z. */
 export const NOW = 1_800_000_000_000;
@@ -72,7 +72,7 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
-      policy: INITIAL_FEATURE_STATE.policy,
+      policy: () => SAMPLE_POLICY_STATE,
       bindings: () => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({

@@ -122,6 +122,7 @@ describe("the HTTP API on a loopback port", () => {
         .replace("metrics/{name}", "metrics/dns")
         .replace(/^\/status$/, "/status?application=dcos_dns")
         .replace("{name}", "ready.spartan")
+        .replace("policy/check", "policy/check?from=web&to=db&port=tcp/80")
         .replace("query", "query?name=ready.spartan");
       const drain = '{"target": "node", "id": "m1", "drain": true}';
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';
@@ -138,6 +139,7 @@ describe("the HTTP API on a loopback port", () => {
         "/v1/drains": drain,
         "/v1/migration": '{"publishers": "off"}',
         "/v1/pools": web,
+        "/v1/policies": '{"remove": ["db"]}',
         "/v1/settings": '{"action": "unset", "key": "overlay_mtu"}',
         "/v1/networks": '{"action": "create", "name": "red"}',
       };
