@@ -109,14 +109,14 @@ export class TunnelGuard {
   }
 
   /**
-   * Without tenants, the filter is removed. An earlier release would not update it, and would cut off every node that
-   * joins later.
+   * Removes the filter unless a tenant or the operator requires it. After a rollback, an earlier release would not
+   * update the filter, and would cut off every node that joins later.
    */
   async stop(): Promise<void> {
     for (const cancel of this.#cancellations) cancel();
     await this.#loop.stop();
     if (this.#applied === undefined) return;
-    if (!this.#hasTenants) removeTable(this.#dependencies.kernel.nftables, TUNNEL_TABLE);
+    if (!this.#isRequired()) removeTable(this.#dependencies.kernel.nftables, TUNNEL_TABLE);
     else if (this.#table.isProtected()) this.#table.release(this.#applied.key.split("\n").slice(1));
   }
 
@@ -144,10 +144,14 @@ export class TunnelGuard {
     retries.note(OPERATION, undefined);
   }
 
+  #isRequired(): boolean {
+    return this.#hasTenants || this.#dependencies.config.vxlan_filter === "on";
+  }
+
   /** A host without nftables is healthy as long as neither a tenant nor the operator requires the filter. */
   #report(problem: string): void {
-    const { config, retries, log } = this.#dependencies;
-    const isRequired = this.#hasTenants || config.vxlan_filter === "on";
+    const { retries, log } = this.#dependencies;
+    const isRequired = this.#isRequired();
     retries.note(OPERATION, isRequired ? problem : undefined, "hosts outside the cluster can send into its overlays");
     if (!isRequired && this.#loop.status().failuresInARow === 1) log.warn("VXLAN filter unavailable", { problem });
   }

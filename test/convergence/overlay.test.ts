@@ -2,7 +2,7 @@ import { EXECUTABLE } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import { BASE_SETTINGS, type Host, NODES_FILE, PEER, SECRET_FILE, SELF } from "./host.ts";
-import type { Input, Model } from "./model.ts";
+import { type Input, LASTING_FILTER, type Model } from "./model.ts";
 import { readFiles, readNetwork, readNftables } from "./observe.ts";
 import { describeConvergence } from "./suite.ts";
 
@@ -65,7 +65,7 @@ function renderNodesFile({ overlays, index, second, peer, port, vni, overlay_mtu
 
 const staticCluster: Model = {
   name: "overlay in a static cluster",
-  settings: { cni_dir: CNI_DIRS, data_dir: [undefined, "/var/lib/leases"], ...UNPROTECTED },
+  settings: { cni_dir: CNI_DIRS, data_dir: [undefined, "/var/lib/leases"], ...UNPROTECTED, ...LASTING_FILTER },
   resources: {
     overlays: ["on"],
     index: [0, 5],
@@ -147,6 +147,7 @@ const gossipCluster: Model = {
     overlay_network_file: [NETWORK_FILE],
     cni_dir: CNI_DIRS,
     ...UNPROTECTED,
+    ...LASTING_FILTER,
     vxlan_port: [64_000, 4789],
     vxlan_vni: [1024, 7],
     overlay_mtu: [undefined, 1300, 1200],
