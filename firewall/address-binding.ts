@@ -13,7 +13,7 @@ export const ADDRESS_BINDING: FirewallTable = {
   sets: [
     { name: "bound_ports", kind: "set", type: "ifname" },
     { name: "macs", kind: "set", type: "ifname . ether_addr" },
-    { name: "sources4", kind: "set", type: "ifname . ipv4_addr" },
+    { name: "sources4", kind: "set", type: "ifname . ether_addr . ipv4_addr" },
     { name: "sources6", kind: "map", type: "ifname : verdict", requiredChainPrefix: "ipv6-" },
   ],
   chains: [
@@ -31,8 +31,7 @@ export const ADDRESS_BINDING: FirewallTable = {
         "iifname . ether saddr != @macs drop",
         // `ether type` shows a VLAN tag, whereas the matches below would look behind it.
         "ether type != { ip, ip6, arp } drop",
-        "iifname . ip saddr @sources4 accept",
-        "iifname . arp saddr ip @sources4 iifname . arp saddr ether @macs accept",
+        "iifname . arp saddr ether . arp saddr ip @sources4 accept",
         "ether type ip6 iifname vmap @sources6",
         "drop",
       ],
@@ -40,7 +39,11 @@ export const ADDRESS_BINDING: FirewallTable = {
     {
       name: "prerouting",
       hook: "type filter hook prerouting priority -300;",
-      rules: ["iifname @bound_ports goto from_port"],
+      rules: [
+        // Most packets need only this lookup.
+        "ether type ip iifname . ether saddr . ip saddr @sources4 accept",
+        "iifname @bound_ports goto from_port",
+      ],
     },
   ],
   describe: ({ key: [port] }) => `the address binding of bridge port ${port}`,
@@ -53,7 +56,7 @@ export function buildBindingEntry(owner: Owner, port: string, mac: Mac, addresse
   const elements: FirewallElement[] = [
     { set: "bound_ports", key: [port], data: [] },
     { set: "macs", key: [port, mac], data: [] },
-    ...v4.map((ip) => ({ set: "sources4", key: [port, formatIp(ip)], data: [] })),
+    ...v4.map((ip) => ({ set: "sources4", key: [port, mac, formatIp(ip)], data: [] })),
     ...chains.map(({ name }) => ({ set: "sources6", key: [port], data: [`goto ${name}`] })),
   ];
   return { table: ADDRESS_BINDING, owner, chains, elements, addresses: [port], conflicts: [] };
