@@ -47,13 +47,13 @@ export class PolicyTable {
     if (isProtectionEnabled() !== this.#wasProtectionEnabled) this.#epoch = undefined;
     this.#wasProtectionEnabled = isProtectionEnabled();
     const isRepair = this.hasDrift();
-    const previous = this.#compiler?.site === site ? this.#compiler : undefined;
+    const previous = this.#compiler;
     const compiler = previous ?? new TableCompiler(site);
     const isRebuilt = previous === undefined || this.#epoch === undefined || isRepair;
     const epoch = this.#epoch;
     this.#epoch = undefined;
     this.#compiler = undefined;
-    await runSliced(compiler.update(input), clock);
+    await runSliced(compiler.update(input, site), clock);
     this.#compiler = compiler;
     const change = compiler.takeChange(isRebuilt);
     const requests = await runSliced(encodeChange(change), clock);

@@ -13,7 +13,6 @@ import {
   REMOTE,
   REMOTE_HOST_PORTS,
   RESTRICTED,
-  TUNNELS,
 } from "./sets.ts";
 import type { Site } from "./site.ts";
 import {
@@ -27,12 +26,14 @@ import {
   goto,
   hasAddressType,
   hasDirection,
+  hasLinkPrefix,
   hasState,
   hasTranslatedSource,
   INPUT_LINK,
   inRange,
   inSet,
   isIcmpv6Type,
+  isLink,
   isProtocol,
   isRouted,
   isSyn,
@@ -49,6 +50,7 @@ import { SUBJECT, type VerdictChains } from "./verdict-chains.ts";
 
 // Every packet is judged by the client and the server of its tracked connection, so a changed rule also applies to open
 // connections. Each direction has its own base chains, because a packet must be accepted by both.
+// Set lookups dominate the cost per packet, so comparisons of link names rule them out where possible.
 
 /** Follows the isolation of overlays (-5). */
 const FILTER_PRIORITY = -4;
@@ -57,6 +59,8 @@ const AFTER_IPVS_PRIORITY = 115;
 /** Precedes the masquerading of virtual IPs (90), host ports (99) and networks (100). */
 const BEFORE_MASQUERADE_PRIORITY = 85;
 const AFTER_MASQUERADE_PRIORITY = 110;
+/** Covers `m-` and `d-`. */
+const BRIDGE_PREFIX_LENGTH = 2;
 const DNS_PORT = 53;
 /** An executor registers with its Mesos agent before Mesos reports the container's addresses. */
 const MESOS_AGENT_PORT = 5051;
@@ -71,20 +75,26 @@ const ACCEPT_DISCOVERY: readonly TableRule[] = [
 
 /** The hooks also see the host's own packets and the tunnel's, so the first rules of each chain are cheap. */
 export function buildBaseChains(site: Site, verdicts: Readonly<Record<Direction, VerdictChains>>): Chain[] {
-  const egress = buildDispatchChain("egress", verdicts.egress);
-  const ingress = buildDispatchChain("ingress", verdicts.ingress);
+  const egress = buildDispatchChain(site, "egress", verdicts.egress);
+  const ingress = buildDispatchChain(site, "ingress", verdicts.ingress);
   const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), [goto(egress)]] };
   const masqueraded = buildMasqueradedChain();
+  // The end to which a packet travels through the tunnel is on another node.
+  const acceptToTunnel = (direction: "original" | "reply") =>
+    site.tunnels.map((tunnel) => [hasDirection(direction), isLink(OUTPUT_LINK, tunnel), accept]);
+  const bridges = site.networks.flatMap((network) => network.bridges);
+  const prefixes = [...new Set(bridges.map((bridge) => bridge.slice(0, BRIDGE_PREFIX_LENGTH)))];
   return [
-    hooked("forward_egress", "forward", FILTER_PRIORITY, egress.rules),
+    hooked("forward_egress", "forward", FILTER_PRIORITY, [...acceptToTunnel("reply"), ...egress.rules]),
     hooked("forward_ingress", "forward", FILTER_PRIORITY, [
+      ...acceptToTunnel("original"),
       // The server of a connection to a previous holder of the address must not open a connection as its reply.
       [hasDirection("reply"), ...isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
       ...ingress.rules,
     ]),
     hooked("input_egress", "input", AFTER_IPVS_PRIORITY, [
       [hasDirection("reply"), accept],
-      [inSet([INPUT_LINK], BRIDGES), goto(toNode)],
+      ...prefixes.map((prefix) => [hasLinkPrefix(INPUT_LINK, prefix), inSet([INPUT_LINK], BRIDGES), goto(toNode)]),
     ]),
     // The node's own connections are always allowed in, so only its replies are judged.
     hooked("output_egress", "output", FILTER_PRIORITY, [[hasDirection("reply"), goto(toNode)]]),
@@ -129,10 +139,14 @@ function hooked(name: string, hook: Hook["hook"], priority: number, rules: reado
   return { name, hook: { type: "filter", hook, priority }, rules };
 }
 
+function isNoTunnel({ tunnels }: Site, link: Field): Statement[] {
+  return tunnels.map((tunnel) => isLink(link, tunnel, false));
+}
+
 /** Sends the packets of a local workload to its rules. */
-function buildDispatchChain(direction: Direction, { discard }: VerdictChains): Chain {
+function buildDispatchChain(site: Site, direction: Direction, { discard }: VerdictChains): Chain {
   const [requestLink, replyLink] = direction === "egress" ? [INPUT_LINK, OUTPUT_LINK] : [OUTPUT_LINK, INPUT_LINK];
-  const isGuarded = (link: Field) => inSet([link], GUARDED[direction]);
+  const isGuarded = (link: Field) => [...isNoTunnel(site, link), inSet([link], GUARDED[direction])];
   const unidentified = (link: Field) => goto(buildUnidentifiedChain(direction, link, discard));
   const address = direction === "egress" ? SOURCE : DESTINATION;
   // Without a connection, only a rule that allows everything matches.
@@ -148,9 +162,9 @@ function buildDispatchChain(direction: Direction, { discard }: VerdictChains): C
   const rules = [
     [hasState("related"), accept],
     ...FAMILIES.map((family) => [dispatch([SUBJECT[direction][family]], LOCAL[direction][family])]),
-    [hasDirection("original"), isGuarded(requestLink), unidentified(requestLink)],
-    [hasDirection("reply"), isGuarded(replyLink), unidentified(replyLink)],
-    [hasState("invalid", "untracked"), isGuarded(requestLink), goto(untracked)],
+    [hasDirection("original"), ...isGuarded(requestLink), unidentified(requestLink)],
+    [hasDirection("reply"), ...isGuarded(replyLink), unidentified(replyLink)],
+    [hasState("invalid", "untracked"), ...isGuarded(requestLink), goto(untracked)],
   ];
   return { name: `dispatch_${direction}`, rules };
 }
@@ -203,7 +217,8 @@ export function buildServiceRules(family: Family, build: (key: readonly Field[])
  * Keeps the address of an overlay container that connects through the tunnel, so that the server's node sees the real
  * client of a host port or a virtual IP. The replies return through this node, which holds the client's subnet.
  */
-function buildKeepSourceChain({ networks, hasIpvs }: Site): Chain {
+function buildKeepSourceChain(site: Site): Chain {
+  const { networks, hasIpvs } = site;
   const ranges = networks.flatMap((network) => network.ranges.map(rangeOf));
   const fromIpvs = [
     [isRouted(), accept],
@@ -211,7 +226,7 @@ function buildKeepSourceChain({ networks, hasIpvs }: Site): Chain {
     ...ranges.map((range) => [inRange(SOURCE, range), keepSource(range.family)]),
   ];
   const rules = [
-    [notInSet([OUTPUT_LINK], TUNNELS), accept],
+    [...isNoTunnel(site, OUTPUT_LINK), accept],
     ...FAMILIES.map((family) => [inSet([INPUT_LINK], BRIDGES), keepSource(family)]),
     ...(hasIpvs ? fromIpvs : []),
   ];

@@ -1,17 +1,21 @@
+import type { Family } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { IndexedKeys } from "../../lib/indexed-keys.ts";
-import { DIRECTIONS, type Policy, type Workload } from "../model.ts";
+import { memoByItems, memoWeak } from "../../lib/memo.ts";
+import { DIRECTIONS, type Direction, type Policy, type Workload } from "../model.ts";
 import { couldSelectOn, selects } from "../selector.ts";
 import { buildBaseChains } from "./base-chains.ts";
 import { TableContents } from "./contents.ts";
 import { addressKey, FAMILIES, linkKey } from "./keys.ts";
-import { type Member, resolveMember } from "./member.ts";
-import type { Entry, TableChange } from "./objects.ts";
-import { BRIDGES, DNS, GUARDED, NODES, READY, TUNNELS } from "./sets.ts";
+import { hasOtherNetwork, type Member, resolveMember } from "./member.ts";
+import type { Chain, Entry, TableChange } from "./objects.ts";
+import { BRIDGES, DNS, GUARDED, NODES, READY } from "./sets.ts";
 import type { NodeAddresses, Site } from "./site.ts";
-import { listIdentityTerms, listSelectorTerms } from "./terms.ts";
-import { buildVerdictChains } from "./verdict-chains.ts";
+import { listSelectorTerms } from "./terms.ts";
+import { buildVerdictChains, type VerdictChains } from "./verdict-chains.ts";
 import { affectsOtherNodes, areEqualForOtherNodes, WorkloadEntries } from "./workload-entries.ts";
+
+const MAX_SHARED_LISTS = 8192;
 
 /** Unchanged policies, workloads and nodes must be the same objects as in the previous input. */
 export interface CompilerInput {
@@ -23,8 +27,11 @@ export interface CompilerInput {
 
 interface CompiledWorkload {
   readonly member: Member;
-  /** True if an enforced policy selects the workload. Up to date only for a local workload. */
-  isSelected: boolean;
+  /**
+   * The policies that affect the workload, sorted by name. For a remote workload, a policy can be an older version that
+   * leads to the same elements.
+   */
+  policies: readonly Policy[];
   entries: readonly Entry[];
 }
 
@@ -34,29 +41,38 @@ interface CompiledWorkload {
  */
 export class TableCompiler {
   readonly #contents = new TableContents();
-  readonly #entries: readonly WorkloadEntries[];
+  readonly #entries: Readonly<Record<Family, WorkloadEntries>>;
   readonly #workloads = new Map<Workload, CompiledWorkload>();
   #input: CompilerInput = { policies: [], workloads: [], nodes: new Map() };
   /** The current policies by the terms of their selectors. */
   readonly #policies = new IndexedKeys<Policy>();
-  #guards: readonly Entry[] = [];
+  /** Returns one object for equal lists, so that each list is compiled once. */
+  readonly #share = memoByItems(MAX_SHARED_LISTS, (policies: readonly Policy[]) => policies);
+  #site: Site;
+  #fixedChains: readonly Chain[] = [];
+  /** The elements that depend only on the site and the policies. */
+  #siteEntries: readonly Entry[] = [];
 
-  constructor(readonly site: Site) {
-    const verdicts = { ingress: buildVerdictChains(site, "ingress"), egress: buildVerdictChains(site, "egress") };
-    this.#entries = FAMILIES.map((family) => new WorkloadEntries(family, verdicts));
-    // The denial sets keep their counts even while no workload's rules refer to them.
-    const counting = DIRECTIONS.flatMap((direction) => [verdicts[direction].refuse, verdicts[direction].audit]);
-    for (const chain of [...buildBaseChains(site, verdicts), ...counting]) this.#contents.retainChain(chain);
-    this.#contents.replaceEntries([], buildSiteEntries(site));
+  constructor(site: Site) {
+    this.#site = site;
+    const verdicts = this.#updateFixedChains();
+    this.#entries = { 4: new WorkloadEntries(4, verdicts), 6: new WorkloadEntries(6, verdicts) };
+    this.#updateSiteEntries();
   }
 
   /** Updates the contents, and yields between steps. An update must finish before the next call to any method. */
-  *update(input: CompilerInput): Generator<void, void> {
+  *update(input: CompilerInput, site = this.#site): Generator<void, void> {
     const before = this.#input;
+    const isNewSite = site !== this.#site;
     this.#input = input;
+    this.#site = site;
+    if (isNewSite) this.#updateFixedChains();
+    if (isNewSite || input.policies !== before.policies) this.#updateSiteEntries();
     const movedNodes = input.nodes === before.nodes ? new Set<string>() : this.#updateNodes(before.nodes, input.nodes);
-    const hasWorkloadChanges = input.workloads !== before.workloads || movedNodes.size > 0;
-    if (hasWorkloadChanges) yield* this.#removeWorkloads(new Set(input.workloads), movedNodes);
+    const hasWorkloadChanges = input.workloads !== before.workloads || movedNodes.size > 0 || isNewSite;
+    const hasMoved = (member: Member) =>
+      movedNodes.has(member.workload.node) || (isNewSite && hasOtherNetwork(site, member));
+    if (hasWorkloadChanges) yield* this.#removeWorkloads(new Set(input.workloads), hasMoved);
     if (input.policies !== before.policies) yield* this.#updatePolicies(before.policies, input.policies);
     if (hasWorkloadChanges) yield* this.#addWorkloads(input);
     yield* this.#contents.settle();
@@ -70,10 +86,28 @@ export class TableCompiler {
   /** Lists the local workloads that an enforced policy selects, but that are not on an overlay. */
   listUnenforced(): Workload[] {
     const unenforced: Workload[] = [];
-    for (const { member, isSelected } of this.#workloads.values()) {
-      if (isSelected && member.isLocal && member.network === undefined) unenforced.push(member.workload);
+    for (const { member, policies } of this.#workloads.values()) {
+      if (!member.isLocal || member.network !== undefined) continue;
+      if (policies.some(({ mode }) => mode === "enforce")) unenforced.push(member.workload);
     }
     return unenforced;
+  }
+
+  #updateFixedChains(): Record<Direction, VerdictChains> {
+    const site = this.#site;
+    const verdicts = { ingress: buildVerdictChains(site, "ingress"), egress: buildVerdictChains(site, "egress") };
+    // The denial sets keep their counts even while no workload's rules refer to them.
+    const counting = Object.values(verdicts).flatMap(({ refuse, discard, audit }) => [refuse, discard, audit]);
+    const chains = [...buildBaseChains(site, verdicts), ...counting];
+    this.#contents.replaceFixedChains(this.#fixedChains, chains);
+    this.#fixedChains = chains;
+    return verdicts;
+  }
+
+  #updateSiteEntries(): void {
+    const entries = [...buildSiteEntries(this.#site), ...buildGuardEntries(this.#site, this.#input.policies)];
+    this.#contents.replaceEntries(this.#siteEntries, entries);
+    this.#siteEntries = entries;
   }
 
   /** Returns the nodes whose addresses changed. */
@@ -84,9 +118,9 @@ export class TableCompiler {
     return changed;
   }
 
-  *#removeWorkloads(current: ReadonlySet<Workload>, movedNodes: ReadonlySet<string>): Generator<void, void> {
+  *#removeWorkloads(current: ReadonlySet<Workload>, hasMoved: (member: Member) => boolean): Generator<void, void> {
     for (const [workload, { member, entries }] of this.#workloads) {
-      if (current.has(workload) && !movedNodes.has(workload.node)) continue;
+      if (current.has(workload) && !hasMoved(member)) continue;
       this.#workloads.delete(workload);
       this.#contents.removeMember(member);
       this.#contents.replaceEntries(entries, []);
@@ -97,65 +131,86 @@ export class TableCompiler {
   *#addWorkloads({ workloads, nodes }: CompilerInput): Generator<void, void> {
     for (const workload of workloads) {
       if (this.#workloads.has(workload)) continue;
-      const member = resolveMember(this.site, workload, nodes.get(workload.node));
-      const compiled: CompiledWorkload = { member, isSelected: false, entries: [] };
+      const member = resolveMember(this.#site, workload, nodes.get(workload.node));
+      const compiled: CompiledWorkload = { member, policies: this.#listSelecting(member), entries: [] };
       this.#workloads.set(workload, compiled);
       this.#contents.addMember(member);
-      this.#compile(compiled, this.#listSelecting(member));
+      this.#compile(compiled);
       yield;
     }
   }
 
   *#updatePolicies(before: readonly Policy[], after: readonly Policy[]): Generator<void, void> {
     const [previous, current] = [new Set(before), new Set(after)];
-    const affected = new Set<Member>();
-    const changed = [...previous.symmetricDifference(current)];
+    const affected = new Set<CompiledWorkload>();
+    // The old version of a policy must leave the lists before the new version enters them.
+    const changed = [...previous.difference(current), ...current.difference(previous)];
     const versions = Map.groupBy(changed, ({ name }) => name);
     for (const policy of changed) {
+      const isAdded = current.has(policy);
       const other = versions.get(policy.name)?.find((version) => version !== policy);
-      const isLocalChange = other !== undefined && areEqualForOtherNodes(policy, other);
-      for (const term of listSelectorTerms(policy.tasks)) {
-        if (current.has(policy)) this.#policies.add(term, policy);
-        else this.#policies.delete(term, policy);
-        const members = this.#contents.listMembers(term).filter(({ isLocal }) => isLocal || !isLocalChange);
-        for (const member of members) if (affects(policy, member)) affected.add(member);
+      const isLocalChange = !affectsOtherNodes(policy) || (other !== undefined && areEqualForOtherNodes(policy, other));
+      const updateList = memoWeak((policies: readonly Policy[]) => this.#updateList(policies, policy, isAdded));
+      for (const term of listSelectorTerms(policy.tasks)) this.#policies[isAdded ? "add" : "delete"](term, policy);
+      for (const compiled of this.#listSelected(policy, isLocalChange)) {
+        const { policies, hasSameRemoteChains } = updateList(compiled.policies);
+        const { isLocal, hostPorts } = compiled.member;
+        compiled.policies = policies;
+        if (isLocal || hostPorts.length > 0 || !hasSameRemoteChains) affected.add(compiled);
       }
       yield;
     }
-    const guards = buildGuardEntries(this.site, after);
-    this.#contents.replaceEntries(this.#guards, guards);
-    this.#guards = guards;
-    for (const member of affected) {
-      const compiled = this.#workloads.get(member.workload);
-      if (compiled !== undefined) this.#compile(compiled, this.#listSelecting(member));
+    for (const compiled of affected) {
+      this.#compile(compiled);
       yield;
     }
   }
 
-  #listSelecting(member: Member): Policy[] {
-    const selecting: Policy[] = [];
-    for (const term of listIdentityTerms(member.workload)) {
-      for (const policy of this.#policies.at(term)) if (affects(policy, member)) selecting.push(policy);
-    }
-    return selecting.sort((a, b) => compareText(a.name, b.name));
+  #updateList(before: readonly Policy[], policy: Policy, isAdded: boolean) {
+    const others = before.filter(({ name }) => name !== policy.name);
+    const policies = this.#share(isAdded ? sortByName([...others, policy]) : others);
+    const hasSameRemoteChains = FAMILIES.every((family) => this.#entries[family].hasSameRemoteChain(before, policies));
+    return { policies, hasSameRemoteChains };
   }
 
-  #compile(compiled: CompiledWorkload, policies: readonly Policy[]): void {
-    const entries = this.#entries.flatMap((family) => family.compile(compiled.member, policies));
+  #listSelected({ tasks }: Policy, isLocalOnly: boolean): CompiledWorkload[] {
+    const selected: CompiledWorkload[] = [];
+    for (const term of listSelectorTerms(tasks)) {
+      for (const { isLocal, workload } of this.#contents.listMembers(term)) {
+        const compiled = (isLocal || !isLocalOnly) && selects(tasks, workload) && this.#workloads.get(workload);
+        if (compiled) selected.push(compiled);
+      }
+    }
+    return selected;
+  }
+
+  #listSelecting(member: Member): readonly Policy[] {
+    const selecting: Policy[] = [];
+    for (const term of member.terms) {
+      for (const policy of this.#policies.at(term)) if (affects(policy, member)) selecting.push(policy);
+    }
+    return this.#share(sortByName(selecting));
+  }
+
+  #compile(compiled: CompiledWorkload): void {
+    const { member, policies } = compiled;
+    const entries = this.#entries[4].compile(member, policies).concat(this.#entries[6].compile(member, policies));
     this.#contents.replaceEntries(compiled.entries, entries);
-    compiled.isSelected = policies.some(({ mode }) => mode === "enforce");
     compiled.entries = entries;
   }
+}
+
+function sortByName(policies: readonly Policy[]): Policy[] {
+  return policies.toSorted((a, b) => compareText(a.name, b.name));
 }
 
 function affects(policy: Policy, { isLocal, workload }: Member): boolean {
   return selects(policy.tasks, workload) && (isLocal || affectsOtherNodes(policy));
 }
 
-function buildSiteEntries({ networks, tunnels, dns }: Site): Entry[] {
+function buildSiteEntries({ networks, dns }: Site): Entry[] {
   return [
     ...networks.flatMap(({ bridges }) => bridges.map((bridge) => ({ set: BRIDGES, key: linkKey(bridge) }))),
-    ...tunnels.map((tunnel) => ({ set: TUNNELS, key: linkKey(tunnel) })),
     ...dns.map((ip) => ({ set: DNS[ip.family], key: addressKey(ip) })),
   ];
 }

@@ -1,7 +1,15 @@
 import { IndexedKeys } from "../../lib/indexed-keys.ts";
 import type { Member } from "./member.ts";
-import { ACCEPT, type Chain, type ElementChanges, type Entry, type TableChange, type TableSet } from "./objects.ts";
-import { ANY_TERM, listIdentityTerms } from "./terms.ts";
+import {
+  ACCEPT,
+  type Chain,
+  type ElementChanges,
+  type Entry,
+  formatRules,
+  type TableChange,
+  type TableSet,
+} from "./objects.ts";
+import { ANY_TERM } from "./terms.ts";
 
 /** The elements of one set. An element exists while at least one workload or policy requires it. */
 class Elements {
@@ -17,7 +25,9 @@ class Elements {
 
   add(key: string, verdict: string): void {
     const present = this.#touch(key);
-    this.#verdicts.set(key, present === undefined ? verdict : [present, verdict].flat().sort());
+    if (present === undefined) this.#verdicts.set(key, verdict);
+    else if (Array.isArray(present)) this.#verdicts.set(key, [...present, verdict].sort());
+    else this.#verdicts.set(key, present < verdict ? [present, verdict] : [verdict, present]);
   }
 
   remove(key: string, verdict: string): void {
@@ -54,23 +64,24 @@ class Elements {
 
 /** The desired contents of the table. Chains and sets exist while something refers to them. */
 export class TableContents {
-  readonly #chains = new Map<string, { readonly chain: Chain; references: number }>();
+  readonly #chains = new Map<string, { chain: Chain; references: number }>();
   readonly #sets = new Map<string, Elements>();
   /** The filled sets and the workloads, by term. */
   readonly #derived = new IndexedKeys<Elements>();
   readonly #members = new IndexedKeys<Member>();
+  readonly #redefinedChains = new Set<string>();
   #appliedChains = new Set<string>();
   #appliedSets = new Set<string>();
 
   addMember(member: Member): void {
-    for (const term of listIdentityTerms(member.workload)) {
+    for (const term of member.terms) {
       this.#members.add(term, member);
       for (const elements of this.#derived.at(term)) addKeys(elements, member);
     }
   }
 
   removeMember(member: Member): void {
-    for (const term of listIdentityTerms(member.workload)) {
+    for (const term of member.terms) {
       this.#members.delete(term, member);
       for (const elements of this.#derived.at(term)) {
         for (const key of elements.set.keysOf?.(member) ?? []) elements.remove(key, ACCEPT);
@@ -83,8 +94,9 @@ export class TableContents {
   }
 
   replaceEntries(before: readonly Entry[], after: readonly Entry[]): void {
+    if (before.length === after.length && before.every((entry, at) => isSameEntry(entry, after[at]))) return;
     for (const { set, key, chain } of after) {
-      if (chain !== undefined) this.retainChain(chain);
+      if (chain !== undefined) this.#retainChain(chain);
       this.#retainSet(set).add(key, chain?.name ?? ACCEPT);
     }
     for (const { set, key, chain } of before) {
@@ -93,14 +105,14 @@ export class TableContents {
     }
   }
 
-  retainChain(chain: Chain): void {
-    const held = this.#chains.get(chain.name) ?? { chain, references: 0 };
-    if (held.references++ > 0) return;
-    this.#chains.set(chain.name, held);
-    for (const statement of chain.rules.flat()) {
-      if (statement.chain !== undefined) this.retainChain(statement.chain);
-      if (statement.set !== undefined) this.#retainSet(statement.set);
-    }
+  /**
+   * Replaces the chains that exist without an element. These chains and their targets have fixed names, so the chains
+   * of workloads stay valid when their rules change.
+   */
+  replaceFixedChains(before: readonly Chain[], after: readonly Chain[]): void {
+    for (const chain of after) this.#redefineChain(chain);
+    for (const chain of after) this.#retainChain(chain);
+    for (const chain of before) this.#releaseChain(chain);
   }
 
   /** Removes the unused sets and fills the new ones. Must finish before {@link takeChange}. Yields after each set. */
@@ -128,9 +140,13 @@ export class TableContents {
     this.#appliedChains = new Set(this.#chains.keys());
     this.#appliedSets = new Set(this.#sets.keys());
     const sets = [...this.#sets.values()];
+    const chains = [...this.#chains.values()].map(({ chain }) => chain);
+    const refilledChains = chains.filter(({ name }) => this.#redefinedChains.has(name) && chainsBefore.has(name));
+    this.#redefinedChains.clear();
     return {
       addedSets: sets.map(({ set }) => set).filter(({ name }) => !setsBefore.has(name)),
-      addedChains: [...this.#chains.values()].map(({ chain }) => chain).filter(({ name }) => !chainsBefore.has(name)),
+      addedChains: chains.filter(({ name }) => !chainsBefore.has(name)),
+      refilledChains,
       elements: sets
         .map((elements) => elements.takeChanges(isComplete))
         .filter(({ added, removed }) => added.length + removed.length > 0),
@@ -139,13 +155,41 @@ export class TableContents {
     };
   }
 
+  #redefineChain(chain: Chain): void {
+    for (const statement of chain.rules.flat()) if (statement.chain !== undefined) this.#redefineChain(statement.chain);
+    const held = this.#chains.get(chain.name);
+    if (held === undefined || formatRules(held.chain.rules) === formatRules(chain.rules)) return;
+    this.#retainTargets(chain);
+    this.#releaseTargets(held.chain);
+    held.chain = chain;
+    this.#redefinedChains.add(chain.name);
+  }
+
+  #retainChain(chain: Chain): void {
+    const held = this.#chains.get(chain.name) ?? { chain, references: 0 };
+    if (held.references++ > 0) return;
+    this.#chains.set(chain.name, held);
+    this.#retainTargets(chain);
+  }
+
   #releaseChain({ name }: Chain): void {
     const held = this.#chains.get(name);
     if (held === undefined || --held.references > 0) return;
     this.#chains.delete(name);
-    for (const statement of held.chain.rules.flat()) {
-      if (statement.chain !== undefined) this.#releaseChain(statement.chain);
-      if (statement.set !== undefined) this.#releaseSet(statement.set);
+    this.#releaseTargets(held.chain);
+  }
+
+  #retainTargets({ rules }: Chain): void {
+    for (const { chain, set } of rules.flat()) {
+      if (chain !== undefined) this.#retainChain(chain);
+      if (set !== undefined) this.#retainSet(set);
+    }
+  }
+
+  #releaseTargets({ rules }: Chain): void {
+    for (const { chain, set } of rules.flat()) {
+      if (chain !== undefined) this.#releaseChain(chain);
+      if (set !== undefined) this.#releaseSet(set);
     }
   }
 
@@ -161,6 +205,10 @@ export class TableContents {
     if (elements !== undefined) elements.references--;
     return elements;
   }
+}
+
+function isSameEntry({ set, key, chain }: Entry, other: Entry | undefined): boolean {
+  return set === other?.set && key === other.key && chain?.name === other.chain?.name;
 }
 
 function addKeys(elements: Elements, member: Member): void {

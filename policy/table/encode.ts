@@ -22,8 +22,12 @@ const MAP_ELEMENTS_PER_MESSAGE = 32;
 
 /** Encodes a change as the requests of one transaction, and yields between steps. */
 export function* encodeChange(change: TableChange): Generator<void, Request[]> {
-  const requests = [...change.addedSets.map(encodeSet), ...encode(change.addedChains.map(formatChain))];
-  for (const { name, rules } of change.addedChains) {
+  const flushes = change.refilledChains.map(({ name }) => `flush chain ${TABLE} ${name}`);
+  const requests = [
+    ...change.addedSets.map(encodeSet),
+    ...encode([...change.addedChains.map(formatChain), ...flushes]),
+  ];
+  for (const { name, rules } of [...change.addedChains, ...change.refilledChains]) {
     for (const rule of rules) {
       const expressions = rule.flatMap((statement) => statement.expressions);
       requests.push(encodeRule("inet", POLICY_TABLE, name, expressions));

@@ -2,11 +2,14 @@ import { contains, type Family, type Ip, parseIp } from "../../lib/address.ts";
 import type { PolicyProtocol, Workload } from "../model.ts";
 import { addressKey, serviceKey } from "./keys.ts";
 import type { NodeAddresses, Site, SiteNetwork } from "./site.ts";
+import { HOST_PORT_TERM, listIdentityTerms } from "./terms.ts";
 
 /** A workload with the keys that it contributes to sets. */
 export interface Member {
   readonly workload: Workload;
   readonly isLocal: boolean;
+  /** The terms under which selectors and sets find the workload. */
+  readonly terms: readonly string[];
   /** The overlay that contains the workload's addresses. Policies are enforced only on overlays. */
   readonly network: SiteNetwork | undefined;
   readonly keys: Readonly<Record<Family, readonly string[]>>;
@@ -29,13 +32,21 @@ export function resolveMember(site: Site, workload: Workload, node: NodeAddresse
   const ips = workload.addresses.map(parseIp);
   const isLocal = workload.node === site.node;
   const keysOf = (family: Family) => ips.filter((ip) => ip.family === family).map(addressKey);
+  const hostPorts = isLocal ? [] : listHostPorts(workload, ips, node?.own ?? []);
   return {
     workload,
     isLocal,
+    terms: listIdentityTerms(workload).concat(hostPorts.length > 0 ? HOST_PORT_TERM : []),
     network: findNetwork(site, ips),
     keys: { 4: keysOf(4), 6: keysOf(6) },
-    hostPorts: isLocal ? [] : listHostPorts(workload, ips, node?.own ?? []),
+    hostPorts,
   };
+}
+
+/** Returns true if the member's overlay is different in `site`. */
+export function hasOtherNetwork(site: Site, { workload, network }: Member): boolean {
+  const next = findNetwork(site, workload.addresses.map(parseIp));
+  return next?.name !== network?.name || next?.bridges.join() !== network?.bridges.join();
 }
 
 function findNetwork({ networks }: Site, ips: readonly Ip[]): SiteNetwork | undefined {

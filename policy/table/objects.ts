@@ -65,6 +65,8 @@ export interface ElementChanges {
 export interface TableChange {
   readonly addedSets: readonly TableSet[];
   readonly addedChains: readonly Chain[];
+  /** Existing chains whose rules are replaced. */
+  readonly refilledChains: readonly Chain[];
   readonly elements: readonly ElementChanges[];
   readonly removedChains: readonly string[];
   readonly removedSets: readonly string[];
@@ -79,6 +81,10 @@ export function nameByContent(prefix: string, content: string): string {
 
 /** Returns a chain that is named after its rules. */
 export function sharedChain(prefix: string, rules: readonly TableRule[]): Chain {
-  const content = rules.map((rule) => rule.map(({ text }) => text).join(" ")).join("\n");
-  return { name: nameByContent(prefix, content), rules };
+  return { name: nameByContent(prefix, formatRules(rules)), rules };
+}
+
+/** Returns a text that identifies the rules. */
+export function formatRules(rules: readonly TableRule[]): string {
+  return rules.map((rule) => rule.map(({ text }) => text).join(" ")).join("\n");
 }

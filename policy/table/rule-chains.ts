@@ -56,17 +56,21 @@ export class RuleChains {
   }
 
   #compileRules(rules: readonly Rule[], direction: Direction): TableRule[] {
-    return rules.flatMap((rule) => {
-      const peers = rule.peers?.flatMap((peer) => this.#compilePeer(peer, direction)) ?? ANYTHING;
-      const ports = rule.ports?.map((port) => this.#compilePort(port)) ?? ANYTHING;
-      if (peers.length > 1 && ports.length > 1 && peers.length * ports.length > MAX_COMBINATIONS) {
-        const portRules = ports.map((port) => [...port, accept]);
-        const toPorts = jump(sharedChain("ports", portRules));
-        return peers.map((peer) => [...peer, toPorts]);
-      }
-      // The port comes first, because a comparison is cheaper than a lookup.
-      return peers.flatMap((peer) => ports.map((port) => [...port, ...peer, accept]));
-    });
+    // A rule with port numbers costs other connections no lookup, so it comes first. The order does not affect verdicts.
+    const rank = ({ ports }: Rule) => (ports?.every(({ kind }) => kind !== "name") ? 0 : 1);
+    return rules
+      .toSorted((a, b) => rank(a) - rank(b))
+      .flatMap((rule) => {
+        const peers = rule.peers?.flatMap((peer) => this.#compilePeer(peer, direction)) ?? ANYTHING;
+        const ports = rule.ports?.map((port) => this.#compilePort(port)) ?? ANYTHING;
+        if (peers.length > 1 && ports.length > 1 && peers.length * ports.length > MAX_COMBINATIONS) {
+          const portRules = ports.map((port) => [...port, accept]);
+          const toPorts = jump(sharedChain("ports", portRules));
+          return peers.map((peer) => [...peer, toPorts]);
+        }
+        // The port comes first, because a comparison is cheaper than a lookup.
+        return peers.flatMap((peer) => ports.map((port) => [...port, ...peer, accept]));
+      });
   }
 
   /** Returns alternatives, each of which is a list of matches. */

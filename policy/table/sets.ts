@@ -5,7 +5,7 @@ import { selects } from "../selector.ts";
 import { portKey } from "./keys.ts";
 import type { HostPort, Member } from "./member.ts";
 import { nameByContent, type TableSet } from "./objects.ts";
-import { listSelectorTerms } from "./terms.ts";
+import { HOST_PORT_TERM, listSelectorTerms } from "./terms.ts";
 
 export type FamilySets = Readonly<Record<Family, TableSet>>;
 
@@ -37,7 +37,6 @@ function perDirection<T>(define: (direction: Direction) => T): Readonly<Record<D
 }
 
 export const BRIDGES = defineLinkSet("bridges");
-export const TUNNELS = defineLinkSet("tunnels");
 /** The bridges on which an enforced policy could select a container. Containers without an identity are closed. */
 export const GUARDED = perDirection((direction) => defineLinkSet(`guarded_${direction}`));
 /** The bridges on which an enforced policy selects a container. Link-local and multicast traffic is closed. */
@@ -66,7 +65,10 @@ export function defineSelectorSets(selector: Selector): FamilySets {
   const sets = defineSets(name, "set", "ADDRESS", ({ keys, workload }, family) =>
     selects(selector, workload) ? keys[family] : NO_KEYS,
   );
-  const terms = listSelectorTerms(selector);
+  return restrictToTerms(sets, listSelectorTerms(selector));
+}
+
+function restrictToTerms(sets: FamilySets, terms: readonly string[]): FamilySets {
   return { 4: { ...sets[4], terms }, 6: { ...sets[6], terms } };
 }
 
@@ -81,9 +83,8 @@ export function defineNamedPortSets(protocol: PolicyProtocol, portName: string):
 }
 
 export function defineHostPortSets(name: string, includes: (member: Member, port: HostPort) => boolean): FamilySets {
-  return defineSets(name, "set", SERVICE, (member, family) =>
-    member.hostPorts.length === 0
-      ? NO_KEYS
-      : member.hostPorts.filter((port) => port.family === family && includes(member, port)).map(({ key }) => key),
+  const sets = defineSets(name, "set", SERVICE, (member, family) =>
+    member.hostPorts.filter((port) => port.family === family && includes(member, port)).map(({ key }) => key),
   );
+  return restrictToTerms(sets, [HOST_PORT_TERM]);
 }

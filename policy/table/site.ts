@@ -1,8 +1,8 @@
 import type { Ip, Prefix } from "../../lib/address.ts";
 
-/** The properties of the cluster that the fixed rules depend on. A change rebuilds the table. */
+/** The properties of the cluster that the fixed rules depend on. */
 export interface Site {
-  /** This node's ID. */
+  /** This node's ID, which never changes. */
   readonly node: string;
   readonly networks: readonly SiteNetwork[];
   /** The names of the tunnel devices, which need not exist. */

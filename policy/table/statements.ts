@@ -4,7 +4,7 @@ import { compileLoads, type Selector } from "../../kernel/nft/selector.ts";
 import type { Family } from "../../lib/address.ts";
 import { fromHex, toHex } from "../../lib/bytes.ts";
 import type { PolicyProtocol } from "../model.ts";
-import { type AddressRange, PROTOCOL_NUMBER, toHexNumber } from "./keys.ts";
+import { type AddressRange, linkKey, PROTOCOL_NUMBER, toHexNumber } from "./keys.ts";
 import type { Chain, Statement, TableSet } from "./objects.ts";
 
 // Builds nf_tables expressions without libnftables, which reads the whole table before each change. Constants are from
@@ -163,6 +163,14 @@ export function inRange(field: AddressField, { family, first, last }: AddressRan
 
 export function isProtocol(protocol: PolicyProtocol, isEqual = true): Statement {
   return equals(PROTOCOL, toHexNumber(PROTOCOL_NUMBER[protocol], 1), isEqual);
+}
+
+export function isLink(field: Field, name: string, isEqual = true): Statement {
+  return equals(field, linkKey(name), isEqual);
+}
+
+export function hasLinkPrefix(field: Field, prefix: string): Statement {
+  return equals(field, linkKey(prefix).slice(0, 2 * prefix.length));
 }
 
 export function isIcmpv6Type(first: number, last: number): Statement[] {

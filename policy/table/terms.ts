@@ -6,6 +6,9 @@ import type { Identity, Match, Selector } from "../model.ts";
 /** The term of every workload, and of the selectors that require no specific value. */
 export const ANY_TERM = "";
 
+/** The term of the workloads that have a host port on another node. */
+export const HOST_PORT_TERM = "host port";
+
 export function listIdentityTerms({ name, framework, labels }: Identity): string[] {
   const labelTerms = Object.entries(labels).map(([key, value]) => `${JSON.stringify(key)}=${value}`);
   return [ANY_TERM, `name=${name}`, `framework=${framework}`, ...labelTerms];
@@ -19,5 +22,5 @@ export function listSelectorTerms({ name, framework, labels = {} }: Selector): s
     ["framework", framework],
   ];
   const [field, match] = conditions.find(([, each]) => each?.negated === false) ?? [];
-  return match?.values.map((value) => `${field}=${value}`) ?? [ANY_TERM];
+  return match === undefined ? [ANY_TERM] : [...new Set(match.values)].map((value) => `${field}=${value}`);
 }

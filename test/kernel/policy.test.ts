@@ -1,12 +1,13 @@
 import { expect } from "chai";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../l4lb/plan.ts";
-import { formatIp } from "../../lib/address.ts";
+import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { adoptBridgedConnections } from "../../policy/open-connections.ts";
 import { DENIAL_SET_SIZE } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
+import type { Site } from "../../policy/table/site.ts";
 import { addAddresses } from "../support/closed-network.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
@@ -52,6 +53,11 @@ describe("the policy table", () => {
     expect(result.exitCode, result.stderr.toString()).to.equal(0);
     return result.stdout.toString();
   };
+  const listTable = () =>
+    nft(1, "--stateless", "--terse", "list", "table", "inet", POLICY_TABLE)
+      .split("\n")
+      .filter((line) => !/^\tflags |^table |^$/.test(line))
+      .sort();
 
   describe("for new connections", () => {
     before(setUp);
@@ -286,19 +292,32 @@ describe("the policy table", () => {
       await Promise.all([expectAlive(kept), expectEnded(revoked)]);
     });
 
+    it("follows a change of the overlays and the data plane without a rebuild", async () => {
+      await network.enforce([FROM_WEB], all);
+      const kept = await converseAll(webs, db);
+      const original = listTable();
+      const added = { name: "new", bridges: ["m-new"], ranges: [parsePrefix("10.99.0.0/16")] };
+      const applyTo = async (change: (site: Site) => Partial<Site>) => {
+        network.changeTopology(1, ({ site }) => ({ site: { ...site, ...change(site) } }));
+        expect((await network.enforce([FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(false);
+        await check(attemptsTo("blog", blogs[1], db, 80, "refused"));
+        return listTable();
+      };
+      const changed = await applyTo(({ networks }) => ({ networks: [...networks, added], hasIpvs: true }));
+      expect(changed.join()).to.include("10.99.0.0").and.include("chain ipvs_egress");
+      const restored = await applyTo(({ networks }) => ({ networks: networks.slice(0, -1), hasIpvs: false }));
+      expect(restored).to.deep.equal(original);
+      await expectAlive(kept);
+    });
+
     it("keeps connections and counts through a restart, and repairs foreign changes", async () => {
       await network.enforce([FROM_WEB], all);
       const kept = await converseAll(webs, db);
       await check(attemptsTo("blog", blogs[1], db, 80, "refused"));
-      const list = () =>
-        nft(1, "--stateless", "--terse", "list", "table", "inet", POLICY_TABLE)
-          .split("\n")
-          .filter((line) => !/^\tflags |^table |^$/.test(line))
-          .sort();
-      const [listing, counts] = [list(), network.denials(1).length];
+      const [listing, counts] = [listTable(), network.denials(1).length];
       network.restart(1);
       await network.enforce([FROM_WEB], all);
-      expect([list(), network.denials(1).length]).to.deep.equal([listing, counts]);
+      expect([listTable(), network.denials(1).length]).to.deep.equal([listing, counts]);
       network.isProtected = false;
       await network.enforce([FROM_WEB], all);
       const table = `inet ${POLICY_TABLE}`;
@@ -313,7 +332,7 @@ describe("the policy table", () => {
         nft(1, damage);
         expect(network.table(1).hasDrift(), damage).to.equal(true);
         await network.enforce([FROM_WEB], all);
-        expect(list(), damage).to.deep.equal(listing);
+        expect(listTable(), damage).to.deep.equal(listing);
         await check(attemptsTo(damage, blogs[1], db, 80, "refused"));
       }
       await expectAlive(kept);

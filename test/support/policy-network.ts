@@ -61,6 +61,12 @@ export class PolicyNetwork extends TenantNetwork {
     });
   }
 
+  /** Replaces parts of a node's topology for the next {@link apply}. */
+  changeTopology(number: number, change: (topology: Topology) => Partial<Topology>): void {
+    const { table, topology } = this.#at(number);
+    this.#tables.set(number, { table, topology: { ...topology, ...change(topology) } });
+  }
+
   async apply(policies: readonly Policy[], workloads: readonly Workload[], numbers = NODES): Promise<AppliedChange[]> {
     const changes: AppliedChange[] = [];
     for (const number of numbers) {

@@ -3,7 +3,7 @@ import { parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { parsePolicy } from "../../../../policy/document.ts";
 import type { Workload } from "../../../../policy/model.ts";
 import { type CompilerInput, TableCompiler } from "../../../../policy/table/compiler.ts";
-import type { TableChange } from "../../../../policy/table/objects.ts";
+import { formatRules, type TableChange } from "../../../../policy/table/objects.ts";
 import type { NodeAddresses, Site } from "../../../../policy/table/site.ts";
 import { byLevel } from "../../../support/level.ts";
 import { PolicyGenerator } from "../../../support/policy-generator.ts";
@@ -17,6 +17,13 @@ const SITE: Site = {
   hasIpvs: false,
   dns: [],
 };
+const OTHER = { name: "other", bridges: ["m-other"], ranges: [parsePrefix("12.0.0.0/8")] };
+const SITES: readonly Site[] = [
+  SITE,
+  { ...SITE, networks: [OTHER, ...SITE.networks] },
+  { ...SITE, networks: [OTHER], hasIpvs: true },
+  { ...SITE, networks: [{ ...OTHER, ranges: [parsePrefix("9.0.0.0/30")] }], dns: [parseIp("198.51.100.1")] },
+];
 const nodeAt = (address: string): NodeAddresses => ({ own: [parseIp(address)], gateways: [] });
 const NODES = new Map([1, 2].map((number) => [`n${number}`, nodeAt(`10.0.0.${number}`)]));
 
@@ -25,8 +32,8 @@ function workload(number: number, node: string, identity: Partial<Workload>): Wo
   return { id: `w${number}`, node, network: "dcos", addresses, groups: [], labels: {}, ports: [], ...identity };
 }
 
-function compile(compiler: TableCompiler, input: CompilerInput): TableChange {
-  Array.from(compiler.update(input));
+function compile(compiler: TableCompiler, input: CompilerInput, site = SITE): TableChange {
+  Array.from(compiler.update(input, site));
   return compiler.takeChange(false);
 }
 
@@ -38,7 +45,10 @@ function applyChange(objects: Set<string>, change: TableChange): Set<string> {
     expect(found, prefix).not.to.deep.equal([]);
     for (const line of found) objects.delete(line);
   };
-  for (const { name } of [...change.addedSets, ...change.addedChains]) add(name);
+  for (const { name } of change.addedSets) add(name);
+  for (const { name } of change.refilledChains) remove(name);
+  for (const { name, rules } of [...change.addedChains, ...change.refilledChains])
+    add(`${name} ${Bun.hash(formatRules(rules))}`);
   for (const { set, removed, added } of change.elements) {
     for (const key of removed) remove(`${set.name} ${key}`);
     for (const [key, verdict] of added) add(`${set.name} ${key} ${verdict}`);
@@ -83,11 +93,20 @@ describe("the policy compiler", () => {
     expect(change.elements.map(({ set }) => set.name).sort()).to.deep.equal(["local_ingress4", "local_ingress6"]);
   });
 
+  it("keeps the chains of all tasks when an overlay is added", () => {
+    const compiler = new TableCompiler(SITE);
+    compile(compiler, input);
+    const change = compile(compiler, input, SITES[1]);
+    expect([...change.addedChains, ...change.removedChains]).to.deep.equal([]);
+    expect(change.refilledChains.map(({ name }) => name).sort()).to.deep.equal(["refuse_egress", "refuse_ingress"]);
+  });
+
   it("reaches the contents of a fresh compilation after every sequence of changes", () => {
     const generator = new PolicyGenerator(seededRandom(SEED), ["dcos", "other"], [{ addresses: "9.0.0.0/30" }]);
     const compiler = new TableCompiler(SITE);
     const objects = new Set<string>();
     let current: CompilerInput = { policies: [], workloads: [], nodes: NODES };
+    let site = SITE;
     const changes = [
       (slot: number) => {
         const others = current.policies.filter(({ name }) => name !== `p${slot}`);
@@ -103,7 +122,10 @@ describe("the policy compiler", () => {
         const { ports, ...identity } = generator.identity();
         // Two workloads can claim the same host port for a moment.
         const published = ports.map((port) => ({ ...port, host: generator.pick([31_000, 31_001]) }));
-        const next = workload(slot, generator.pick(["n1", "n2"]), { ...identity, ports: published });
+        const next = workload(slot, generator.pick(["n1", "n2"]), {
+          ...identity,
+          ports: generator.pick([published, ports.map(({ host: _, ...port }) => port)]),
+        });
         return {
           workloads: [...current.workloads.filter(({ id }) => id !== next.id), ...generator.pick([[], [next], [next]])],
         };
@@ -114,8 +136,9 @@ describe("the policy compiler", () => {
       for (const change of changes.filter(() => generator.pick([true, false]))) {
         current = { ...current, ...change(generator.pick([1, 2, 3, 4, 5, 6])) };
       }
-      applyChange(objects, compile(compiler, current));
-      const fresh = applyChange(new Set(), compile(new TableCompiler(SITE), current));
+      site = generator.pick([site, site, site, SITE, SITE, generator.pick(SITES)]);
+      applyChange(objects, compile(compiler, current, site));
+      const fresh = applyChange(new Set(), compile(new TableCompiler(site), current, site));
       expect([...objects.symmetricDifference(fresh)], `step ${step}`).to.deep.equal([]);
     }
   });
