@@ -1,9 +1,12 @@
 import { FactView } from "../../facts/view.ts";
+import { ADDRESS_BINDING, buildBindingEntry } from "../../firewall/address-binding.ts";
+import { buildAddCommands } from "../../firewall/commands.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
-import { ipBytes, parseIp } from "../../lib/address.ts";
+import { ipBytes, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";
+import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { WorkloadIndex } from "../../policy/workloads.ts";
 import { sampleTask, taskFact } from "../support/facts.ts";
 import type { Container } from "../support/overlay-network.ts";
@@ -11,7 +14,6 @@ import { PolicyNetwork } from "../support/policy-network.ts";
 import { setBridgedFirewall } from "../support/vip-network.ts";
 import { type Benchmark, type Measurement, median, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
-import { formatNumber } from "./report.ts";
 import { measureThroughput, type Start } from "./stream.ts";
 
 const TASKS = Number(process.env["POLICY_TASKS"] ?? 10_000);
@@ -21,29 +23,44 @@ const SERVICES = TASKS / TASKS_PER_SERVICE;
 const TASKS_PER_NODE = 100;
 const PORT = 5432;
 const CONNECTS_PER_RUN = 100;
-const THROUGHPUT_RUNS = 5;
+const THROUGHPUT_RUNS = 3;
+/** Closed connections keep their client ports for a minute, and connect(2) slows down once half of them are taken. */
+const MAX_CONNECT_RUNS = 100;
 const CHANGE_BUDGET = { max: 100 };
-const SIZE = `${formatNumber(TASKS)} tasks, ${formatNumber(SERVICES)} policies`;
 
 /** Measures how fast a change reaches the kernel of one node, and what the rules cost per connection and per byte. */
 export const POLICY: Benchmark = {
   name: "policy",
-  runs: 40,
+  runs: 80,
   whyNot: () => (process.getuid?.() !== 0 ? "needs root" : Bun.which("iperf3") === null ? "needs iperf3" : undefined),
   async run(runs) {
-    const networks = [new PolicyNetwork(), new PolicyNetwork(), new PolicyNetwork()] as const;
-    const [enforcing, , bridgeFiltering] = networks;
-    const cluster = new LargeCluster(enforcing);
+    const networks = {
+      enforcing: new PolicyNetwork(),
+      empty: new PolicyNetwork(),
+      plain: new PolicyNetwork(),
+      bridgeFiltering: new PolicyNetwork(),
+    };
+    const cluster = new LargeCluster(networks.enforcing);
     try {
-      for (const number of [1, 2]) setBridgedFirewall(bridgeFiltering.node(number).kernel, true);
-      const changes = await measureChanges(cluster, runs);
-      return [...changes, ...(await measureTraffic(networks, runs))];
+      await cluster.index.loaded;
+      await cluster.apply([1, 2]);
+      await networks.empty.enforce([], []);
+      for (const number of [1, 2]) {
+        networks.empty.node(number).kernel.nftables.run([`flush table inet ${POLICY_TABLE}`]);
+        setBridgedFirewall(networks.bridgeFiltering.node(number).kernel, true);
+      }
+      for (const network of [networks.enforcing, networks.empty]) bindAddresses(network);
+      const traffic = await measureTraffic(networks, runs);
+      return [...(await measureChanges(cluster, Math.ceil(runs / 4))), ...traffic];
     } finally {
       cluster.index.stop();
-      for (const network of networks) network.close();
+      for (const network of Object.values(networks)) network.close();
     }
   },
 };
+
+/** `empty` has the hooks, bridge netfilter and the address binding that policies require, but no policy rules. */
+type Networks = Readonly<Record<"enforcing" | "empty" | "plain" | "bridgeFiltering", PolicyNetwork>>;
 
 /** The rule that allows the measured connections is the last one in both directions. */
 function buildPolicy(service: number, port = 9000): Policy {
@@ -68,6 +85,19 @@ function buildPolicy(service: number, port = 9000): Policy {
 /** The client on node 1, and its servers on the same bridge and on node 2. */
 function listContainers(network: PolicyNetwork): [Container, Container, Container] {
   return [network.container(1, "open", 1), network.container(1, "open", 2), network.container(2, "open", 1)];
+}
+
+/** Binds the containers to their bridge ports, as the agent does under an enforced policy. */
+function bindAddresses(network: PolicyNetwork): void {
+  for (const [at, container] of listContainers(network).entries()) {
+    const { kernel } = network.node(at === 2 ? 2 : 1);
+    const port = kernel.links().find(({ name }) => name.startsWith(`p-${at === 1 ? 2 : 1}-`))?.name;
+    const mac = container.kernel.links().find(({ name }) => name === "eth0")?.mac;
+    if (port === undefined || mac === undefined) throw new Error("a container has no bridge port");
+    const owner = { network: "open", containerId: `c${at}`, ifname: "eth0" };
+    const entry = buildBindingEntry(owner, port, mac, container.addresses.map(parseIp));
+    kernel.nftables.run(buildAddCommands(entry, kernel.nftables.chains("bridge", ADDRESS_BINDING.name)));
+  }
 }
 
 /** Two real nodes that run 100 tasks each, in a dual-stack cluster whose other nodes exist only as facts. */
@@ -115,8 +145,6 @@ class LargeCluster {
 }
 
 async function measureChanges(cluster: LargeCluster, runs: number): Promise<Measurement[]> {
-  await cluster.index.loaded;
-  await cluster.apply([1, 2]);
   const measure = async (name: string, count: number, change: (run: number) => void): Promise<Measurement> => {
     const times: number[] = [];
     for (let run = 1; run <= count; run++) {
@@ -125,58 +153,81 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
       await cluster.apply([1]);
       times.push(performance.now() - start);
     }
-    return { name: `${name}, ${SIZE}`, dcosNet: summarize(times) };
+    return { name, dcosNet: summarize(times) };
   };
   const editPolicy = (run: number) => {
     cluster.policies = cluster.policies.with(5, buildPolicy(5, 9000 + run));
   };
-  const editGlobalPolicy = (run: number) => {
-    const ingress = [{ from: ["nodes"], ports: [`tcp/${run}`] }];
+  const setGlobalPolicy = (peer: unknown, port: number) => {
+    const ingress = [{ from: [peer], ports: [`tcp/${port}`] }];
     cluster.policies = [...cluster.policies.slice(0, SERVICES), parsePolicy({ name: "z", tasks: {}, ingress })];
   };
-  const toggleGlobalPolicy = (run: number) => {
-    if (run % 2 === 0) editGlobalPolicy(run);
+  const toggleGlobalPolicy = (peer: unknown) => (run: number) => {
+    if (run % 2 === 1) setGlobalPolicy(peer, run);
     else cluster.policies = cluster.policies.slice(0, SERVICES);
   };
+  const addNode = (run: number) =>
+    cluster.network.changeTopology(1, ({ nodes }) => ({
+      nodes: new Map(nodes).set(`new-${run}`, { own: [parseIp(`10.1.${run >> 8}.${run & 255}`)], gateways: [] }),
+    }));
+  const addOverlay = (run: number) => {
+    const added = { name: `new${run}`, bridges: [`m-new${run}`], ranges: [parsePrefix(`10.${100 + run}.0.0/16`)] };
+    cluster.network.changeTopology(1, ({ site }) => ({ site: { ...site, networks: [...site.networks, added] } }));
+  };
+  const few = Math.min(runs, 10);
   const changes = [
-    await measure("remote task change", runs, (run) => cluster.setService(TASKS - 1, run)),
-    await measure("local task change", runs, (run) => cluster.setService(50, 50 + 11 * run)),
-    await measure("policy change", runs, editPolicy),
-    await measure("change of a policy for all tasks", runs, editGlobalPolicy),
+    await measure("Remote task change", runs, (run) => cluster.setService(TASKS - 1, run)),
+    await measure("Local task change", runs, (run) => cluster.setService(50, 50 + 11 * run)),
+    await measure("Node added", runs, addNode),
+    await measure("Policy edited", runs, editPolicy),
+    await measure("Policy for all tasks created or removed, admits nodes", few, toggleGlobalPolicy("nodes")),
+    await measure("Policy for all tasks edited, admits nodes", runs, (run) => setGlobalPolicy("nodes", 100 + run)),
+    await measure(
+      "Policy for all tasks created or removed, admits addresses",
+      few,
+      toggleGlobalPolicy({ addresses: "198.18.0.0/15" }),
+    ),
+    await measure("Overlay added", few, addOverlay),
   ];
   return [
     ...changes.map((each) => ({ ...each, budget: CHANGE_BUDGET })),
-    await measure("removal or creation of a policy for all tasks", Math.min(runs, 6), toggleGlobalPolicy),
-    await measure("first table", Math.min(runs, 5), () => cluster.network.restart(1)),
+    await measure("Whole table after a restart", Math.min(runs, 3), () => cluster.network.restart(1)),
   ];
 }
 
-async function measureTraffic(networks: readonly PolicyNetwork[], runs: number): Promise<Measurement[]> {
-  const measurements: Measurement[] = [];
-  for (const network of networks) await network.waitFor(listContainers(network).slice(0, 2));
+async function measureTraffic(networks: Networks, runs: number): Promise<Measurement[]> {
+  const { enforcing, empty, plain, bridgeFiltering } = networks;
+  for (const network of Object.values(networks)) await network.waitFor(listContainers(network).slice(0, 2));
   const paths = [
-    ["between nodes", 2, 1, "no policy"],
-    ["on one bridge", 1, 1, "no policy"],
-    ["on one bridge with br_netfilter", 1, 2, "no policy, bridge netfilter enabled"],
+    { serverAt: 2, baselines: new Map([[plain, "between nodes"]]) },
+    {
+      serverAt: 1,
+      baselines: new Map([
+        [plain, "on one bridge"],
+        [bridgeFiltering, "on one bridge vs. br_netfilter"],
+      ]),
+    },
   ] as const;
-  for (const [path, serverAt, baselineAt, reference] of paths) {
-    const pairs = [networks[0], networks[baselineAt]].flatMap((network) => {
-      const containers = network && listContainers(network);
-      return containers ? [[containers[0], containers[serverAt]] as const] : [];
-    });
-    const compare = async (count: number, measure: (client: Container, server: Container) => Promise<number>) => {
-      const sides = pairs.map((pair) => () => measure(...pair));
-      const [dcosNet = [], baseline = []] = await measureAlternately(count, sides);
-      return { reference, dcosNet: summarize(dcosNet), baseline: summarize(baseline) };
+  const measurements: Measurement[] = [];
+  for (const { serverAt, baselines } of paths) {
+    const sample = async (count: number, sides: readonly PolicyNetwork[], measure: typeof measureConnects) => {
+      const takers = sides.map(listContainers).map((ends) => () => measure(ends[0], ends[serverAt]));
+      const values = await measureAlternately(count, takers);
+      return (network: PolicyNetwork) => summarize(values[sides.indexOf(network)] ?? []);
     };
-    measurements.push(
-      { name: `connect ${path}`, unit: "µs", ...(await compare(runs, measureConnects)), budget: { ratio: 1.1 } },
-      {
-        name: `throughput ${path}`,
-        unit: "Gbit/s",
-        ...(await compare(Math.min(runs, THROUGHPUT_RUNS), measureStream)),
-      },
-    );
+    const sides = [enforcing, ...baselines.keys()];
+    const connects = await sample(Math.min(runs, MAX_CONNECT_RUNS), [...sides, empty], measureConnects);
+    const streams = await sample(Math.min(runs, THROUGHPUT_RUNS), sides, measureStream);
+    for (const [network, path] of baselines) {
+      const reference = network === plain ? "no policy" : "no policy, bridge netfilter enabled";
+      const connect = { unit: "µs", reference, baseline: connects(network) };
+      const stream = { unit: "Gbit/s", reference, baseline: streams(network) };
+      measurements.push(
+        { name: `Connect ${path}`, ...connect, dcosNet: connects(enforcing), budget: { ratio: 1.1 } },
+        { name: `Connect ${path}, no rules`, ...connect, dcosNet: connects(empty) },
+        { name: `Throughput ${path}`, ...stream, dcosNet: streams(enforcing) },
+      );
+    }
   }
   return measurements;
 }
