@@ -66,7 +66,13 @@ const KERNEL_USERS = new Set([
   "l4lb/probe.ts",
 ]);
 const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/", "dns/sandbox/"];
-const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nft/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
+const KERNEL_TYPES = new Set([
+  "kernel/kernel.ts",
+  "kernel/nft/nftables.ts",
+  "kernel/conntrack.ts",
+  "kernel/ipvs.ts",
+  "kernel/wireguard.ts",
+]);
 
 /** Features may import the fact types, which define the data that nodes exchange. */
 const FACT_TYPES = new Set(["facts/fact.ts"]);

@@ -1,0 +1,51 @@
+import type { WireguardImplementation } from "../../kernel/wireguard.ts";
+
+export const WIREGUARD_DEVICE = "dcos-wg";
+
+/**
+ * `standby` accepts both tunnels and sends through VXLAN. `preferred` accepts both and sends through WireGuard where it
+ * works. `required` has no VXLAN device.
+ */
+export type TunnelMode = "standby" | "preferred" | "required";
+
+/** The input of the WireGuard data path. */
+export interface EncryptionInput {
+  readonly mode: TunnelMode;
+  /** The UDP port on every node. */
+  readonly port: number;
+  /** 32 bytes. Undefined while the key cannot be stored. */
+  readonly privateKey: Uint8Array | undefined;
+  /** Verified public keys by node ID. */
+  readonly peers: ReadonlyMap<string, Uint8Array>;
+  /** The IDs of removed nodes, which get no route through either tunnel. */
+  readonly revoked: ReadonlySet<string>;
+}
+
+export type TunnelKind = "wireguard" | "vxlan";
+
+export interface PeerReport {
+  /** The tunnel that carries traffic to the peer. `none` means that the traffic is dropped. */
+  readonly route: TunnelKind | "none";
+  /** True if the peer answers probes that are sent through WireGuard. */
+  readonly isAnswering: boolean;
+  /** The tunnel through which the peer's last answer arrived, which is the peer's route to this node. */
+  readonly returnRoute: TunnelKind | undefined;
+  /** In Unix milliseconds. */
+  readonly lastHandshake: number | undefined;
+}
+
+export interface EncryptionProblem {
+  readonly cause: string;
+  readonly remedy: string;
+}
+
+/** The state of the WireGuard data path. */
+export interface EncryptionReport {
+  /** The mode that the kernel has. `off` means that the device remains only because a peer still sends through it. */
+  readonly mode: TunnelMode | "off";
+  /** Undefined if there is no device. */
+  readonly implementation: WireguardImplementation | undefined;
+  readonly problem: EncryptionProblem | undefined;
+  /** Every other node of the overlay, by node ID. */
+  readonly peers: ReadonlyMap<string, PeerReport>;
+}
