@@ -22,6 +22,7 @@ import { earlyHostKind } from "./definition/kinds/dcos.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
+import { listEncryptionFeatures } from "./encryption/support.ts";
 import { affectsOverlay, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { InitialSync } from "./initial-sync.ts";
@@ -50,6 +51,7 @@ import type {
   MasterReport,
   OwnNode,
   PassOutcome,
+  TunnelKeyAccess,
 } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
 import { validateStore } from "./store.ts";
@@ -198,6 +200,7 @@ export class ClusterMode implements ClusterSource {
   readonly rpc: Rpc;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
+  readonly tunnelKeys: TunnelKeyAccess;
   readonly #host: HostWatch;
   #sources: TaskSources;
   #restarted: Promise<void> = Promise.resolve();
@@ -239,7 +242,7 @@ export class ClusterMode implements ClusterSource {
       wish: allocationRequest,
       versions,
       bootId: options.bootId,
-      features: [DEFINITION_FEATURE],
+      features: [DEFINITION_FEATURE, ...listEncryptionFeatures(config)],
       ...buildL7Field(config),
     };
     this.#ownFacts = new OwnFacts(
@@ -247,6 +250,7 @@ export class ClusterMode implements ClusterSource {
       { ...info, keys: this.trust.advertisement() },
       new ContainerCounter(files, config.data_dir, config.migration_mode !== "none"),
     );
+    this.tunnelKeys = { identity: prepared.identityKey, identities: this.trust.identities, facts: this.#ownFacts };
     const times = { clock: this.#clock, random: Math.random };
     const { definition, rpc, masterList } = options;
     this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList, ownFacts: this.#ownFacts });

@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeDcos, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeDcos, NodeEncryption, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -30,6 +30,7 @@ export class OwnFacts {
   #tasks: TaskAuthority = { agents: [] };
   #problems: readonly NodeProblem[] = [];
   #metadata: NodeMetadata = {};
+  #encryption: NodeEncryption | undefined;
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
   #publishedOverlays: readonly string[] = [];
@@ -40,6 +41,8 @@ export class OwnFacts {
     this.#containers = containers;
     // The previous run's assignments are still published, so the previous run's claim to the epoch remains valid.
     this.#overlayEpoch = facts.view.snapshot().nodes.get(facts.id)?.fact.body.speaks.overlayEpoch;
+    // Peers would remove this node's tunnel if a restart withdrew the key, however briefly.
+    this.#encryption = facts.view.snapshot().nodes.get(facts.id)?.fact.body.encryption;
     this.#publishNode();
   }
 
@@ -51,6 +54,12 @@ export class OwnFacts {
 
   publishKeys(keys: NodeKeys): void {
     this.#info = { ...this.#info, keys };
+    this.#publishNode();
+  }
+
+  publishEncryption(encryption: NodeEncryption | undefined): void {
+    if (Bun.deepEquals(this.#encryption, encryption)) return;
+    this.#encryption = encryption;
     this.#publishNode();
   }
 
@@ -131,10 +140,11 @@ export class OwnFacts {
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
+    const encryption = this.#encryption && { encryption: this.#encryption };
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...this.#metadata, speaks: authority, ...problems },
+      body: { ...this.#info, ...this.#metadata, ...encryption, speaks: authority, ...problems },
     });
     this.#facts.publisher.flush();
   }

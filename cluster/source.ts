@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeEncryption, NodeMetadata } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
@@ -15,6 +15,8 @@ import type { PoolDocuments } from "./pool-documents.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { SourceReport } from "./task-sources.ts";
+import type { Identities } from "./trust/identities.ts";
+import type { IdentityKey } from "./trust/identity-key.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
 
 /** The desired cluster state for the kernel. Immutable, so callers can detect changes by object identity. */
@@ -76,6 +78,13 @@ export interface GossipReport extends MemberCounts {
   readonly hasNameConflict: boolean;
 }
 
+/** The means to sign and publish this node's tunnel key, and to verify the keys of its peers. */
+export interface TunnelKeyAccess {
+  readonly identity: IdentityKey;
+  readonly identities: Pick<Identities, "check" | "pin" | "list">;
+  readonly facts: { publishEncryption(encryption: NodeEncryption | undefined): void };
+}
+
 /**
  * Provides cluster state from either gossip or a nodes file. Agent features depend only on this interface, so they work
  * with both.
@@ -98,6 +107,8 @@ export interface ClusterSource {
   readonly rpc: Rpc;
   /** Node identities and cluster secrets. Absent in a static cluster. */
   readonly trust?: Pick<NodeTrust, "commands" | "isLegacy">;
+  /** Absent in a static cluster. */
+  readonly tunnelKeys?: TunnelKeyAccess;
   /** Certificate transfer with older releases. Unavailable in a static cluster. */
   readonly legacyRpc: Pick<LegacyRpc, "call" | "listen">;
   /** True once the initial sync is complete. Never reverts to false. */

@@ -46,6 +46,8 @@ export const LIMIT = {
   features: 64,
   /** Cluster secret fingerprints per node. */
   secrets: 16,
+  /** Peers that a node fact lists as not encrypted. */
+  unencryptedPeers: 64,
   /** Failed DC/OS hosts listed in a node fact. */
   silentHosts: 512,
   /** Problems listed in a node fact. */

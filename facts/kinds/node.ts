@@ -36,6 +36,8 @@ export interface NodeBody extends NodeMetadata {
   readonly features?: readonly string[];
   /** Absent in older releases and in static clusters. */
   readonly keys?: NodeKeys;
+  /** Absent while tunnel encryption is off on the node, and in older releases. */
+  readonly encryption?: NodeEncryption;
   /** Absent if the node has the layer 7 load balancer disabled, and in older releases. */
   readonly l7?: NodeL7;
   /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
@@ -59,6 +61,22 @@ export interface NodeKeys {
   readonly primary: string;
   /** Fingerprints of the cluster secrets that the node accepts, newest first. */
   readonly accepted: readonly string[];
+}
+
+/** A node's tunnel key and the state of its encrypted tunnel. Values are plain text, so that releases can add more. */
+export interface NodeEncryption {
+  /** The WireGuard public key in base64. Absent if the node cannot store a key. */
+  readonly publicKey?: string;
+  /** The signature of the node ID and `publicKey` by the node's identity key, in base64. */
+  readonly signature?: string;
+  /** The stage that is in effect in the kernel: `off`, `standby`, `preferred` or `required`. */
+  readonly stage: string;
+  /** `kernel` or `wireguard-go`. */
+  readonly implementation?: string;
+  /** The reason why the node cannot encrypt. */
+  readonly problem?: string;
+  /** IDs of the live peers that support encryption but that the node does not reach through WireGuard. May be cut. */
+  readonly unencrypted?: readonly string[];
 }
 
 /** The state of a host that was migrated from DC/OS. Values are plain text, so that later releases can add more. */
@@ -143,6 +161,16 @@ const nodeBody = object<NodeBody>({
       rotation: object<NodeKeys["rotation"]>({ generation: natural, id: label }),
       primary: label,
       accepted: list(label, LIMIT.secrets),
+    }),
+  ),
+  encryption: maybe(
+    object<NodeEncryption>({
+      publicKey: maybe(label),
+      signature: maybe(label),
+      stage: label,
+      implementation: maybe(label),
+      problem: maybe(text(LIMIT.sentence)),
+      unencrypted: maybe(textSet(label, LIMIT.unencryptedPeers)),
     }),
   ),
   l7: maybe(

@@ -85,6 +85,7 @@ const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.
  */
 const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "api/client.ts": ["node:http"],
+  "cluster/encryption/tunnel-key.ts": ["node:crypto"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/mesos-sources.ts": ["node:dns/promises"],
   "cluster/rpc/protocol.ts": ["node:crypto"],
