@@ -10,6 +10,7 @@ import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
+import { encryptionFeature } from "./encryption/feature.ts";
 import type { Feature } from "./feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { hostMetadataFeature } from "./host-metadata/feature.ts";
@@ -31,6 +32,7 @@ export const FEATURES: readonly Feature[] = [
   settingsFeature,
   networkFeature,
   definitionFeature,
+  encryptionFeature,
   dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,

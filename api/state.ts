@@ -21,6 +21,7 @@ import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
+import type { EncryptionState } from "./encryption.ts";
 import type { History } from "./history.ts";
 import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
@@ -88,6 +89,7 @@ export interface FeatureState {
   readonly backUp: () => Promise<object>;
   /** Restores the backup that the CLI has staged under this ID, and returns a summary. */
   readonly restore: (id: string) => Promise<object>;
+  readonly encryption?: EncryptionState | undefined;
   readonly overlay: () => OwnOverlayState;
   readonly settings: () => SettingsState;
   readonly networks: () => NetworksState;

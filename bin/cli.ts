@@ -11,6 +11,7 @@ import { addCompose } from "./commands/compose.ts";
 import { addConfig } from "./commands/config.ts";
 import { addDns } from "./commands/dns.ts";
 import { addDrain } from "./commands/drain.ts";
+import { addEncryption } from "./commands/encryption.ts";
 import { addFacts } from "./commands/facts.ts";
 import { addInit } from "./commands/init.ts";
 import { addIpam } from "./commands/ipam.ts";
@@ -89,6 +90,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addJoin(program, app);
   addToken(program, app);
   addSecret(program, app);
+  addEncryption(program, app);
   addLeave(program, app);
   addAgent(program, app);
   addStatus(program, app);

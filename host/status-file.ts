@@ -34,6 +34,8 @@ export interface AgentStatus {
   readonly cluster?: ClusterSummary;
   /** Absent if virtual IPs are disabled. */
   readonly vips?: VipStatus;
+  /** Absent while tunnel encryption is off. */
+  readonly encryption?: { readonly summary: string; readonly mode: string; readonly encryptedPeers: number };
   /** The settings in effect. Older releases omit this field. */
   readonly settings?: SettingsStatus;
   /** Sorted by severity, most severe first. */

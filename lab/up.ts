@@ -1,4 +1,6 @@
 import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
+import { DEFAULT_ENCRYPTION_PORT } from "../cluster/definition/kinds/encryption.ts";
+import { saveEncryption } from "../cluster/encryption/saved-mode.ts";
 import { formatCount } from "../host/output.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../host/process.ts";
 import { assessHealth, readStatus } from "../host/status-file.ts";
@@ -46,6 +48,8 @@ export interface LabUpOptions extends Impairments {
   readonly docker: boolean;
   /** Enables the layer 7 load balancer on every host. */
   readonly l7: boolean;
+  /** Starts the cluster with the encryption mode `required`. */
+  readonly encrypt?: boolean;
   /** Cancels startup and removes the partially created lab. */
   readonly signal: AbortSignal;
 }
@@ -76,6 +80,10 @@ export async function labUp(context: LabContext, options: LabUpOptions): Promise
       if (options.cluster?.zooKeeper === true) {
         await startZooKeeper(context, layout, UNDERLAY_BRIDGE);
         out.note(`ZooKeeper is listening at ${ZOOKEEPER_URL}`);
+      }
+      for (const { name } of options.encrypt === true ? nodes : []) {
+        const setting = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
+        await saveEncryption(files, nodeLayout(layout, name).stateDir, setting);
       }
       const agents = await Promise.all(nodes.map((node) => startAgent(context, layout, node, plan.settings(node))));
       // A host behind NAT is unreachable and may never receive its assignment.
@@ -236,7 +244,8 @@ async function waitForConvergence(
   const start = performance.now();
   for (;;) {
     const status = readStatus(files, paths.runDir);
-    if (status !== undefined && assessHealth(status, paths.runDir).isReady && status.counts.peers >= peers) {
+    const isConnected = (status?.encryption?.encryptedPeers ?? status?.counts.peers ?? 0) >= peers;
+    if (status !== undefined && assessHealth(status, paths.runDir).isReady && isConnected) {
       const elapsedMs = Math.round(performance.now() - start);
       out.note(
         `${paths.name}: agent (process ${status.process.pid}) converged after ${elapsedMs} ms, ${formatCount(peers, "peer")}`,

@@ -1,4 +1,5 @@
 import type { ClusterSource } from "../../cluster/source.ts";
+import { type EncryptionStatus, listPeerStates, summarizeEncryption } from "../../diagnosis/encryption.ts";
 import { identifyProcess, type ProcessId } from "../../host/process.ts";
 import { buildSettingsStatus } from "../../host/settings-status.ts";
 import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
@@ -74,6 +75,7 @@ export class StatusWriter implements RunningFeature {
     const clusterProblem = source.problem();
     const cluster = source.summary();
     const vips = state.vips();
+    const encryption = state.encryption?.status();
     return {
       process: this.#process,
       node: source.self.id,
@@ -84,6 +86,7 @@ export class StatusWriter implements RunningFeature {
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),
       ...(vips && { vips: buildVipStatus(vips) }),
+      ...(encryption && { encryption: buildEncryptionSummary(encryption) }),
       settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),
       warnings: [...overlay.warnings, ...listSourceProblems(source)],
@@ -93,6 +96,11 @@ export class StatusWriter implements RunningFeature {
   #now(): string {
     return new Date(this.#options.clock.now()).toISOString();
   }
+}
+
+function buildEncryptionSummary(status: EncryptionStatus): NonNullable<AgentStatus["encryption"]> {
+  const encryptedPeers = listPeerStates(status).filter((state) => state === "encrypted").length;
+  return { summary: summarizeEncryption(status), mode: status.appliedMode, encryptedPeers };
 }
 
 function listSourceProblems(source: ClusterSource): string[] {

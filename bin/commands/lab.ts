@@ -61,6 +61,7 @@ interface UpOptions {
   readonly static?: boolean;
   readonly docker?: boolean;
   readonly l7?: boolean;
+  readonly encrypt?: boolean;
   readonly json?: boolean;
 }
 
@@ -91,6 +92,7 @@ function addUp(lab: Command, app: App): void {
     .option("--static", "use a nodes file instead of gossip and masters")
     .option("--docker", "run a Docker engine on every host; access it with `lab exec --node HOST -- docker ...`")
     .option("--l7", "run a layer 7 load balancer (HAProxy) on every host; define routes with `lab run --label`")
+    .addOption(new Option("--encrypt", "require WireGuard between the hosts").conflicts(["static", "nat"]))
     .option("--json", "print JSON")
     .action(async (options: UpOptions, self: Command) => {
       const {
@@ -113,7 +115,20 @@ function addUp(lab: Command, app: App): void {
       process.on("SIGINT", interrupt).on("SIGTERM", interrupt).on("SIGHUP", interrupt);
       const { signal } = stop;
       const context = createLabContext(app);
-      await labUp(context, { name, nodes, overlays, ipv4Only, underlay, nat, mtu, delay, cluster, docker, l7, signal });
+      const features = { docker, l7, encrypt: options.encrypt === true };
+      await labUp(context, {
+        name,
+        nodes,
+        overlays,
+        ipv4Only,
+        underlay,
+        nat,
+        mtu,
+        delay,
+        cluster,
+        ...features,
+        signal,
+      });
       const { record } = openLab(context.root, name);
       show(app.out, options.json === true, { name, nodes: record.nodes }, () => [`lab ${name} is up`]);
     });

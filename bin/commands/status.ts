@@ -76,6 +76,7 @@ export function formatStatus(
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
+    ...(agent.encryption === undefined ? [] : [`encryption      ${agent.encryption.summary}`]),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,

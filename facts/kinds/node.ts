@@ -69,13 +69,13 @@ export interface NodeEncryption {
   readonly publicKey?: string;
   /** The signature of the node ID and `publicKey` by the node's identity key, in base64. */
   readonly signature?: string;
-  /** The stage that is in effect in the kernel: `off`, `standby`, `preferred` or `required`. */
-  readonly stage: string;
+  /** The mode that is in effect in the kernel: `off`, `preferred` or `required`. */
+  readonly mode: string;
   /** `kernel` or `wireguard-go`. */
   readonly implementation?: string;
   /** The reason why the node cannot encrypt. */
   readonly problem?: string;
-  /** IDs of the live peers that support encryption but that the node does not reach through WireGuard. May be cut. */
+  /** IDs of up to 64 live peers that can encrypt, but that the node does not reach through WireGuard. */
   readonly unencrypted?: readonly string[];
 }
 
@@ -167,7 +167,7 @@ const nodeBody = object<NodeBody>({
     object<NodeEncryption>({
       publicKey: maybe(label),
       signature: maybe(label),
-      stage: label,
+      mode: label,
       implementation: maybe(label),
       problem: maybe(text(LIMIT.sentence)),
       unencrypted: maybe(textSet(label, LIMIT.unencryptedPeers)),

@@ -1,0 +1,40 @@
+import { validateBody } from "../../api/body.ts";
+import { keyRotationRequest, modeRequest } from "../../api/encryption.ts";
+import { readQuery } from "../../api/query.ts";
+import { get, ok, post } from "../../api/route-builders.ts";
+import { ENCRYPTION_RULES, type EncryptionObservations } from "../../diagnosis/rules/encryption.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature, FeatureFindings } from "../feature.ts";
+import { ENCRYPTION_METRICS } from "./metrics.ts";
+import { RunningEncryption } from "./start.ts";
+
+const findings: FeatureFindings<EncryptionObservations> = {
+  rules: ENCRYPTION_RULES,
+  observe: (state) => ({ encryption: state.encryption?.observe() }),
+};
+
+/** The control plane of tunnel encryption: the cluster-wide mode, the keys and the state of each peer. */
+export const encryptionFeature: Feature<RunningEncryption> = {
+  name: "encryption",
+  start: (context) => RunningEncryption.start({ ...context, source: context.get(clusterFeature).source }),
+  routes(state) {
+    const encryption = () => {
+      if (state.encryption === undefined) throw new Error("feature encryption has not started");
+      return state.encryption;
+    };
+    return [
+      get("/v1/encryption", async ({ query }) => {
+        readQuery(query, []);
+        return ok(await encryption().describe());
+      }),
+      post("/v1/encryption", async (body) =>
+        encryption().setMode(validateBody(modeRequest, body, "set the encryption mode", '{"mode": "preferred"}')),
+      ),
+      post("/v1/encryption/rotate", async (body) =>
+        encryption().rotate(validateBody(keyRotationRequest, body, "rotate a tunnel key", '{"node": "ID"}')),
+      ),
+    ];
+  },
+  metrics: ENCRYPTION_METRICS,
+  findings,
+};
