@@ -11,6 +11,7 @@ import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { LocalNetwork } from "../overlay/cni-config.ts";
+import type { EncryptionSetup } from "../overlay/encryption/routing.ts";
 
 /**
  * One part of the agent, such as DNS or the overlay. The agent loads every feature definition, so a definition imports
@@ -69,6 +70,8 @@ export interface AppliedOverlay {
   /** The ID of this node. */
   readonly node: string;
   readonly networks: readonly LocalNetwork[];
+  /** Absent if the node has only the VXLAN tunnel. */
+  readonly encryption?: EncryptionSetup;
 }
 
 /** The dependencies that the agent receives from its caller. */

@@ -23,6 +23,7 @@ import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
+import { wireguardFeature } from "./wireguard/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
@@ -33,6 +34,7 @@ export const FEATURES: readonly Feature[] = [
   networkFeature,
   definitionFeature,
   encryptionFeature,
+  wireguardFeature,
   dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,

@@ -1,8 +1,11 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, formatPrefix } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
+import { WIREGUARD_DEVICE } from "../overlay/encryption/model.ts";
+import { createPrefixLister } from "../overlay/encryption/peers.ts";
+import { type EncryptedRouting, inferEncryption, isEncryptedPeer } from "../overlay/encryption/routing.ts";
 import { ISOLATION_TABLE } from "../overlay/isolation.ts";
-import { fdbKey, neighborKey, routeKey } from "../overlay/key.ts";
+import { fdbKey, neighborKey, prefixKey, routeKey } from "../overlay/key.ts";
 import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
 import type { OverlayScope } from "../overlay/scope.ts";
@@ -19,10 +22,16 @@ export interface OverlayView {
 }
 
 /** Compares the desired state of `node` with the kernel. Throws a NetError if the node is not in the cluster. */
-export function buildOverlayView(kernel: Kernel, cluster: Cluster, node: string, scope: OverlayScope): OverlayView {
+export function buildOverlayView(
+  kernel: Kernel,
+  cluster: Cluster,
+  node: string,
+  scope: OverlayScope,
+  mode: EncryptedRouting["mode"] = "off",
+): OverlayView {
   const hostNetwork = readHostNetwork(kernel);
   const input = collectDesiredStateInput(cluster, node, hostNetwork);
-  const desired = computeDesiredState({ ...input, scope });
+  const desired = computeDesiredState({ ...input, scope, encryption: inferEncryption(cluster, mode, hostNetwork) });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }
@@ -57,6 +66,8 @@ export interface PeerView {
  */
 export function buildPeerViews({ cluster, self, desired, plan }: OverlayView): PeerView[] {
   const objects = groupObjectsByPeer(desired, plan);
+  const listPrefixes = createPrefixLister(cluster);
+  const device = { text: `link ${WIREGUARD_DEVICE}`, present: desired.wireguard !== undefined };
   const views = cluster.nodes
     .filter((node) => node !== self)
     .map((node): PeerView => {
@@ -64,6 +75,8 @@ export function buildPeerViews({ cluster, self, desired, plan }: OverlayView): P
       const endpoint = formatIp(vtep.ip.ip);
       const endpoint6 = vtep.ip6 === undefined ? undefined : formatIp(vtep.ip6.ip);
       const peerObjects = [vtep.mac, endpoint, endpoint6 ?? ""].flatMap((key) => objects.get(key) ?? []);
+      if (isEncryptedPeer(desired.encryption, name))
+        peerObjects.push(device, ...listPrefixes(node).flatMap((prefix) => objects.get(prefixKey(prefix)) ?? []));
       return {
         node: name,
         address: formatIp(address),
@@ -92,7 +105,10 @@ interface PeerObject {
   readonly present: boolean;
 }
 
-/** Groups the desired objects by peer: FDB entries by MAC address, neighbors by IP address and routes by gateway. */
+/**
+ * Groups the desired objects by peer: FDB entries by MAC address, neighbors by IP address, VXLAN routes by gateway and
+ * WireGuard routes by destination.
+ */
 function groupObjectsByPeer({ fdb, neighbors, routes }: DesiredState, plan: Plan): Map<string, PeerObject[]> {
   const planned = plannedKeys(plan);
   // If the VXLAN device must be created, all its entries are missing, regardless of the plan.
@@ -108,9 +124,10 @@ function groupObjectsByPeer({ fdb, neighbors, routes }: DesiredState, plan: Plan
   for (const [key, { ip, mac }] of neighbors) {
     add(formatIp(ip), `neighbor ${key}`, `neighbor ${formatIp(ip)} lladdr ${mac}`);
   }
-  for (const [key, { dst, gateway, table }] of routes) {
-    if (gateway === undefined) continue;
+  for (const [key, { dst, gateway, dev, table }] of routes) {
     const where = table === undefined ? "" : ` table ${table}`;
+    if (dev === WIREGUARD_DEVICE) add(prefixKey(dst), `route ${key}`, `route ${formatPrefix(dst)} dev ${dev}${where}`);
+    if (gateway === undefined) continue;
     add(formatIp(gateway), `route ${key}`, `route ${formatPrefix(dst)} via ${formatIp(gateway)}${where}`);
   }
   return objects;

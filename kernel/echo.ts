@@ -1,4 +1,5 @@
 import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { cString } from "../lib/bytes.ts";
 import { trySendDatagram } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
 import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
@@ -22,6 +23,7 @@ const IP_MTU_DISCOVER = 10;
 /** Sets the DF bit and ignores the cached path MTU (IP_PMTUDISC_PROBE). */
 const IP_PMTUDISC_PROBE = 3;
 const SOL_SOCKET = 1;
+const SO_BINDTODEVICE = 25;
 /** Enables kernel receive timestamps (SO_TIMESTAMPNS). */
 const SO_TIMESTAMPNS = 35;
 const MSG_DONTWAIT = 0x40;
@@ -68,8 +70,11 @@ export class EchoSocket {
     setPointer(this.#header, CONTROL, bufferAddress(asBytes(this.#control)));
   }
 
-  /** Throws a NetError, such as EADDRNOTAVAIL if `from` is not a local address. */
-  static open(from: Ip): EchoSocket {
+  /**
+   * Throws a NetError, such as EADDRNOTAVAIL if `from` is not a local address. With `dev`, the socket sends through
+   * that link regardless of the routes, and receives only from that link.
+   */
+  static open(from: Ip, dev?: string): EchoSocket {
     const tried = "send pings";
     const fd = systemCall(tried, "socket", AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMP);
     try {
@@ -78,6 +83,8 @@ export class EchoSocket {
       };
       set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_PROBE);
       set(SOL_SOCKET, SO_TIMESTAMPNS, 1);
+      if (dev !== undefined)
+        systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_BINDTODEVICE, cString(dev), dev.length + 1);
       const address = encodeSocketAddress(from);
       systemCall(tried, "bind", fd, address, address.length);
       return new EchoSocket(fd);

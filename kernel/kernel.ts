@@ -51,7 +51,12 @@ export interface DummySpec extends LinkCommon {
   readonly kind: "dummy";
 }
 
-export type LinkSpec = BridgeSpec | VethSpec | VxlanSpec | DummySpec;
+/** A device of the WireGuard module. See kernel/wireguard.ts for its configuration. */
+export interface WireguardSpec extends LinkCommon {
+  readonly kind: "wireguard";
+}
+
+export type LinkSpec = BridgeSpec | VethSpec | VxlanSpec | DummySpec | WireguardSpec;
 
 /** A link as the kernel reports it. */
 export interface Link {

@@ -5,6 +5,7 @@ import { assessHealth, readStatus } from "../host/status-file.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { threadPath } from "../kernel/thread.ts";
+import { WIREGUARD_DEVICE } from "../overlay/encryption/model.ts";
 import { listContainers } from "./container.ts";
 import { inNamespace, type Lab, type LabContext } from "./lab.ts";
 import type { NodeLayout } from "./layout.ts";
@@ -91,7 +92,7 @@ async function collectNodeStatus(
 }
 
 function readTunnelCounters(host: Kernel): LinkCounters | undefined {
-  const device = host.links().find(({ kind }) => kind === "vxlan");
+  const device = host.link(WIREGUARD_DEVICE) ?? host.links().find(({ kind }) => kind === "vxlan");
   if (device === undefined) return undefined;
   return parseLinkCounters(
     host.enter(() => new TextDecoder().decode(linuxFiles.read(threadPath("net/dev")))),

@@ -6,6 +6,7 @@ import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
+import { type EncryptedRouting, matchRoutingToLinks } from "./encryption/routing.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
 import { occupiedRouteConflict } from "./host-routes.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
@@ -29,6 +30,8 @@ export interface OverlayOptions {
   readonly narrow?: () => ReadonlyMap<string, number>;
   /** Returns the current scope. By default, no other program manages a part of the overlay. */
   readonly scope?: () => OverlayScope;
+  /** Returns the current choice of tunnels, or undefined if the node has only VXLAN. */
+  readonly encryption?: () => EncryptedRouting | undefined;
 }
 
 /** The result of one reconciliation pass. */
@@ -125,7 +128,7 @@ class Reconciler implements OverlayReconciler {
       throw foreignNetworkError(foreign);
     }
     const fullPlan = planOverlay(desired, observe(kernel, hostNetwork, desired, this.#isolationState(desired)));
-    const intended = removing ? fullPlan : withoutRemovals(fullPlan, desired.isolation.length > 0);
+    const intended = removing ? fullPlan : withoutRemovals(fullPlan, desired, hostNetwork);
     const failedSteps: FailedStep[] = [];
     const changes = attempt(failedSteps, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
@@ -154,9 +157,17 @@ class Reconciler implements OverlayReconciler {
     const input = collectDesiredStateInput(cluster, name, hostNetwork);
     const { nodes: narrow, text } = this.#readPathMtus();
     const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope]);
+    const routing = this.#options.encryption?.();
+    const encryption = routing && matchRoutingToLinks(routing, hostNetwork.links);
+    const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, tunnels]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      this.#desiredCache = { key, narrow: text, cluster, desired: computeDesiredState({ ...input, narrow, scope }) };
+      this.#desiredCache = {
+        key,
+        narrow: text,
+        cluster,
+        desired: computeDesiredState({ ...input, narrow, scope, encryption }),
+      };
     }
     return this.#desiredCache.desired;
   }
@@ -251,11 +262,13 @@ class Reconciler implements OverlayReconciler {
   }
 }
 
-/** Drops all deletions from a plan. `hasIsolation` is true if the isolation table is needed. */
-function withoutRemovals(plan: Plan, hasIsolation: boolean): Plan {
+/** Drops the deletions from a plan. Required encryption does not depend on the view, so it still removes VXLAN. */
+function withoutRemovals(plan: Plan, desired: DesiredState, { links }: HostNetworkState): Plan {
+  const isForbidden = (dev: string) =>
+    desired.encryption?.mode === "required" && links.some(({ name, kind }) => name === dev && kind === "vxlan");
   const retained = (operations: readonly Operation[]) =>
-    operations.filter((operation) => !operation.do.endsWith(".delete"));
-  const isolation = hasIsolation ? plan.isolation : [];
+    operations.filter((step) => (step.do === "link.delete" ? isForbidden(step.dev) : !step.do.endsWith(".delete")));
+  const isolation = desired.isolation.length > 0 ? plan.isolation : [];
   return { ...plan, isolation, links: retained(plan.links), local: retained(plan.local), peers: retained(plan.peers) };
 }
 

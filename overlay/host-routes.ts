@@ -1,5 +1,6 @@
 import type { Route } from "../kernel/kernel.ts";
 import { contains, formatIp, formatPrefix, networkPrefix, overlaps } from "../lib/address.ts";
+import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { AGENT_TABLE, MAIN_TABLE, metricOfRoute, routeKey } from "./key.ts";
 import { type DesiredState, KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "./table.ts";
 
@@ -16,7 +17,9 @@ export interface RouteConflict {
 /** Returns true if the overlay may replace or delete the route. */
 export function isOwnRoute(route: Route, desired: DesiredState): boolean {
   if (route.protocol === ROUTE_PROTOCOL) return true;
-  return route.dev !== undefined && route.dev === desired.vtep?.name && route.protocol !== KERNEL_PROTOCOL;
+  const isOnTunnel =
+    route.dev === WIREGUARD_DEVICE ? desired.wireguard !== undefined : route.dev === desired.vtep?.name;
+  return route.dev !== undefined && isOnTunnel && route.protocol !== KERNEL_PROTOCOL;
 }
 
 /**

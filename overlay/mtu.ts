@@ -2,6 +2,8 @@
 const OVERHEAD_IPV4 = 50;
 /** Overhead with a 40-byte outer IPv6 header. */
 const OVERHEAD_IPV6 = 70;
+/** WireGuard's header and authentication tag (32) replace the VXLAN and Ethernet headers (22). */
+const WIREGUARD_EXTRA_OVERHEAD = 10;
 /** The DC/OS container MTU: 1500 minus headroom for VXLAN and cloud provider encapsulation. */
 export const DEFAULT_MTU = 1420;
 /** The MTU of the DC/OS tunnel device without `vtep_mtu`. It is independent of the containers' MTU. */
@@ -22,6 +24,8 @@ export interface MtuInput {
   readonly path: number | undefined;
   /** Family of the outer packets. */
   readonly underlay: 4 | 6;
+  /** True if the packets must also fit into WireGuard. */
+  readonly isEncrypted?: boolean;
 }
 
 export interface MtuChoice {
@@ -35,11 +39,11 @@ export interface MtuChoice {
  * Computes an overlay MTU that leaves room for encapsulation. The tunnel never fragments, so oversized packets are
  * silently lost if ICMP is filtered.
  */
-export function overlayMtu({ override, link, path, underlay }: MtuInput): MtuChoice {
+export function overlayMtu({ override, link, path, underlay, isEncrypted }: MtuInput): MtuChoice {
   if (override !== undefined) return { mtu: override, reason: `${override} as configured` };
   if (link === undefined)
     return { mtu: DEFAULT_MTU, reason: `${DEFAULT_MTU}, the default: no link has this node's address` };
-  const overhead = underlay === 4 ? OVERHEAD_IPV4 : OVERHEAD_IPV6;
+  const overhead = (underlay === 4 ? OVERHEAD_IPV4 : OVERHEAD_IPV6) + (isEncrypted ? WIREGUARD_EXTRA_OVERHEAD : 0);
   const [limit, source] = path !== undefined && path < link ? [path, "path"] : [link, "link"];
   const payloadMtu = limit - overhead;
   if (payloadMtu < MIN_MTU) {
@@ -47,6 +51,6 @@ export function overlayMtu({ override, link, path, underlay }: MtuInput): MtuCho
   }
   return {
     mtu: payloadMtu,
-    reason: `${payloadMtu} = ${source} MTU ${limit} - ${overhead} for VXLAN over IPv${underlay}`,
+    reason: `${payloadMtu} = ${source} MTU ${limit} - ${overhead} for ${isEncrypted ? "WireGuard" : "VXLAN"} over IPv${underlay}`,
   };
 }

@@ -13,6 +13,7 @@ import type {
   VxlanSpec,
 } from "../kernel/kernel.ts";
 import { equalIp, firstAddress, hostPrefix, type Ip } from "../lib/address.ts";
+import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
 import { buildIsolationRemoval } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
@@ -133,6 +134,8 @@ function planLinks(desired: DesiredState, observed: KernelState): LinkPlan {
       operations.push({ do: "link.delete", dev: spec.name }, ...planLinkCreation(spec));
     } else operations.push(...adjustLink(spec, link));
   }
+  if (desired.wireguard !== undefined && byName.get(WIREGUARD_DEVICE)?.mtu !== desired.wireguard.mtu)
+    operations.push({ do: "link.set", dev: WIREGUARD_DEVICE, set: desired.wireguard });
   if (!desired.scope.isTunnelOnly) operations.push(...planPorts(desired.networks, observed.links));
   return { operations, replaced: findReplacedLinks(operations), conflicts };
 }
@@ -282,7 +285,7 @@ function planAddressReset(address: AddressSpec): Operation[] {
 }
 
 /**
- * Returns the tunnel device and managed bridges. An adopted bridge is included only after an earlier pass has set its
+ * Returns the tunnel devices and managed bridges. An adopted bridge is included only after an earlier pass has set its
  * ownership alias.
  */
 function ownLinks(desired: DesiredState, observed: KernelState): Set<string> {
@@ -290,7 +293,11 @@ function ownLinks(desired: DesiredState, observed: KernelState): Set<string> {
   const names = observed.links
     .filter((link) => bridges.has(link.name) && bridges.get(link.name)?.alias === link.alias)
     .map((link) => link.name);
-  return new Set(desired.vtep === undefined ? names : [...names, desired.vtep.name]);
+  return new Set([
+    ...names,
+    ...(desired.vtep ? [desired.vtep.name] : []),
+    ...(desired.wireguard ? [WIREGUARD_DEVICE] : []),
+  ]);
 }
 
 /** Deletions come last, so that a range always has a rule while it is merged with another range. */

@@ -14,6 +14,13 @@ import { splitAround } from "../lib/address-runs.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
+import { WIREGUARD_DEVICE } from "./encryption/model.ts";
+import {
+  type EncryptionSetup,
+  listTunnelAddresses,
+  listTunnelRanges,
+  listUnderlayAddresses,
+} from "./encryption/routing.ts";
 import { listStaticAddresses } from "./flat.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
@@ -47,7 +54,11 @@ export interface Sysctl {
 
 /** A node's desired kernel state for the overlay. See overlay/key.ts for the map keys. */
 export interface DesiredState {
+  /** Undefined if the node has no overlays, or if encryption is required. */
   readonly vtep: VxlanSpec | undefined;
+  /** Set if the WireGuard device exists. The overlay manages its MTU, addresses and routes, but not the link. */
+  readonly wireguard?: { readonly mtu: number };
+  readonly encryption?: EncryptionSetup;
   readonly bridges: readonly BridgeSpec[];
   /** The Docker bridges of flat networks. Their connected routes cover the subnets of other nodes on purpose. */
   readonly flatBridges: readonly string[];
@@ -78,6 +89,8 @@ export interface DesiredStateInput {
   /** Maximum packet size in bytes, for each node whose path supports less than the link MTU. */
   readonly narrow?: ReadonlyMap<string, number>;
   readonly scope?: OverlayScope;
+  /** Undefined if the node has only the VXLAN tunnel. */
+  readonly encryption?: EncryptionSetup | undefined;
 }
 
 /** Mutable maps used to build the desired state. */
@@ -114,14 +127,9 @@ export function subnetGateway(subnet: Prefix): Prefix {
 
 /** Computes the desired state. Pure. A cluster without overlays yields an empty state, which tears down the overlay. */
 export function computeDesiredState(input: DesiredStateInput): DesiredState {
-  const { cluster, self, underlay, ipv6, narrow, scope = EXCLUSIVE_SCOPE } = input;
+  const { cluster, self, ipv6, encryption, scope = EXCLUSIVE_SCOPE } = input;
   const { isTunnelOnly, isShared } = scope;
-  const mtu = overlayMtu({
-    override: cluster.overlayMtu ?? (isTunnelOnly ? DEFAULT_MTU : undefined),
-    link: underlay.linkMtu,
-    path: underlay.pathMtu,
-    underlay: self.address.family,
-  });
+  const { mtu, vxlanMtu, wireguardMtu } = chooseMtus(input, scope);
   const v6Problem = ipv6Problem(cluster, mtu, ipv6);
   // Without nftables, this node could not keep its containers out of a closed overlay.
   const unenforceable = cluster.overlays.filter(({ closed }) => isTunnelOnly && closed === true);
@@ -137,23 +145,8 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   };
   const dev = vtepName(cluster);
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
-  if (overlays.length > 0) {
-    addVtepAddresses(draft, self, dev, v6);
-    for (const from of listRuleSources(overlays, scope)) addRule(draft, from, scope);
-    reserveFlatRanges(draft, overlays, dev);
-    const staticAddresses = Map.groupBy(cluster.staticNodes ?? [], ([, node]) => node);
-    for (const peer of cluster.nodes) {
-      if (peer.name !== self.name)
-        addPeer(draft, peer, overlays, {
-          dev,
-          v6,
-          pathMtu: narrow?.get(peer.name),
-          remote: remoteEndpoint(self, peer),
-          scope,
-          staticAddresses: (staticAddresses.get(peer.name) ?? []).map(([address]) => parseIp(address)),
-        });
-    }
-  }
+  const devices = overlays.length > 0 ? listTunnelDevices(dev, encryption) : [];
+  if (overlays.length > 0) addTunnels(draft, { ...input, scope }, overlays, devices, v6);
   rejectUnassignedSubnets(draft, overlays, scope);
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
@@ -163,10 +156,12 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   const listExclusions = createExclusionLister(overlays);
   return {
     ...draft,
-    vtep: overlays.length > 0 ? buildVtepLink(cluster, self, isTunnelOnly ? DCOS_TUNNEL_MTU : mtu.mtu) : undefined,
+    vtep: devices.includes(dev) ? buildVtepLink(cluster, self, vxlanMtu) : undefined,
+    ...(encryption?.hasDevice && { wireguard: { mtu: wireguardMtu } }),
+    ...(encryption && { encryption }),
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
-    sysctls: overlays.length > 0 ? buildSysctls(dev, bridged, v6) : [],
+    sysctls: overlays.length > 0 ? buildSysctls(devices, bridged, v6) : [],
     isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, dev),
     networks: own
       .filter(({ enabled }) => enabled)
@@ -179,6 +174,68 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     scope,
     ...((isTunnelOnly || isShared) && ip6 !== undefined && { optionalAddress: addressKey({ dev, address: ip6 }) }),
   };
+}
+
+/** Returns the MTUs of the containers and of the two tunnel devices. */
+function chooseMtus({ cluster, self, underlay, encryption }: DesiredStateInput, { isTunnelOnly }: OverlayScope) {
+  const override = cluster.overlayMtu ?? (isTunnelOnly ? DEFAULT_MTU : undefined);
+  const limits = { override, link: underlay.linkMtu, path: underlay.pathMtu, underlay: self.address.family };
+  const mtu = overlayMtu({ ...limits, isEncrypted: encryption !== undefined && encryption.mode !== "off" });
+  // WireGuard fragments the packets that do not fit. With this limit, the host tells the sender to use smaller ones.
+  const unfragmented = overlayMtu({ ...limits, override: undefined, isEncrypted: true }).mtu;
+  return {
+    mtu,
+    vxlanMtu: isTunnelOnly ? DCOS_TUNNEL_MTU : overlayMtu(limits).mtu,
+    wireguardMtu: Math.min(cluster.vtepMtu ?? mtu.mtu, Math.max(unfragmented, Math.min(mtu.mtu, MIN_MTU_IPV6))),
+  };
+}
+
+/** Returns the names of the tunnel devices that can carry routes, VXLAN first. */
+function listTunnelDevices(vtep: string, encryption: EncryptionSetup | undefined): string[] {
+  return [...(encryption?.mode === "required" ? [] : [vtep]), ...(encryption?.hasDevice ? [WIREGUARD_DEVICE] : [])];
+}
+
+/** Adds the addresses of the tunnel devices, the policy rules, and the entries for every peer. */
+function addTunnels(
+  draft: StateMaps,
+  { cluster, self, narrow, encryption, scope }: DesiredStateInput & { readonly scope: OverlayScope },
+  overlays: readonly Overlay[],
+  devices: readonly string[],
+  v6: boolean,
+): void {
+  for (const dev of devices) addTunnelAddresses(draft, self, dev, v6);
+  for (const from of listRuleSources(overlays, scope)) addRule(draft, from, scope);
+  const peers = cluster.nodes.filter(({ name }) => name !== self.name);
+  if (encryption?.mode === "required") rejectUnencryptedPaths(draft, self, peers, v6);
+  const [primary] = devices;
+  if (primary === undefined) return;
+  reserveFlatRanges(draft, overlays, primary);
+  const staticAddresses = Map.groupBy(cluster.staticNodes ?? [], ([, node]) => node);
+  for (const peer of peers.filter(({ name }) => !encryption?.revoked.has(name))) {
+    const dev = encryption?.peers.has(peer.name) ? WIREGUARD_DEVICE : primary;
+    if (primary !== WIREGUARD_DEVICE) addVxlanEntries(draft, peer, primary, remoteEndpoint(self, peer), v6);
+    // These routes come first, because the kernel refuses an IPv6 gateway that is routed through another link.
+    for (const dst of encryption === undefined ? [] : listTunnelAddresses(peer, v6))
+      addRoute(draft, { dst, dev, protocol: ROUTE_PROTOCOL });
+    addPeerRoutes(draft, peer, overlays, {
+      dev,
+      v6,
+      pathMtu: narrow?.get(peer.name),
+      scope,
+      staticAddresses: (staticAddresses.get(peer.name) ?? []).map(([address]) => parseIp(address)),
+    });
+  }
+}
+
+/**
+ * Keeps packets for tunnel addresses, and container packets for other nodes, off the underlay while the WireGuard
+ * device is missing. These routes have no link, and unlike firewall rules they survive a ruleset flush.
+ */
+function rejectUnencryptedPaths(draft: StateMaps, self: ClusterNode, peers: readonly ClusterNode[], v6: boolean): void {
+  const rejection = { unreachable: true, priority: UNREACHABLE_METRIC, protocol: ROUTE_PROTOCOL };
+  for (const dst of listTunnelRanges(self, v6)) addRoute(draft, { dst, ...rejection });
+  for (const dst of peers.flatMap((peer) => listUnderlayAddresses(peer, v6)))
+    addRoute(draft, { dst, ...rejection, table: AGENT_TABLE });
 }
 
 function closedProblem(overlays: readonly Overlay[]): string | undefined {
@@ -230,7 +287,12 @@ function buildVtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanS
   };
 }
 
-function addVtepAddresses(draft: StateMaps, self: ClusterNode, dev: string, v6: boolean): void {
+/** Both devices have the same addresses, so that host processes and masquerading use the same source with either. */
+function addTunnelAddresses(draft: StateMaps, self: ClusterNode, dev: string, v6: boolean): void {
+  if (dev === WIREGUARD_DEVICE) {
+    for (const address of listTunnelAddresses(self, v6)) addAddress(draft, dev, address);
+    return;
+  }
   addAddress(draft, dev, self.vtep.ip);
   if (v6 && self.vtep.ip6 !== undefined) addAddress(draft, dev, self.vtep.ip6);
 }
@@ -287,8 +349,6 @@ interface Tunnel {
   readonly v6: boolean;
   /** Maximum packet size to the peer in bytes, if lower than the link MTU. */
   readonly pathMtu: number | undefined;
-  /** The peer's underlay address in this node's family, if it has one. */
-  readonly remote: Ip | undefined;
   /** The static addresses that the peer's containers have. */
   readonly staticAddresses: readonly Ip[];
   readonly scope: OverlayScope;
@@ -298,42 +358,43 @@ export function remoteEndpoint({ address }: ClusterNode, peer: ClusterNode): Ip 
   return [peer.address, peer.address6].find((ip) => ip?.family === address.family);
 }
 
+/** Adds a peer's FDB entry and neighbors. `remote` is its underlay address in this node's family, if it has one. */
+function addVxlanEntries(draft: StateMaps, peer: ClusterNode, dev: string, remote: Ip | undefined, v6: boolean): void {
+  const { mac } = peer.vtep;
+  if (remote !== undefined) draft.fdb.set(fdbKey({ dev, mac }), { dev, mac, remote });
+  for (const { ip } of listTunnelAddresses(peer, v6)) addNeighbor(draft, dev, ip, mac);
+}
+
 /**
- * Adds a peer's FDB entry, neighbors and routes. Routes carry any reduced path MTU, so this host generates the ICMP
- * errors for oversized packets. Containers then learn the MTU immediately, even if firewalls drop remote ICMP.
+ * Adds a peer's routes. Routes carry any reduced path MTU, so this host generates the ICMP errors for oversized
+ * packets. Containers then learn the MTU immediately, even if firewalls drop remote ICMP.
  */
-function addPeer(
+function addPeerRoutes(
   draft: StateMaps,
   peer: ClusterNode,
   overlays: readonly Overlay[],
-  { dev, v6, pathMtu, remote, scope, staticAddresses }: Tunnel,
+  { dev, v6, pathMtu, scope, staticAddresses }: Tunnel,
 ): void {
-  // With `onlink`, a route stays valid while the device's address is being restored. Linux 3.10 lacks it for IPv6.
-  const form = scope.isTunnelOnly ? { protocol: DCOS_ROUTE_PROTOCOL } : { onlink: true, protocol: ROUTE_PROTOCOL };
-  const egress = { dev, ...form, ...(pathMtu === undefined ? {} : { mtu: pathMtu, lockedMtu: true }) };
-  const { ip, ip6, mac } = peer.vtep;
-  const metric = routeMetric(peer, 4, scope);
-  if (remote !== undefined) draft.fdb.set(fdbKey({ dev, mac }), { dev, mac, remote });
-  addNeighbor(draft, dev, ip.ip, mac);
-  const [address4, address6] = peer.address.family === 4 ? [peer.address, peer.address6] : [undefined, peer.address];
-  if (address4 !== undefined) {
-    addRoute(draft, { dst: hostPrefix(address4), gateway: ip.ip, ...egress, ...metric, table: AGENT_TABLE });
-  }
-  const gateway6 = v6 ? ip6?.ip : undefined;
-  if (gateway6 !== undefined) {
-    addNeighbor(draft, dev, gateway6, mac);
-    if (address6 !== undefined && !scope.isTunnelOnly) {
-      addRoute(draft, { dst: hostPrefix(address6), gateway: gateway6, ...egress, table: AGENT_TABLE });
-    }
+  const protocol = scope.isTunnelOnly ? DCOS_ROUTE_PROTOCOL : ROUTE_PROTOCOL;
+  const egress = { dev, protocol, ...(pathMtu === undefined ? {} : { mtu: pathMtu, lockedMtu: true }) };
+  // WireGuard selects the peer by destination, and needs no gateway. With `onlink`, a route stays valid while the
+  // device's address is being restored. Linux 3.10 lacks it for IPv6.
+  const via = (gateway: Ip) =>
+    dev === WIREGUARD_DEVICE ? egress : { gateway, ...egress, ...(!scope.isTunnelOnly && { onlink: true }) };
+  const { ip, ip6 } = peer.vtep;
+  const via4 = { ...via(ip.ip), ...routeMetric(peer, 4, scope) };
+  const via6 = v6 && ip6 !== undefined ? via(ip6.ip) : undefined;
+  for (const dst of listUnderlayAddresses(peer, !scope.isTunnelOnly)) {
+    const next = dst.ip.family === 4 ? via4 : via6;
+    if (next !== undefined) addRoute(draft, { dst, ...next, table: AGENT_TABLE });
   }
   for (const overlay of overlays) {
     const subnets = subnetsOf(peer, overlay);
     for (const dst of subnets.v4 === undefined ? [] : listRoutedPrefixes(overlay, subnets.v4))
-      addRoute(draft, { dst, gateway: ip.ip, ...egress, ...metric });
-    if (subnets.v6 !== undefined && gateway6 !== undefined)
-      addRoute(draft, { dst: subnets.v6, gateway: gateway6, ...egress });
+      addRoute(draft, { dst, ...via4 });
+    if (subnets.v6 !== undefined && via6 !== undefined) addRoute(draft, { dst: subnets.v6, ...via6 });
   }
-  for (const each of staticAddresses) addRoute(draft, { dst: hostPrefix(each), gateway: ip.ip, ...egress, ...metric });
+  for (const each of staticAddresses) addRoute(draft, { dst: hostPrefix(each), ...via4 });
 }
 
 /**
@@ -408,17 +469,17 @@ function buildLocalNetwork(
 }
 
 /** Returns the required sysctls. `own` lists the overlays that have a bridge on this node. */
-function buildSysctls(vtep: string, own: readonly Overlay[], v6: boolean): Sysctl[] {
+function buildSysctls(tunnels: readonly string[], own: readonly Overlay[], v6: boolean): Sysctl[] {
   const list: Sysctl[] = [
     { path: "net/ipv4/ip_forward", value: "1" },
     // Use loose reverse path filtering. Peers send through the tunnel from their underlay addresses. Strict mode (RFC
     // 3704) would drop those packets, because the main table's reverse path is the underlay link.
-    { path: `net/ipv4/conf/${vtep}/rp_filter`, value: "2", dev: vtep },
+    ...tunnels.map((dev) => ({ path: `net/ipv4/conf/${dev}/rp_filter`, value: "2", dev })),
   ];
   if (!v6) return list;
   list.push({ path: "net/ipv6/conf/all/forwarding", value: "1" });
   const bridges = withFamily(own, 6).map((overlay) => bridgeName("m", overlay.name));
-  for (const dev of [vtep, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
+  for (const dev of [...tunnels, ...bridges]) list.push({ path: `net/ipv6/conf/${dev}/disable_ipv6`, value: "0", dev });
   // A bridge gets its link-local address when its first port is attached, and needs that address for neighbor
   // discovery. Duplicate address detection would delay the first container by a second.
   for (const dev of bridges) list.push({ path: `net/ipv6/conf/${dev}/accept_dad`, value: "0", dev });

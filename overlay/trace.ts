@@ -1,6 +1,8 @@
 import type { Operation } from "../kernel/kernel.ts";
 import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
+import { WIREGUARD_DEVICE } from "./encryption/model.ts";
+import { isEncryptedPeer } from "./encryption/routing.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
 import { bridgeName, findOverlayContaining } from "./subnet.ts";
@@ -111,13 +113,17 @@ function explainStaticAddress(ip: Ip, overlay: Overlay, input: TraceInput): Expl
   return { about: `${about} on node ${node.name}`, objects: buildRouteSteps(node, hostPrefix(ip), input) };
 }
 
-function buildRouteSteps(node: ClusterNode, dst: Prefix, input: TraceInput): Step[] {
+function buildRouteSteps(node: ClusterNode, dst: Prefix, input: TraceInput, table?: number): Step[] {
   const gateway = vtepAddress(node, dst.ip);
-  const dev = input.desired.vtep?.name;
+  const isEncrypted = isEncryptedPeer(input.desired.encryption, node.name);
+  const dev = isEncrypted ? WIREGUARD_DEVICE : input.desired.vtep?.name;
   if (gateway === undefined || dev === undefined) return [];
-  const route = { dst, gateway, dev, ...routeMetric(node, dst.ip.family, input.desired.scope) };
-  const object = `route ${formatPrefix(dst)} via ${formatIp(gateway)} dev ${dev}`;
-  return [{ id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)];
+  const key = routeKey({ dst, ...(table && { table }), ...routeMetric(node, dst.ip.family, input.desired.scope) });
+  const via = isEncrypted ? `dev ${dev}` : `via ${formatIp(gateway)} dev ${dev}`;
+  const object = table ? `route ${formatIp(dst.ip)} ${via} table ${table}` : `route ${formatPrefix(dst)} ${via}`;
+  const steps = [{ id: { kind: "route", key }, object } as const, ...buildTunnelSteps(node, gateway, input)];
+  // A missing device explains the missing route, so it comes first.
+  return isEncrypted && input.desired.wireguard === undefined ? steps.reverse() : steps;
 }
 
 function buildBridgeSteps(overlay: Overlay, subnet: Prefix): Step[] {
@@ -134,6 +140,8 @@ function buildBridgeSteps(overlay: Overlay, subnet: Prefix): Step[] {
 
 /** Returns the encapsulation steps: device, neighbor entry and FDB entry. */
 function buildTunnelSteps(node: ClusterNode, endpoint: Ip, { desired, self }: TraceInput): Step[] {
+  if (isEncryptedPeer(desired.encryption, node.name))
+    return [{ id: { kind: "link", key: WIREGUARD_DEVICE }, object: `wireguard ${WIREGUARD_DEVICE}` }];
   const dev = desired.vtep?.name;
   if (dev === undefined) return [];
   const { mac } = node.vtep;
@@ -150,18 +158,14 @@ function buildTunnelSteps(node: ClusterNode, endpoint: Ip, { desired, self }: Tr
 
 /** The overlay's policy rule sends container traffic for another node's underlay address through the tunnel. */
 function buildNodeAddressSteps(node: ClusterNode, ip: Ip, input: TraceInput): Step[] {
-  const dev = input.desired.vtep?.name;
-  const gateway = vtepAddress(node, ip);
-  if (dev === undefined || gateway === undefined || (ip.family === 6 && input.desired.scope.isTunnelOnly)) return [];
+  const route = buildRouteSteps(node, hostPrefix(ip), input, AGENT_TABLE);
+  if (route.length === 0 || (ip.family === 6 && input.desired.scope.isTunnelOnly)) return [];
   const rules = [...input.desired.rules.values()].flatMap(({ family, from }): Step[] => {
     if (from === undefined || family !== ip.family) return [];
     const key = ruleKey({ family: ip.family, from, table: AGENT_TABLE });
     return [{ id: { kind: "rule", key }, object: `rule from ${formatPrefix(from)} lookup ${AGENT_TABLE}` }];
   });
-  const metric = routeMetric(node, ip.family, input.desired.scope);
-  const route = { dst: hostPrefix(ip), gateway, dev, table: AGENT_TABLE, ...metric };
-  const object = `route ${formatIp(ip)} via ${formatIp(gateway)} dev ${dev} table ${AGENT_TABLE}`;
-  return [...rules, { id: { kind: "route", key: routeKey(route) }, object }, ...buildTunnelSteps(node, gateway, input)];
+  return [...rules, ...route];
 }
 
 function findSubnetContaining(node: ClusterNode, overlay: Overlay, ip: Ip): Prefix | undefined {
@@ -197,6 +201,7 @@ function wantedObjects(desired: DesiredState): (id: ObjectId) => boolean {
   const links = new Set(
     [...desired.bridges, ...(desired.vtep === undefined ? [] : [desired.vtep])].map(({ name }) => name),
   );
+  if (desired.wireguard !== undefined) links.add(WIREGUARD_DEVICE);
   const maps = {
     link: links,
     address: desired.addresses,

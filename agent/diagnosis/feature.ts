@@ -4,6 +4,7 @@ import { watchable, withoutQuery } from "../../api/route-builders.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { overlayFeature } from "../overlay/feature.ts";
+import { wireguardFeature } from "../wireguard/feature.ts";
 import { RunningHistory } from "./history.ts";
 import { DIAGNOSIS_METRICS } from "./metrics.ts";
 import { RunningDiagnosis } from "./start.ts";
@@ -13,7 +14,11 @@ export const diagnosisFeature: Feature = {
   name: "diagnosis",
   async start(context) {
     const { source } = context.get(clusterFeature);
-    const diagnosis = new RunningDiagnosis({ ...context, source });
+    const diagnosis = new RunningDiagnosis({
+      ...context,
+      source,
+      encryption: () => context.find(wireguardFeature)?.routing(),
+    });
     context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
     const changes = new RunningHistory(source, () => diagnosis.findings());
     return {

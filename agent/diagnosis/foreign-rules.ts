@@ -7,6 +7,8 @@ import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, formatIp, halves, type Prefix } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
 /** A port in the kernel's default ephemeral range. */
@@ -30,13 +32,14 @@ export class ForeignRules {
   }
 
   /** Finds rules that drop cluster traffic. `gossip` is the gossip port, or undefined in a static cluster. */
-  droppers(cluster: Cluster, self: string, gossip: number | undefined): BlockingRule[] {
+  droppers(cluster: Cluster, self: string, gossip: number | undefined, encryption?: EncryptedRouting): BlockingRule[] {
     this.#refresh();
     if (this.#ruleset.chains.length === 0) return [];
     const hasLink = createLinkTest(this.#kernel);
     const bridges = cluster.overlays.flatMap(({ name }) => overlayBridges(hasLink, name).map(({ bridge }) => bridge));
     const found = new Map<string, BlockingRule>();
-    for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, gossip)) {
+    const needs = { gossip, tunnels: listTunnels(cluster, encryption) };
+    for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, needs)) {
       const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
       const isOutgoing = flow.hook === "output";
       const recordRule = (rule: DropRule, isCertain: boolean): void => {
@@ -124,12 +127,24 @@ function sampleAddress(subnet: Prefix, half: 0 | 1): string {
   return formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n });
 }
 
+interface Tunnel {
+  readonly link: string;
+  readonly port: number;
+}
+
+function listTunnels({ vni, port }: Cluster, encryption: EncryptedRouting | undefined): Tunnel[] {
+  return [
+    ...(encryption?.mode === "required" ? [] : [{ link: `vtep${vni}`, port }]),
+    ...(encryption?.port === undefined ? [] : [{ link: WIREGUARD_DEVICE, port: encryption.port }]),
+  ];
+}
+
 function listRequiredFlows(
   kernel: Kernel,
   hasLink: LinkTest,
   cluster: Cluster,
   self: string,
-  gossip: number | undefined,
+  { gossip, tunnels }: { readonly gossip: number | undefined; readonly tunnels: readonly Tunnel[] },
 ): RequiredFlow[] {
   const localNode = cluster.nodes.find(({ name }) => name === self);
   const peer = cluster.nodes.find(({ name }) => name !== self);
@@ -142,11 +157,11 @@ function listRequiredFlows(
   const buildFlowPair = (traffic: RequiredFlow["traffic"], protocol: "tcp" | "udp", port: number): RequiredFlow[] =>
     directions.map((direction) => ({ traffic, port, flow: { ...direction, protocol, port } }));
   return [
-    ...(cluster.overlays.length === 0 ? [] : buildFlowPair("tunnel", "udp", cluster.port)),
+    ...(cluster.overlays.length === 0 ? [] : tunnels.flatMap(({ port }) => buildFlowPair("tunnel", "udp", port))),
     ...(gossip === undefined
       ? []
       : [...buildFlowPair("gossip", "udp", gossip), ...buildFlowPair("gossip", "tcp", gossip)]),
-    ...listContainerFlows(hasLink, cluster, localNode, peer),
+    ...tunnels.flatMap(({ link }) => listContainerFlows(hasLink, cluster, localNode, peer, link)),
   ];
 }
 
@@ -166,11 +181,11 @@ function overlayBridges(hasLink: LinkTest, overlay: string): { readonly bridge: 
 /** Lists sample connections, in both directions, between a container on this node and a container on the peer. */
 function listContainerFlows(
   hasLink: LinkTest,
-  { overlays, vni }: Cluster,
+  { overlays }: Cluster,
   localNode: ClusterNode,
   peer: ClusterNode,
+  tunnel: string,
 ): RequiredFlow[] {
-  const tunnel = `vtep${vni}`;
   return overlays.flatMap(({ name }): RequiredFlow[] => {
     const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(name)?.v4);
     if (localSubnet === undefined || peerSubnet === undefined) return [];

@@ -3,6 +3,7 @@ import type { Kernel, Route } from "../../kernel/kernel.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 
 /** Number of nodes checked per poll. */
@@ -35,8 +36,9 @@ export function findMisroutedSubnets(
   nameOf: (node: string) => string,
   { pollCount, previouslyMisrouted }: MisroutePoll,
 ): MisroutedSubnet[] {
-  const tunnel = kernel.link(`vtep${cluster.vni}`);
-  if (tunnel === undefined) return [];
+  const tunnels = [`vtep${cluster.vni}`, WIREGUARD_DEVICE].flatMap((name) => kernel.link(name)?.index ?? []);
+  if (tunnels.length === 0) return [];
+  const isTunneled = (route: RouteLookupResult | undefined) => route !== undefined && tunnels.includes(route.link);
   const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
   const nodes = cluster.nodes.filter(
     ({ name }, index) =>
@@ -46,13 +48,13 @@ export function findMisroutedSubnets(
   const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
   const misrouted = paths.flatMap((path, index) => {
     const route = lookup[index];
-    return route?.link === tunnel.index ? [] : [{ path, route }];
+    return isTunneled(route) ? [] : [{ path, route }];
   });
   if (misrouted.length === 0) return [];
   // If no container has run yet, the kernel may reject the source address. Repeat the lookups without a source.
   const routesWithoutSource = kernel.enter(() => lookUpRoutes(misrouted.map(({ path }) => ({ to: path.packet.to }))));
   return misrouted.flatMap(({ path, route }, index) => {
-    if (route === undefined && routesWithoutSource[index]?.link === tunnel.index) return [];
+    if (route === undefined && isTunneled(routesWithoutSource[index])) return [];
     return describeMisroute(kernel, path, route ?? routesWithoutSource[index], nameOf);
   });
 }

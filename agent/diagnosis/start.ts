@@ -26,6 +26,8 @@ import { every } from "../../lib/every.ts";
 import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 import { findContainerProblems } from "./container-problems.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -65,6 +67,7 @@ export interface DiagnosisDependencies {
   readonly log: Log;
   readonly features: readonly Feature[];
   readonly state: ApiState;
+  readonly encryption?: () => EncryptedRouting | undefined;
 }
 
 /** Monitors the health of a running agent. */
@@ -188,7 +191,9 @@ export class RunningDiagnosis {
       this.#runCheck("firewall", () => {
         if (isDcosMode(config)) return;
         const gossip = isGossiping ? config.gossip_port : undefined;
-        this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip) });
+        this.#record({
+          droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip, this.#dependencies.encryption?.()),
+        });
         if (config.dns === "off") return;
         this.#record({
           dnsDroppers: this.#foreignRules.dnsDroppers(cluster, source.self.id, parseDnsSettings(config)),
@@ -247,7 +252,8 @@ export class RunningDiagnosis {
     const members = state.gossip() === undefined ? undefined : state.members();
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     this.#pathMtus.retain(cluster.nodes);
-    const link = kernel.link(`vtep${cluster.vni}`);
+    // WireGuard has the smaller MTU.
+    const link = kernel.link(WIREGUARD_DEVICE) ?? kernel.link(`vtep${cluster.vni}`);
     if (own === undefined || link === undefined) return;
     this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
   }

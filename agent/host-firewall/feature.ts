@@ -1,11 +1,12 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { dockerFeature } from "../docker/feature.ts";
-import type { Feature } from "../feature.ts";
+import type { Feature, RunningFeature } from "../feature.ts";
 import { listPortMapperBridges } from "./mapped-bridges.ts";
+import type { HostFirewall } from "./start.ts";
 
 /** Allows cluster and container traffic through firewalld, ufw and iptables. */
-export const hostFirewallFeature: Feature = {
+export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen">> = {
   name: "host_firewall",
   isEnabled: (config) => config.host_firewall === "on",
   async start(context) {
@@ -19,7 +20,9 @@ export const hostFirewallFeature: Feature = {
     });
     docker?.delayJoins(firewall.whenOpen);
     return {
-      overlayApplied: ({ cluster, networks }) => firewall.update(cluster, networks, source.self.addresses),
+      overlayApplied: ({ cluster, networks, encryption }) =>
+        firewall.update(cluster, networks, source.self.addresses, encryption?.port),
+      whenOpen: firewall.whenOpen,
       stop: () => firewall.stop(),
     };
   },

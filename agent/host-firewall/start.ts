@@ -14,6 +14,7 @@ import { startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 
 const OPERATION = "allow overlay traffic through the host firewall";
@@ -37,8 +38,16 @@ export interface HostFirewallOptions {
 
 /** Keeps the host firewalls open for overlay traffic. */
 export interface HostFirewall {
-  /** Sets the currently applied overlays. `addresses` are this node's underlay addresses. */
-  readonly update: (cluster: Cluster, networks: readonly LocalNetwork[], addresses: readonly string[]) => void;
+  /**
+   * Sets the currently applied overlays. `addresses` are this node's underlay addresses. `wireguardPort` is set while
+   * the node has an encrypted tunnel.
+   */
+  readonly update: (
+    cluster: Cluster,
+    networks: readonly LocalNetwork[],
+    addresses: readonly string[],
+    wireguardPort?: number,
+  ) => void;
   /** Resolves when a pass has tried to allow the bridges of all applied overlays, or after a few seconds. */
   readonly whenOpen: () => Promise<void>;
   /** Stops reconciling. The firewall rules stay in place, so that container traffic continues. */
@@ -89,7 +98,7 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   });
   return {
     update(...next) {
-      const hasChanged = listNames(next[1]) !== listNames(lastUpdate?.[1] ?? []);
+      const hasChanged = listNames(next[1]) !== listNames(lastUpdate?.[1] ?? []) || next[3] !== lastUpdate?.[3];
       lastUpdate = next;
       if (!hasChanged) return loop.request();
       const previous = pending;
@@ -126,7 +135,7 @@ async function reconcileFirewalld(files: Files, log: Log, markerDir: string, ope
 function buildOpening(
   config: Config,
   kernel: Kernel,
-  [cluster, networks, addresses]: Parameters<HostFirewall["update"]>,
+  [cluster, networks, addresses, wireguardPort]: Parameters<HostFirewall["update"]>,
   otherBridges: readonly string[],
 ): AllowedTraffic {
   const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
@@ -135,10 +144,12 @@ function buildOpening(
   const bridges = replaceWithWildcards([...new Set([...cni, ...docker, ...otherBridges])].sort(), existing);
   const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
   const isStaticCluster = config.cluster_secret_file === "";
+  const tunnels = [`vtep${cluster.vni}`, ...(wireguardPort === undefined ? [] : [WIREGUARD_DEVICE])];
   return {
-    links: networks.length === 0 ? bridges : [...bridges, `vtep${cluster.vni}`],
+    links: networks.length === 0 ? bridges : [...bridges, ...tunnels],
     ports: [
       { protocol: "udp", port: cluster.port },
+      ...(wireguardPort === undefined ? [] : [{ protocol: "udp", port: wireguardPort } as const]),
       ...(isStaticCluster ? [] : (["udp", "tcp"] as const).map((protocol) => ({ protocol, port: config.gossip_port }))),
     ],
     uplinks: [...new Set(underlayAddresses.map(({ dev }) => dev))].sort(),

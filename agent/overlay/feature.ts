@@ -1,6 +1,7 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
+import { wireguardFeature } from "../wireguard/feature.ts";
 import { releasePreviousCniDirs } from "./cni-dir.ts";
 import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
 import { overlayRoutes } from "./routes.ts";
@@ -14,7 +15,11 @@ export const overlayFeature: Feature<RunningOverlay> = {
     if (!isDcosMode(config)) {
       await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
     }
-    return new RunningOverlay({ ...context, source: context.get(clusterFeature).source });
+    return new RunningOverlay({
+      ...context,
+      source: context.get(clusterFeature).source,
+      encryption: () => context.find(wireguardFeature)?.routing(),
+    });
   },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),
   routes: overlayRoutes,

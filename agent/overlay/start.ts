@@ -10,6 +10,7 @@ import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
@@ -55,6 +56,8 @@ export interface OverlayOptions
     | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
+  /** Returns the same object until the choice of tunnels changes. */
+  readonly encryption?: () => EncryptedRouting | undefined;
 }
 
 type OverlayStatus = Pick<
@@ -82,6 +85,7 @@ export class RunningOverlay implements RunningFeature {
   #appliedCluster: KnownCluster | undefined;
   #lastSuccess: string | undefined;
   #lastSeenCluster: KnownCluster | undefined;
+  #lastSeenRouting: EncryptedRouting | undefined;
   #repaired: AgentStatus["repaired"] = [];
   readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
@@ -99,6 +103,7 @@ export class RunningOverlay implements RunningFeature {
       services: followContainerServices(config),
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
+      encryption: () => dependencies.encryption?.(),
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
@@ -125,6 +130,18 @@ export class RunningOverlay implements RunningFeature {
     else if (hasTunnelChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
     else if (known !== this.#lastSeenCluster) this.#loop?.request();
     this.#lastSeenCluster = known;
+    this.#followRouting(known?.cluster.nodes.length ?? 0);
+  }
+
+  /** Only the switch of single peers in a large cluster can wait, because their old routes still work. */
+  #followRouting(nodes: number): void {
+    const [next, previous] = [this.#dependencies.encryption?.(), this.#lastSeenRouting];
+    if (next === previous) return;
+    this.#lastSeenRouting = next;
+    const canWait =
+      nodes > MAX_URGENT_NODES && next?.mode === previous?.mode && next?.linkIndex === previous?.linkIndex;
+    if (canWait) this.#loop?.request();
+    else this.#loop?.requestUrgently();
   }
 
   /** Returns true if the overlays, subnets or static addresses have changed. Containers may be waiting for them. */
@@ -224,7 +241,13 @@ export class RunningOverlay implements RunningFeature {
     this.#problem = undefined;
     this.#lastSuccess = this.#now();
     source.recordPass({ cluster, failure: undefined });
-    this.#dependencies.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
+    const { networks, encryption } = report.desired;
+    this.#dependencies.notifyOverlayApplied({
+      cluster,
+      node: source.self.id,
+      networks,
+      ...(encryption && { encryption }),
+    });
   }
 
   #reportDcosModeProblems({ cluster }: KnownCluster, { misplacedBridges }: OverlayReport): void {

@@ -2,6 +2,7 @@ import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import type { FactPage } from "../../api/facts.ts";
+import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { readCluster } from "../../cluster/nodes.ts";
 import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved-cluster.ts";
 import type { Fact } from "../../facts/fact.ts";
@@ -10,6 +11,7 @@ import { formatCount, show, table } from "../../host/output.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
 import type { ClusterNode, Overlay } from "../../overlay/cluster.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { isEmpty, type Plan } from "../../overlay/plan.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
@@ -52,11 +54,12 @@ export function addOverlay(program: Command, app: App): void {
 
 async function loadView(app: App, options: Options): Promise<OverlayView> {
   const { config } = readEffectiveSettings(app.files, app.settings());
+  const encryption = readSavedEncryption(app.files, config.state_dir);
   if (options.nodes === undefined && config.cluster_secret_file !== "") {
     const facts = await fetchFacts(app);
     const live = facts && clusterFromAgentFacts(app.files, config, facts);
     const { cluster, node } = live ?? loadSavedCluster(app.files, config);
-    return buildOverlayView(app.kernel, cluster, options.node ?? node, overlayScopeOf(config));
+    return buildOverlayView(app.kernel, cluster, options.node ?? node, overlayScopeOf(config), encryption?.mode);
   }
   const nodesFile = options.nodes === undefined ? config.nodes_file : resolve(options.nodes);
   const node = options.node ?? (config.node === "" ? hostname() : config.node);
@@ -77,17 +80,22 @@ async function fetchFacts(app: App): Promise<readonly Fact[] | undefined> {
 async function showOverlay(app: App, options: Options): Promise<void> {
   const view = await loadView(app, options);
   const { self, desired, plan, cluster } = view;
+  const lacksDevice = desired.encryption?.hasDevice === false;
   const output = {
     node: self.name,
-    tunnel: desired.vtep === undefined ? undefined : describeTunnel(view),
+    tunnel:
+      cluster.overlays.length === 0 || (desired.vtep ?? desired.encryption) === undefined
+        ? undefined
+        : describeTunnel(view),
+    ...(desired.encryption && { encryption: { mode: desired.encryption.mode, link: WIREGUARD_DEVICE } }),
     mtu: desired.mtu,
     peers: cluster.nodes.length - 1,
     overlays: cluster.overlays.map((overlay) => describeOverlay(overlay, self)),
-    missing: describePendingChanges(plan),
+    missing: [...(lacksDevice ? [`add link ${WIREGUARD_DEVICE}`] : []), ...describePendingChanges(plan)],
     conflicts: [...desired.omitted, ...plan.conflicts, ...plan.routeConflicts.map(({ message }) => message)],
   };
   show(app.out, options.json === true, output, formatOverlays);
-  if (!isEmpty(plan)) app.exitCode = EXIT.bad;
+  if (!isEmpty(plan) || lacksDevice) app.exitCode = EXIT.bad;
 }
 
 function describeTunnel({ self, cluster }: OverlayView) {
@@ -99,6 +107,19 @@ function describeTunnel({ self, cluster }: OverlayView) {
     mac,
     addresses: [ip, ip6].flatMap((prefix) => (prefix === undefined ? [] : formatPrefix(prefix))),
   };
+}
+
+function formatTunnels(
+  tunnel: ReturnType<typeof describeTunnel>,
+  encryption?: { mode: string; link: string },
+): string[] {
+  const addresses = tunnel.addresses.join(" ");
+  return [
+    ...(encryption?.mode === "required"
+      ? []
+      : [`tunnel  ${tunnel.link}, UDP port ${tunnel.port}, ${tunnel.mac}, ${addresses}`]),
+    ...(encryption === undefined ? [] : [`tunnel  ${encryption.link}, encryption ${encryption.mode}, ${addresses}`]),
+  ];
 }
 
 function describeOverlay(overlay: Overlay, self: ClusterNode) {
@@ -128,6 +149,7 @@ const MAX_MISSING_SHOWN = 20;
 
 function formatOverlays(output: {
   readonly node: string;
+  readonly encryption?: { readonly mode: string; readonly link: string };
   readonly tunnel: ReturnType<typeof describeTunnel> | undefined;
   readonly mtu: { readonly reason: string };
   readonly peers: number;
@@ -152,7 +174,7 @@ function formatOverlays(output: {
     `node    ${node}, ${formatCount(peers, "peer")}`,
     ...(tunnel === undefined
       ? ["tunnel  none, because no overlay is enabled"]
-      : [`tunnel  ${tunnel.link}, UDP port ${tunnel.port}, ${tunnel.mac}, ${tunnel.addresses.join(" ")}`]),
+      : formatTunnels(tunnel, output.encryption)),
     `MTU     ${mtu.reason}`,
     ...table(["OVERLAY", "SUBNETS", "THIS NODE", "BRIDGE", "GATEWAYS", "ISOLATED"], rows),
   ];

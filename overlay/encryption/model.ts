@@ -1,6 +1,12 @@
+import type { Link } from "../../kernel/kernel.ts";
 import type { WireguardImplementation } from "../../kernel/wireguard.ts";
 
 export const WIREGUARD_DEVICE = "dcos-wg";
+
+/** Returns true for the kinds of links that the kernel module and wireguard-go create. */
+export function isWireguardLink({ kind }: Pick<Link, "kind">): boolean {
+  return kind === "wireguard" || kind === "tun";
+}
 
 /**
  * `standby` accepts both tunnels and sends through VXLAN. `preferred` accepts both and sends through WireGuard where it

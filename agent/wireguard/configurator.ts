@@ -1,0 +1,98 @@
+import type { KnownCluster } from "../../cluster/source.ts";
+import type { WireguardDevice } from "../../host/wireguard/device.ts";
+import type { Wireguard, WireguardChange, WireguardKey, WireguardState } from "../../kernel/wireguard.ts";
+import { hasErrno, NetError } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import { memoLast } from "../../lib/memo.ts";
+import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import type { EncryptionInput } from "../../overlay/encryption/model.ts";
+import { computePeers, type DesiredPeer, planDevice, recoverKeys } from "../../overlay/encryption/peers.ts";
+import { ipKey } from "../../overlay/key.ts";
+
+export interface ConfigurationInput extends KnownCluster {
+  readonly self: ClusterNode;
+  /** Undefined if encryption is off. The device then keeps its keys and its port. */
+  readonly input: EncryptionInput | undefined;
+  readonly isBroken: (node: string) => boolean;
+}
+
+export interface Configuration {
+  readonly port: number;
+  readonly peers: readonly DesiredPeer[];
+  /** The time of the last handshake in Unix milliseconds, by public key. */
+  readonly handshakes: ReadonlyMap<WireguardKey, number | undefined>;
+}
+
+/** Keeps the keys, the port and the peers of the WireGuard device in sync with the cluster. */
+export class DeviceConfigurator {
+  readonly #device: WireguardDevice;
+  readonly #log: Log;
+  readonly #computePeers = memoLast(computePeersOfInput);
+  /** The advertised endpoints at the last pass, by public key. */
+  #endpoints = new Map<WireguardKey, string>();
+
+  constructor(device: WireguardDevice, log: Log) {
+    this.#device = device;
+    this.#log = log;
+  }
+
+  async configure(wireguard: Wireguard, configuration: ConfigurationInput): Promise<Configuration> {
+    const { cluster, self, input, isComplete, isBroken } = configuration;
+    const state = await this.#read(wireguard);
+    const port = input?.port ?? state.port;
+    const peers =
+      input === undefined
+        ? computePeers(cluster, self, recoverKeys(cluster, state), port)
+        : this.#computePeers(cluster, self, input);
+    const hasMoved = (peer: DesiredPeer) =>
+      (this.#endpoints.get(peer.publicKey) ?? endpointKey(peer)) !== endpointKey(peer);
+    const change = planDevice({ privateKey: input?.privateKey?.toHex(), port, peers }, state, {
+      removing: isComplete,
+      resetsEndpoint: (peer) => hasMoved(peer) || isBroken(peer.node.name),
+    });
+    // A removed node loses its access even if the view is incomplete.
+    const revoked = [...recoverKeys(cluster, state)].filter(([node]) => input?.revoked.has(node));
+    if (revoked.length > 0)
+      await wireguard.change({ peers: revoked.map(([, publicKey]) => ({ publicKey, remove: true })) });
+    if (change !== undefined) await this.#apply(wireguard, change);
+    this.#endpoints = new Map(peers.map((peer) => [peer.publicKey, endpointKey(peer)]));
+    return { port, peers, handshakes: new Map(state.peers.map((peer) => [peer.publicKey, peer.lastHandshake])) };
+  }
+
+  /** Removes the device if its process hangs or has lost its socket, so that the next pass replaces the device. */
+  async #read(wireguard: Wireguard): Promise<WireguardState> {
+    try {
+      return await wireguard.read();
+    } catch (error) {
+      if (wireguard.implementation === "wireguard-go" && (hasErrno(error, "ETIMEDOUT") || !this.#device.hasProcess())) {
+        await this.#device.remove();
+      }
+      throw error;
+    }
+  }
+
+  async #apply(wireguard: Wireguard, change: WireguardChange): Promise<void> {
+    try {
+      await wireguard.change(change);
+    } catch (cause) {
+      if (!hasErrno(cause, "EADDRINUSE")) throw cause;
+      throw new NetError("busy", {
+        tried: "configure the WireGuard device",
+        said: `another program uses UDP port ${change.port}`,
+        remedy: `stop that program; \`ss -ulpn sport = ${change.port}\` shows its name`,
+        cause,
+      });
+    }
+    const peers = new Set(change.peers.map(({ publicKey }) => publicKey)).size;
+    this.#log.info("WireGuard device changed", { peers, newKey: change.privateKey !== undefined });
+  }
+}
+
+function computePeersOfInput(cluster: Cluster, self: ClusterNode, { peers, revoked, port }: EncryptionInput) {
+  const keys = [...peers].flatMap(([node, key]) => (revoked.has(node) ? [] : [[node, key.toHex()] as const]));
+  return computePeers(cluster, self, new Map(keys), port);
+}
+
+function endpointKey({ endpoint }: DesiredPeer): string {
+  return `${ipKey(endpoint.ip)} ${endpoint.port}`;
+}

@@ -1,0 +1,49 @@
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import { encryptionFeature } from "../encryption/feature.ts";
+import type { Feature, RunningFeature } from "../feature.ts";
+import { hostFirewallFeature } from "../host-firewall/feature.ts";
+import { markerPath } from "./marker.ts";
+import type { EncryptedTunnel } from "./tunnel.ts";
+
+export interface RunningWireguard extends RunningFeature {
+  /** Returns the tunnels that the overlay must use, or undefined if the node has only VXLAN. */
+  routing(): EncryptedRouting | undefined;
+}
+
+/** The WireGuard device, its peers, and the choice of the tunnel for each peer. */
+export const wireguardFeature: Feature<RunningWireguard> = {
+  name: "wireguard",
+  async start(context) {
+    const { config, kernel, files } = context;
+    const control = context.get(encryptionFeature);
+    let tunnel: EncryptedTunnel | undefined;
+    const startTunnel = (): void => {
+      // The module is loaded synchronously, so that no overlay pass runs without the routing of a new mode.
+      const { EncryptedTunnel } = require("./tunnel.ts") as typeof import("./tunnel.ts");
+      tunnel = new EncryptedTunnel({
+        ...context,
+        source: context.get(clusterFeature).source,
+        input: () => control.input(),
+        whenFirewallOpen: async () => context.find(hostFirewallFeature)?.whenOpen(),
+        onRemoved: () => {
+          tunnel = undefined;
+        },
+      });
+    };
+    control.useReport(() => tunnel?.report());
+    const hasResources = files.stat(markerPath(config.run_dir)) ?? kernel.link(WIREGUARD_DEVICE);
+    if (control.input() !== undefined || hasResources !== undefined) startTunnel();
+    return {
+      routing: () => tunnel?.routing,
+      overlayApplied: ({ encryption }) => tunnel?.overlayApplied(encryption),
+      stateChanged() {
+        if (tunnel !== undefined) tunnel.stateChanged();
+        else if (control.input() !== undefined) startTunnel();
+      },
+      stop: () => tunnel?.stop(),
+    };
+  },
+  resources: async (host) => (await import("./resources.ts")).wireguardResources(host),
+};

@@ -1,0 +1,20 @@
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { WireguardDevice } from "../../host/wireguard/device.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import { markerPath } from "./marker.ts";
+import { listFilteredUplinks, removeUplinkFilter } from "./uplink-filter.ts";
+
+/** Lists the managed resources of the encrypted tunnel. The overlay lists the routes. */
+export function wireguardResources({ config, kernel, files }: Host): ManagedResource[] {
+  const device = new WireguardDevice(kernel, files, config.run_dir);
+  const marker = markerPath(config.run_dir);
+  return [
+    ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),
+    ...listFilteredUplinks(kernel).map((link) => ({
+      what: `ingress filter of ${link.name}`,
+      remove: () => removeUplinkFilter(kernel, link),
+    })),
+    ...(files.stat(marker) === undefined ? [] : [{ what: marker, remove: () => void files.remove(marker) }]),
+  ];
+}

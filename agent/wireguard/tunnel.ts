@@ -1,0 +1,353 @@
+import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
+import { removeUnused } from "../../host/cleanup/resource.ts";
+import { WireguardDevice } from "../../host/wireguard/device.ts";
+import type { Wireguard } from "../../kernel/wireguard.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { memoLast } from "../../lib/memo.ts";
+import type { ClusterNode } from "../../overlay/cluster.ts";
+import {
+  type EncryptionInput,
+  type EncryptionProblem,
+  type EncryptionReport,
+  type PeerReport,
+  WIREGUARD_DEVICE,
+} from "../../overlay/encryption/model.ts";
+import { PeerPaths, PROBE_TICK_MS } from "../../overlay/encryption/paths.ts";
+import type { DesiredPeer } from "../../overlay/encryption/peers.ts";
+import { type EncryptedRouting, type EncryptionSetup, findEncryptedPeers } from "../../overlay/encryption/routing.ts";
+import type { FeatureContext } from "../feature.ts";
+import { type Configuration, DeviceConfigurator } from "./configurator.ts";
+import { markerPath } from "./marker.ts";
+import { TunnelProbes } from "./probes.ts";
+import { wireguardResources } from "./resources.ts";
+import { filterUplinks, listFilteredUplinks, removeUplinkFilter } from "./uplink-filter.ts";
+
+const MIN_GAP_MS = 500;
+const FIRST_RETRY_MS = 500;
+const MAX_RETRY_MS = 4000;
+/** WireGuard sends no notifications, so its configuration is polled. The cost of a poll grows with the peers. */
+const POLL = { minMs: 4000, msPerPeer: 20 } as const;
+const NO_NODES: ReadonlySet<string> = new Set();
+
+export interface TunnelOptions
+  extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "random" | "notifyStateChanged"> {
+  readonly source: Pick<ClusterSource, "current" | "self">;
+  readonly input: () => EncryptionInput | undefined;
+  /** Resolves when the host firewall allows the traffic of the last overlay pass. */
+  readonly whenFirewallOpen: () => Promise<void>;
+  /** Called when encryption is off and every resource has been removed. The tunnel has then stopped. */
+  readonly onRemoved: () => void;
+}
+
+/**
+ * Runs the WireGuard data path. The overlay applies `routing`, so that addresses and routes have a single owner.
+ */
+export class EncryptedTunnel {
+  readonly #options: TunnelOptions;
+  readonly #device: WireguardDevice;
+  readonly #configurator: DeviceConfigurator;
+  readonly #probes: TunnelProbes;
+  readonly #loop: Loop;
+  readonly #stopTicking: Cancel;
+  readonly #indexPeers = memoLast(indexPeers);
+  #paths: PeerPaths;
+  #input: EncryptionInput | undefined;
+  #known: KnownCluster | undefined;
+  #routing: EncryptedRouting;
+  /** The routing of the last successful overlay pass. */
+  #applied: EncryptionSetup | undefined;
+  #linkIndex: number | undefined;
+  #implementation: Wireguard["implementation"] | undefined;
+  #configuration: Configuration | undefined;
+  #deviceProblem: EncryptionProblem | undefined;
+  #filterProblem: EncryptionProblem | undefined;
+  /** Undefined until the uplink filters were first set or removed. */
+  #hasFilters: boolean | undefined;
+  #report: EncryptionReport | undefined;
+  #lastPassAt = 0;
+  #isStopped = false;
+
+  constructor(options: TunnelOptions) {
+    const { config, kernel, files, log, clock, random } = options;
+    this.#options = options;
+    this.#device = new WireguardDevice(kernel, files, config.run_dir);
+    this.#configurator = new DeviceConfigurator(this.#device, log);
+    this.#probes = new TunnelProbes(kernel);
+    this.#input = options.input();
+    this.#paths = new PeerPaths(this.#mode);
+    this.#linkIndex = kernel.link(WIREGUARD_DEVICE)?.index;
+    this.#routing = this.#buildRouting();
+    this.#loop = startLoop({
+      run: () => this.#reconcile(),
+      clock,
+      random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error) => this.#handleFailure(error),
+    });
+    this.#stopTicking = every(clock, PROBE_TICK_MS, () => this.#tick());
+    this.stateChanged();
+  }
+
+  get routing(): EncryptedRouting {
+    return this.#routing;
+  }
+
+  report(): EncryptionReport | undefined {
+    return this.#report;
+  }
+
+  /** Follows changes of the input and the cluster. Runs before the overlay pass for the same change. */
+  stateChanged(): void {
+    const [input, known] = [this.#options.input(), this.#options.source.current()];
+    if (input === this.#input && known === this.#known) return;
+    const isFirstCluster = this.#known === undefined;
+    this.#input = input;
+    this.#known = known;
+    this.#paths.setMode(this.#mode);
+    if (isFirstCluster && known !== undefined) {
+      // A restart keeps the routes that earlier probes have chosen.
+      const encrypted = findEncryptedPeers(known.cluster, this.#options.kernel.routes({ dev: WIREGUARD_DEVICE }));
+      this.#paths.setPeers([...encrypted], encrypted);
+    }
+    this.#syncFilters();
+    this.#updateRouting();
+    this.#loop.requestUrgently();
+  }
+
+  overlayApplied(applied: EncryptionSetup | undefined): void {
+    if (this.#applied === undefined) this.#loop.requestUrgently();
+    this.#applied = applied;
+    this.#publish();
+  }
+
+  /** The device stays in place, so that traffic continues. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#stopTicking();
+    this.#probes.close();
+    await this.#loop.stop();
+  }
+
+  get #mode(): EncryptedRouting["mode"] {
+    return this.#input?.mode ?? "off";
+  }
+
+  get #self(): ClusterNode | undefined {
+    return this.#known?.cluster.nodes.find(({ name }) => name === this.#options.source.self.id);
+  }
+
+  async #reconcile(): Promise<void> {
+    this.#lastPassAt = this.#options.clock.monotonic();
+    this.#syncFilters();
+    if (this.#input === undefined && !this.#isDraining()) return this.#remove();
+    const wireguard = await this.#ensureDevice();
+    // A peer sends through the device as soon as its probe is answered, so the host must be ready before it has peers.
+    // In the `required` mode there is no other tunnel that waiting could protect.
+    if (this.#mode !== "required") {
+      if (this.#applied === undefined && this.#paths.states.size === 0) return;
+      await this.#options.whenFirewallOpen();
+    }
+    const [known, self, input] = [this.#known, this.#self, this.#input];
+    if (known === undefined || self === undefined) return;
+    const isBroken = (node: string) => this.#paths.states.get(node)?.isAnswering === false;
+    this.#configuration = await this.#configurator.configure(wireguard, { ...known, self, input, isBroken });
+    const nodes = this.#configuration.peers.map(({ node }) => node.name);
+    // While the view is incomplete, the device also keeps the peers whose keys are not known yet.
+    this.#paths.setPeers(known.isComplete ? nodes : [...new Set([...nodes, ...this.#paths.states.keys()])], NO_NODES);
+    this.#deviceProblem = undefined;
+    this.#publish();
+  }
+
+  /** Returns true if the device must remain although encryption is off. */
+  #isDraining(): boolean {
+    if (this.#options.kernel.link(WIREGUARD_DEVICE) === undefined) return false;
+    const hasRoutes = this.#applied?.mode !== "off" || this.#applied.peers.size > 0;
+    return this.#configuration === undefined || hasRoutes || this.#paths.isInUse;
+  }
+
+  async #ensureDevice(): Promise<Wireguard> {
+    const { config, files, log } = this.#options;
+    let wireguard = this.#device.open();
+    if (wireguard === undefined) {
+      this.#forgetDevice();
+      files.write(markerPath(config.run_dir), "");
+      wireguard = await this.#device.create();
+      log.info("WireGuard device created", { implementation: wireguard.implementation });
+    }
+    const link = this.#device.findLink();
+    if (link?.up === false) this.#device.bringUp();
+    if (link?.index !== this.#linkIndex) this.#forgetDevice();
+    this.#linkIndex = link?.index;
+    this.#implementation = wireguard.implementation;
+    this.#publish();
+    return wireguard;
+  }
+
+  #forgetDevice(): void {
+    this.#linkIndex = undefined;
+    this.#implementation = undefined;
+    this.#configuration = undefined;
+    this.#paths = new PeerPaths(this.#mode);
+    this.#publish();
+  }
+
+  async #remove(): Promise<void> {
+    await removeUnused(wireguardResources(this.#options), this.#options.log);
+    this.#forgetDevice();
+    if (this.#input !== undefined || this.#isStopped) return;
+    // The loop stops after this pass, so waiting for it here would never end.
+    void this.stop();
+    this.#options.onRemoved();
+    this.#options.notifyStateChanged();
+  }
+
+  #syncFilters(): void {
+    const { config, kernel, files, log } = this.#options;
+    const [cluster, self] = [this.#known?.cluster, this.#self];
+    try {
+      if (this.#mode !== "required") {
+        if (this.#hasFilters !== false)
+          for (const link of listFilteredUplinks(kernel)) removeUplinkFilter(kernel, link);
+        this.#hasFilters = false;
+      } else if (cluster !== undefined && self !== undefined) {
+        if (this.#hasFilters !== true) files.write(markerPath(config.run_dir), "");
+        this.#hasFilters = true;
+        const links = filterUplinks(kernel, cluster, self);
+        if (links.length > 0) log.info("ingress filter set", { links });
+      }
+      this.#filterProblem = undefined;
+    } catch (error) {
+      this.#filterProblem = {
+        cause: `cannot filter unencrypted packets on the uplinks: ${messageOf(error)}`,
+        remedy: "use Linux 4.5 or later with the modules sch_ingress and cls_bpf, and leave tc filter priority 42 free",
+      };
+    }
+  }
+
+  #tick(): void {
+    const { kernel, clock } = this.#options;
+    try {
+      const link = kernel.link(WIREGUARD_DEVICE);
+      const pollMs = Math.max(POLL.minMs, this.#paths.states.size * POLL.msPerPeer);
+      const isPollDue = clock.monotonic() - this.#lastPassAt >= pollMs;
+      const isDrained = this.#input === undefined && !this.#paths.isInUse;
+      if (link?.index !== this.#linkIndex || link?.up !== true || isPollDue || isDrained) this.#loop.request();
+      const self = this.#self;
+      if (self === undefined || this.#configuration === undefined) return;
+      this.#probes.attach("wireguard", link, self.vtep.ip.ip);
+      this.#probes.attach("vxlan", kernel.link(`vtep${this.#known?.cluster.vni}`), self.vtep.ip.ip);
+      this.#probe(this.#configuration.peers);
+      this.#publish();
+    } catch (error) {
+      this.#handleFailure(error);
+    }
+  }
+
+  #probe(peers: readonly DesiredPeer[]): void {
+    const { addresses, nodes } = this.#indexPeers(peers);
+    for (const { from, sentThrough, returnRoute } of this.#probes.receive()) {
+      this.#paths.recordAnswer(nodes.get(from.value) ?? "", sentThrough, returnRoute);
+    }
+    for (const { node, through } of this.#paths.takeProbes()) {
+      const address = addresses.get(node);
+      if (address !== undefined) this.#probes.send(through, address);
+    }
+  }
+
+  #handleFailure(error: unknown): void {
+    const { tried, said, remedy } =
+      error instanceof NetError ? error : { tried: "", said: undefined, remedy: undefined };
+    const cause = said === undefined ? messageOf(error) : `cannot ${tried}: ${said}`;
+    if (cause !== this.#deviceProblem?.cause)
+      this.#options.log.error("WireGuard reconciliation failed", { problem: cause });
+    this.#deviceProblem = { cause, remedy: remedy ?? "check the agent's log; the agent retries automatically" };
+    this.#publish();
+  }
+
+  #buildRouting(): EncryptedRouting {
+    const peers = new Set([...this.#paths.states].flatMap(([node, { isEncrypted }]) => (isEncrypted ? node : [])));
+    return {
+      mode: this.#mode,
+      port: this.#input?.port ?? this.#configuration?.port,
+      linkIndex: this.#linkIndex,
+      peers: this.#mode === "required" ? NO_NODES : peers,
+      revoked: this.#input?.revoked ?? NO_NODES,
+    };
+  }
+
+  /** Returns true if the routing has changed. */
+  #updateRouting(): boolean {
+    const routing = this.#buildRouting();
+    if (Bun.deepEquals(routing, this.#routing)) return false;
+    this.#routing = routing;
+    return true;
+  }
+
+  /** Updates the routing and the report, and notifies the other features if either has changed. */
+  #publish(): void {
+    const previous = this.#report;
+    this.#report = this.#buildReport();
+    const hasNewRouting = this.#updateRouting();
+    if (!this.#isStopped && (hasNewRouting || !isSameReport(previous, this.#report)))
+      this.#options.notifyStateChanged();
+  }
+
+  #buildReport(): EncryptionReport | undefined {
+    const applied = this.#applied;
+    const problem = this.#deviceProblem ?? this.#filterProblem;
+    if (applied === undefined && problem === undefined) return undefined;
+    const { keys } = this.#indexPeers(this.#configuration?.peers ?? NO_PEERS);
+    const describePeer = (node: string): PeerReport => {
+      const [path, key] = [this.#paths.states.get(node), keys.get(node)];
+      return {
+        route: findRoute(applied, node, key !== undefined),
+        isAnswering: path?.isAnswering === true,
+        returnRoute: path?.returnRoute,
+        lastHandshake: key === undefined ? undefined : this.#configuration?.handshakes.get(key),
+      };
+    };
+    const others = (this.#known?.cluster.nodes ?? []).filter(({ name }) => name !== this.#options.source.self.id);
+    return {
+      mode: applied?.mode ?? "off",
+      implementation: this.#implementation,
+      problem,
+      peers: new Map(others.map(({ name }) => [name, describePeer(name)])),
+    };
+  }
+}
+
+const NO_PEERS: readonly DesiredPeer[] = [];
+
+function indexPeers(peers: readonly DesiredPeer[]) {
+  return {
+    addresses: new Map(peers.map(({ node }) => [node.name, node.vtep.ip.ip])),
+    nodes: new Map(peers.map(({ node }) => [node.vtep.ip.ip.value, node.name])),
+    keys: new Map(peers.map(({ node, publicKey }) => [node.name, publicKey])),
+  };
+}
+
+function findRoute(applied: EncryptionSetup | undefined, node: string, isPeer: boolean): PeerReport["route"] {
+  if (applied?.revoked.has(node)) return "none";
+  if (applied?.mode === "required") return applied.hasDevice && isPeer ? "wireguard" : "none";
+  return applied?.peers.has(node) ? "wireguard" : "vxlan";
+}
+
+/** Ignores handshake times, which change every two minutes for each peer. */
+function isSameReport(a: EncryptionReport | undefined, b: EncryptionReport | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  const isSamePeer = ([node, peer]: [string, PeerReport]) => {
+    const other = b.peers.get(node);
+    return (
+      peer.route === other?.route && peer.isAnswering === other.isAnswering && peer.returnRoute === other.returnRoute
+    );
+  };
+  const isSameDevice =
+    a.mode === b.mode && a.implementation === b.implementation && a.problem?.cause === b.problem?.cause;
+  return isSameDevice && a.peers.size === b.peers.size && a.peers.entries().every(isSamePeer);
+}

@@ -1,0 +1,161 @@
+import { ipBytes, type Prefix } from "../lib/address.ts";
+import { fromCString } from "../lib/bytes.ts";
+import { hasErrno } from "../lib/error.ts";
+import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
+import type { Kernel, Link } from "./kernel.ts";
+import { NETLINK_ROUTE, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
+
+/** Constants from linux/rtnetlink.h, linux/pkt_sched.h and linux/pkt_cls.h. */
+const RTM = { newQdisc: 36, deleteQdisc: 37, newFilter: 44, deleteFilter: 45, getFilter: 46 } as const;
+const TCA_KIND = 1;
+const TCA_OPTIONS = 2;
+const TCA_BPF = { length: 4, program: 5, flags: 8 } as const;
+const TCA_BPF_FLAG_ACT_DIRECT = 1;
+const TCMSG_LENGTH = 20;
+const CLSACT = { handle: 0xffff0000, parent: 0xfffffff1, ingress: 0xfffffff2, egress: 0xfffffff3 } as const;
+const TC_ACT = { continue: 0xffffffff, drop: 2 } as const;
+
+/** Priority 42 in the upper half, and ETH_P_ALL in network byte order in the lower half. */
+const FILTER_INFO = 42 * 0x10000 + 0x0300;
+/** Handles from this number upward mark the managed filters. */
+const FIRST_HANDLE = 0xdc050000;
+/** Keeps a program within the buffer of MessageWriter. */
+const RANGES_PER_FILTER = 32;
+
+/** Classic BPF opcodes and special offsets (linux/filter.h). */
+const OP = { load: 0x20, and: 0x54, jumpIfEqual: 0x15, return: 0x06 } as const;
+const SKF_AD_PROTOCOL = -0x1000;
+const SKF_NET_OFF = -0x100000;
+/** The EtherType, and the offsets of the source and destination addresses in the IP header. */
+const HEADER = { 4: { type: 0x0800, offsets: [12, 16] }, 6: { type: 0x86dd, offsets: [8, 24] } } as const;
+
+type Instruction = readonly [opcode: number, operand: number];
+type LinkId = Pick<Link, "index" | "name">;
+
+interface Filter {
+  readonly handle: number;
+  /** Defined for managed filters. */
+  readonly program: Uint8Array | undefined;
+}
+
+/**
+ * Makes the link drop every received packet whose source or destination is in one of the ranges. An empty list removes
+ * the filter. Returns true if anything changed.
+ * The filter is a traffic control classifier (Linux 4.5). Unlike a routing rule, it sees addresses before NAT. Unlike
+ * an nftables rule, it survives a ruleset flush.
+ */
+export function setIngressFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
+  return withSocket(kernel, (socket) => {
+    const present = listFilters(socket, link, CLSACT.ingress).filter(({ program }) => program !== undefined);
+    const programs = compilePrograms(ranges);
+    const writes = programs.flatMap((program, index) => {
+      const found = present.find(({ handle }) => handle === FIRST_HANDLE + index)?.program;
+      return Bun.deepEquals(found, program) ? [] : [encodeFilter(link, FIRST_HANDLE + index, program)];
+    });
+    const removals = present
+      .filter(({ handle }) => handle >= FIRST_HANDLE + programs.length)
+      .map(({ handle }) => startFilterMessage(RTM.deleteFilter, 0, link, handle).finish());
+    if (writes.length + removals.length === 0) return false;
+    const tried = () => `change the ingress filter of ${link.name}`;
+    const send = (messages: Uint8Array[]) => socket.transact(messages.map((message) => ({ message, tried })));
+    const creation = writes.length === 0 ? [] : [encodeQdisc(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link)];
+    const errors = [...send(creation).filter((error) => !hasErrno(error, "EEXIST")), ...send([...writes, ...removals])];
+    for (const error of errors) if (error !== undefined) throw error;
+    const isUnused = (parent: number) => listFilters(socket, link, parent).length === 0;
+    // The kernel refuses to delete another program's `ingress` discipline, which is the intended result.
+    if (programs.length === 0 && [CLSACT.ingress, CLSACT.egress].every(isUnused))
+      send([encodeQdisc(RTM.deleteQdisc, 0, link)]);
+    return true;
+  });
+}
+
+/** Returns the links that have a managed filter. */
+export function findFilteredLinks<T extends LinkId>(kernel: Kernel, links: readonly T[]): T[] {
+  return withSocket(kernel, (socket) =>
+    links.filter((link) => listFilters(socket, link, CLSACT.ingress).some(({ program }) => program !== undefined)),
+  );
+}
+
+function withSocket<T>(kernel: Kernel, action: (socket: Netlink) => T): T {
+  const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
+  try {
+    return action(socket);
+  } finally {
+    socket.close();
+  }
+}
+
+function listFilters(socket: Netlink, { index, name }: LinkId, parent: number): Filter[] {
+  const message = new MessageWriter(RTM.getFilter, NLM_F_REQUEST).u32(0).u32(index).u32(0).u32(parent).u32(0).finish();
+  return socket.dump({ message, tried: () => `list the traffic filters of ${name}` }, ({ payload }) => {
+    const handle = readU32(payload, 8);
+    const attributes = readAttributes(payload, TCMSG_LENGTH);
+    const [kind, options] = [attributes.get(TCA_KIND), attributes.get(TCA_OPTIONS)];
+    const isManaged = handle >>> 16 === FIRST_HANDLE >>> 16 && kind !== undefined && fromCString(kind) === "bpf";
+    const program = isManaged && options ? readAttributes(options).get(TCA_BPF.program)?.slice() : undefined;
+    // The handle 0 describes a priority, not a filter.
+    return handle === 0 ? undefined : { handle, program };
+  });
+}
+
+function encodeQdisc(type: number, flags: number, { index }: LinkId): Uint8Array {
+  const writer = new MessageWriter(type, NLM_F_REQUEST | flags);
+  // struct tcmsg: family, link, handle, parent, info.
+  return writer
+    .u32(0)
+    .u32(index)
+    .u32(CLSACT.handle)
+    .u32(CLSACT.parent)
+    .u32(0)
+    .attributeText(TCA_KIND, "clsact")
+    .finish();
+}
+
+function startFilterMessage(type: number, flags: number, { index }: LinkId, handle: number): MessageWriter {
+  const writer = new MessageWriter(type, NLM_F_REQUEST | flags);
+  return writer.u32(0).u32(index).u32(handle).u32(CLSACT.ingress).u32(FILTER_INFO).attributeText(TCA_KIND, "bpf");
+}
+
+/** Creates the filter, or replaces it atomically. */
+function encodeFilter(link: LinkId, handle: number, program: Uint8Array): Uint8Array {
+  return startFilterMessage(RTM.newFilter, NLM_F_CREATE, link, handle)
+    .nest(TCA_OPTIONS, (options) =>
+      options
+        .attributeU16(TCA_BPF.length, program.length / 8)
+        .attribute(TCA_BPF.program, program)
+        .attributeU32(TCA_BPF.flags, TCA_BPF_FLAG_ACT_DIRECT),
+    )
+    .finish();
+}
+
+function compilePrograms(ranges: readonly Prefix[]): Uint8Array[] {
+  const programs: Uint8Array[] = [];
+  for (let start = 0; start < ranges.length; start += RANGES_PER_FILTER) {
+    const words = ranges
+      .slice(start, start + RANGES_PER_FILTER)
+      .flatMap((range) => HEADER[range.ip.family].offsets.flatMap((offset) => compileMatch(range, offset)));
+    programs.push(new Uint8Array(Uint32Array.from([...words, OP.return, TC_ACT.continue]).buffer));
+  }
+  return programs;
+}
+
+/** Returns the words of a block that drops the packet if the address at `offset` is in the range. */
+function compileMatch({ ip, length }: Prefix, offset: number): number[] {
+  const address = Buffer.from(ipBytes(ip));
+  const block: Instruction[] = [
+    [OP.load, SKF_AD_PROTOCOL],
+    [OP.jumpIfEqual, HEADER[ip.family].type],
+  ];
+  for (let bit = 0; bit < length; bit += 32) {
+    const mask = -1 << Math.max(0, 32 - (length - bit));
+    block.push([OP.load, SKF_NET_OFF + offset + bit / 8]);
+    if (mask !== -1) block.push([OP.and, mask]);
+    block.push([OP.jumpIfEqual, address.readInt32BE(bit / 8) & mask]);
+  }
+  block.push([OP.return, TC_ACT.drop]);
+  // struct sock_filter: a 16-bit opcode, the jump distances if true and if false, and a 32-bit operand.
+  return block.flatMap(([opcode, operand], index) => [
+    opcode === OP.jumpIfEqual ? opcode | ((block.length - index - 1) << 24) : opcode,
+    operand,
+  ]);
+}

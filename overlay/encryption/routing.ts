@@ -1,0 +1,70 @@
+import type { Link, Route } from "../../kernel/kernel.ts";
+import { hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
+import type { Cluster, ClusterNode } from "../cluster.ts";
+import { isWireguardLink, type TunnelMode, WIREGUARD_DEVICE } from "./model.ts";
+
+/** The choice of tunnels that the overlay applies. Immutable, so that callers can detect changes by identity. */
+export interface EncryptedRouting {
+  /** `off` means that the device remains until no peer needs it. */
+  readonly mode: TunnelMode | "off";
+  readonly port: number | undefined;
+  /** The index of the link through which `peers` were probed. */
+  readonly linkIndex: number | undefined;
+  /** The nodes that are routed through WireGuard. In the `required` mode, all nodes are. */
+  readonly peers: ReadonlySet<string>;
+  /** The nodes that get no route. */
+  readonly revoked: ReadonlySet<string>;
+}
+
+/** The routing together with the state of the device. */
+export interface EncryptionSetup extends EncryptedRouting {
+  /** True if the device can carry routes. */
+  readonly hasDevice: boolean;
+}
+
+/** Drops the probe results if they are those of an earlier device. */
+export function matchRoutingToLinks(routing: EncryptedRouting, links: readonly Link[]): EncryptionSetup {
+  const link = links.find((each) => each.name === WIREGUARD_DEVICE && each.up && isWireguardLink(each));
+  const isProbed = link !== undefined && link.index === routing.linkIndex;
+  return { ...routing, hasDevice: link !== undefined, peers: isProbed ? routing.peers : new Set() };
+}
+
+/** Returns the nodes whose tunnel address has a route through WireGuard. */
+export function findEncryptedPeers({ nodes }: Cluster, routes: readonly Route[]): Set<string> {
+  const hosts = routes.filter(({ dev, dst }) => dev === WIREGUARD_DEVICE && dst.ip.family === 4 && dst.length === 32);
+  const routed = new Set(hosts.map(({ dst }) => dst.ip.value));
+  return new Set(nodes.flatMap(({ name, vtep }) => (routed.has(vtep.ip.ip.value) ? name : [])));
+}
+
+/** Reconstructs the agent's choice of tunnels from the kernel. `mode` is the node's saved mode. */
+export function inferEncryption(
+  cluster: Cluster,
+  mode: EncryptedRouting["mode"],
+  { links, routes }: { readonly links: readonly Link[]; readonly routes: readonly Route[] },
+): EncryptionSetup | undefined {
+  const link = links.find(({ name }) => name === WIREGUARD_DEVICE);
+  if (mode === "off" && link === undefined) return undefined;
+  const peers = findEncryptedPeers(cluster, routes);
+  return matchRoutingToLinks({ mode, port: undefined, linkIndex: link?.index, peers, revoked: new Set() }, links);
+}
+
+/** Returns true if traffic to the node must go through WireGuard. */
+export function isEncryptedPeer(encryption: EncryptedRouting | undefined, node: string): boolean {
+  return encryption !== undefined && (encryption.mode === "required" || encryption.peers.has(node));
+}
+
+/** Returns the node's tunnel addresses as host prefixes. */
+export function listTunnelAddresses({ vtep: { ip, ip6 } }: ClusterNode, v6 = true): Prefix[] {
+  return [ip, ...(v6 && ip6 !== undefined ? [ip6] : [])].map((address) => hostPrefix(address.ip));
+}
+
+/** Returns the node's underlay addresses as host prefixes. */
+export function listUnderlayAddresses({ address, address6 }: ClusterNode, v6 = true): Prefix[] {
+  const addresses = address.family === 4 && address6 !== undefined ? [address, address6] : [address];
+  return addresses.filter(({ family }) => v6 || family === 4).map(hostPrefix);
+}
+
+/** Returns the ranges from which all nodes have their tunnel addresses. */
+export function listTunnelRanges({ vtep: { ip, ip6 } }: ClusterNode, v6 = true): Prefix[] {
+  return [ip, ...(v6 && ip6 !== undefined ? [ip6] : [])].map(networkPrefix);
+}
