@@ -78,13 +78,13 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
 }
 
 /** Builds a dump request, optionally filtered by destination. */
-function buildDumpRequest(family: 4 | 6, only?: FlowDestination): Request {
+export function buildDumpRequest(family: 4 | 6, only?: FlowDestination): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   if (only !== undefined) writeFilter(writer, family, only);
   return { message: writer.finish(), tried: () => `list tracked IPv${family} connections` };
 }
 
-function messageAttributes({ payload }: Message): Attributes {
+export function messageAttributes({ payload }: Message): Attributes {
   return readAttributes(payload, FAMILY_HEADER);
 }
 
@@ -135,9 +135,9 @@ function decodeUnansweredSource(attributes: Attributes): Ip | undefined {
   return source && ipFromBytes(source);
 }
 
-type Tuple = Omit<Flow, "replySource" | "replySourcePort">;
+export type Tuple = Omit<Flow, "replySource" | "replySourcePort">;
 
-function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
+export function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
   if (bytes === undefined) return undefined;
   const parts = readAttributes(bytes);
   const ip = readAttributes(parts.get(CTA_TUPLE_IP) ?? new Uint8Array());
@@ -158,7 +158,7 @@ function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
 }
 
 /** Includes the flow ID, so that a newer flow with the same addresses and ports is not deleted. */
-function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Request {
+export function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_DELETE, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
   for (const type of [CTA_TUPLE_ORIG, CTA_ID, CTA_ZONE]) {
     const payload = attributes.get(type);

@@ -1,5 +1,6 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
+import type { Prefix } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
@@ -32,6 +33,8 @@ export interface OverlayOptions {
   readonly scope?: () => OverlayScope;
   /** Returns the current choice of tunnels, or undefined if the node has only VXLAN. */
   readonly encryption?: () => EncryptedRouting | undefined;
+  /** Called just before and just after the routes to `destinations` move between the two tunnels. */
+  readonly onTunnelSwitch?: (destinations: readonly Prefix[]) => void;
 }
 
 /** The result of one reconciliation pass. */
@@ -229,7 +232,10 @@ class Reconciler implements OverlayReconciler {
     }
     failures.push(...applyOperations(kernel, plan.local));
     const isLocalReady = failures.length === 0;
+    const moving = desired.wireguard && plan.peers.flatMap((step) => (step.do === "route.replace" ? step.route.dst : []));
+    if (moving?.length) this.#options.onTunnelSwitch?.(moving);
     failures.push(...applyOperations(kernel, plan.peers));
+    if (moving?.length) this.#options.onTunnelSwitch?.(moving);
     if (isLocalReady && files !== undefined && cni !== undefined) {
       attempt(failures, "write CNI configuration", () => writeCniFiles(disk, cni.dir, files));
       this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;

@@ -18,7 +18,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
     return new RunningOverlay({
       ...context,
       source: context.get(clusterFeature).source,
-      encryption: () => context.find(wireguardFeature)?.routing(),
+      wireguard: context.get(wireguardFeature),
     });
   },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),

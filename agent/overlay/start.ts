@@ -14,6 +14,7 @@ import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
+import type { RunningWireguard } from "../wireguard/feature.ts";
 import { followContainerServices } from "./container-services.ts";
 
 /**
@@ -56,8 +57,7 @@ export interface OverlayOptions
     | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
-  /** Returns the same object until the choice of tunnels changes. */
-  readonly encryption?: () => EncryptedRouting | undefined;
+  readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections">;
 }
 
 type OverlayStatus = Pick<
@@ -103,7 +103,8 @@ export class RunningOverlay implements RunningFeature {
       services: followContainerServices(config),
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
-      encryption: () => dependencies.encryption?.(),
+      encryption: () => dependencies.wireguard?.routing(),
+      onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
@@ -135,7 +136,7 @@ export class RunningOverlay implements RunningFeature {
 
   /** Only the switch of single peers in a large cluster can wait, because their old routes still work. */
   #followRouting(nodes: number): void {
-    const [next, previous] = [this.#dependencies.encryption?.(), this.#lastSeenRouting];
+    const [next, previous] = [this.#dependencies.wireguard?.routing(), this.#lastSeenRouting];
     if (next === previous) return;
     this.#lastSeenRouting = next;
     const canWait =

@@ -1,3 +1,4 @@
+import type { Prefix } from "../../lib/address.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { clusterFeature } from "../cluster/feature.ts";
@@ -10,6 +11,8 @@ import type { EncryptedTunnel } from "./tunnel.ts";
 export interface RunningWireguard extends RunningFeature {
   /** Returns the tunnels that the overlay must use, or undefined if the node has only VXLAN. */
   routing(): EncryptedRouting | undefined;
+  /** Keeps open connections alive while the routes to `destinations` move between the tunnels. */
+  preserveConnections(destinations: readonly Prefix[]): void;
 }
 
 /** The WireGuard device, its peers, and the choice of the tunnel for each peer. */
@@ -37,6 +40,7 @@ export const wireguardFeature: Feature<RunningWireguard> = {
     if (control.input() !== undefined || hasResources !== undefined) startTunnel();
     return {
       routing: () => tunnel?.routing,
+      preserveConnections: (destinations) => tunnel?.preserveConnections(destinations),
       overlayApplied: ({ encryption }) => tunnel?.overlayApplied(encryption),
       stateChanged() {
         if (tunnel !== undefined) tunnel.stateChanged();

@@ -2,6 +2,7 @@ import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { WireguardDevice } from "../../host/wireguard/device.ts";
 import type { Wireguard } from "../../kernel/wireguard.ts";
+import type { Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -21,6 +22,7 @@ import { type EncryptedRouting, type EncryptionSetup, findEncryptedPeers } from 
 import type { FeatureContext } from "../feature.ts";
 import { type Configuration, DeviceConfigurator } from "./configurator.ts";
 import { markerPath } from "./marker.ts";
+import { preserveConnections } from "./open-connections.ts";
 import { TunnelProbes } from "./probes.ts";
 import { wireguardResources } from "./resources.ts";
 import { filterUplinks, listFilteredUplinks, removeUplinkFilter } from "./uplink-filter.ts";
@@ -124,6 +126,11 @@ export class EncryptedTunnel {
     if (this.#applied === undefined) this.#loop.requestUrgently();
     this.#applied = applied;
     this.#publish();
+  }
+
+  preserveConnections(destinations: readonly Prefix[]): void {
+    const self = this.#self;
+    if (self !== undefined) preserveConnections(this.#options.kernel, this.#options.log, self, destinations);
   }
 
   /** The device stays in place, so that traffic continues. */

@@ -1,0 +1,17 @@
+import { dirname } from "node:path";
+import { hasKernelWireguard } from "../../kernel/wireguard-netlink.ts";
+import { LocalHost } from "../hosts/local-host.ts";
+import { EncryptedLab } from "../support/encrypted-lab.ts";
+import { describeEncryptedTunnel } from "../support/encryption-suite.ts";
+import { describeLab, EXECUTABLE, Labs } from "../support/lab.ts";
+
+describeLab("the encrypted tunnel", () => {
+  const implementation = hasKernelWireguard({ enter: (action) => action() }) ? "kernel" : "wireguard-go";
+  let labs: Labs;
+  after(() => labs.clear());
+
+  describeEncryptedTunnel(implementation, () => {
+    labs = new Labs();
+    return new EncryptedLab(new LocalHost(), { directory: dirname(labs.root), executable: EXECUTABLE, gapSeconds: 0.01 });
+  });
+});
