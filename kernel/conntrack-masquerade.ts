@@ -79,7 +79,13 @@ function writeTcpInfo(writer: MessageWriter, state: Uint8Array): void {
 }
 
 function invert({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Tuple {
-  return { protocol, source: destination, destination: source, sourcePort: destinationPort, destinationPort: sourcePort };
+  return {
+    protocol,
+    source: destination,
+    destination: source,
+    sourcePort: destinationPort,
+    destinationPort: sourcePort,
+  };
 }
 
 /** Writes CTA_TUPLE_IP with both addresses, and CTA_TUPLE_PROTO with the protocol and both ports. */

@@ -232,7 +232,8 @@ class Reconciler implements OverlayReconciler {
     }
     failures.push(...applyOperations(kernel, plan.local));
     const isLocalReady = failures.length === 0;
-    const moving = desired.wireguard && plan.peers.flatMap((step) => (step.do === "route.replace" ? step.route.dst : []));
+    const moving =
+      desired.wireguard && plan.peers.flatMap((step) => (step.do === "route.replace" ? step.route.dst : []));
     if (moving?.length) this.#options.onTunnelSwitch?.(moving);
     failures.push(...applyOperations(kernel, plan.peers));
     if (moving?.length) this.#options.onTunnelSwitch?.(moving);

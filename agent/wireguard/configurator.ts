@@ -19,6 +19,7 @@ export interface ConfigurationInput extends KnownCluster {
 export interface Configuration {
   readonly port: number;
   readonly peers: readonly DesiredPeer[];
+  readonly hasChanged: boolean;
   /** The time of the last handshake in Unix milliseconds, by public key. */
   readonly handshakes: ReadonlyMap<WireguardKey, number | undefined>;
 }
@@ -56,7 +57,7 @@ export class DeviceConfigurator {
       await wireguard.change({ peers: revoked.map(([, publicKey]) => ({ publicKey, remove: true })) });
     if (change !== undefined) await this.#apply(wireguard, change);
     this.#endpoints = new Map(peers.map((peer) => [peer.publicKey, endpointKey(peer)]));
-    return { port, peers, handshakes: new Map(state.peers.map((peer) => [peer.publicKey, peer.lastHandshake])) };
+    return { port, peers, hasChanged: change !== undefined, handshakes: new Map(state.peers.map((peer) => [peer.publicKey, peer.lastHandshake])) };
   }
 
   /** Removes the device if its process hangs or has lost its socket, so that the next pass replaces the device. */

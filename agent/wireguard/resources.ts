@@ -7,7 +7,7 @@ import { listFilteredUplinks, removeUplinkFilter } from "./uplink-filter.ts";
 
 /** Lists the managed resources of the encrypted tunnel. The overlay lists the routes. */
 export function wireguardResources({ config, kernel, files }: Host): ManagedResource[] {
-  const device = new WireguardDevice(kernel, files, config.run_dir);
+  const device = new WireguardDevice(kernel, files);
   const marker = markerPath(config.run_dir);
   return [
     ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),

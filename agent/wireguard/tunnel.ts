@@ -75,7 +75,7 @@ export class EncryptedTunnel {
   constructor(options: TunnelOptions) {
     const { config, kernel, files, log, clock, random } = options;
     this.#options = options;
-    this.#device = new WireguardDevice(kernel, files, config.run_dir);
+    this.#device = new WireguardDevice(kernel, files);
     this.#configurator = new DeviceConfigurator(this.#device, log);
     this.#probes = new TunnelProbes(kernel);
     this.#input = options.input();
@@ -242,7 +242,8 @@ export class EncryptedTunnel {
     try {
       const link = kernel.link(WIREGUARD_DEVICE);
       const pollMs = Math.max(POLL.minMs, this.#paths.states.size * POLL.msPerPeer);
-      const isPollDue = clock.monotonic() - this.#lastPassAt >= pollMs;
+      // A change causes handshakes, which the report should show soon.
+      const isPollDue = this.#configuration?.hasChanged === true || clock.monotonic() - this.#lastPassAt >= pollMs;
       const isDrained = this.#input === undefined && !this.#paths.isInUse;
       if (link?.index !== this.#linkIndex || link?.up !== true || isPollDue || isDrained) this.#loop.request();
       const self = this.#self;

@@ -8,7 +8,6 @@ import { hasErrno, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { isWireguardLink, WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
-import { SCHEMA } from "../config.ts";
 import { identifyProcess, isAlive, terminateProcesses } from "../process.ts";
 import { isSystemdHost, moveToScope } from "../systemd.ts";
 import { findEncryptionProblem, findWireguardGo } from "./support.ts";
@@ -26,17 +25,16 @@ export class WireguardDevice {
   readonly #kernel: Kernel;
   readonly #files: Files;
   /**
-   * The link name with which wireguard-go starts, which also names its socket. Nodes that share /run have different run
-   * directories, so each gets its own name, and the link is renamed afterward.
+   * The link name with which wireguard-go starts, which also names its socket. Nodes in containers or in a lab can
+   * share /run, so their name is derived from their network namespace, and the link is renamed afterward.
    */
   readonly #initialName: string;
   readonly socketPath: string;
 
-  constructor(kernel: Kernel, files: Files, runDir: string) {
+  constructor(kernel: Kernel, files: Files) {
     this.#kernel = kernel;
     this.#files = files;
-    const suffix = new Bun.CryptoHasher("sha256").update(runDir).digest("hex").slice(0, 8);
-    this.#initialName = runDir === SCHEMA.run_dir.fallback ? WIREGUARD_DEVICE : `${WIREGUARD_DEVICE}${suffix}`;
+    this.#initialName = kernel.enter(isSystemdHost) ? WIREGUARD_DEVICE : nameAfterNamespace(kernel);
     this.socketPath = `${SOCKET_DIRECTORY}/${this.#initialName}.sock`;
   }
 
@@ -141,4 +139,11 @@ export class WireguardDevice {
     child.kill("SIGKILL");
     throw new NetError("unavailable", { tried, said, remedy: `run \`${command.join(" ")}\` to see the cause` });
   }
+}
+
+/** The inode number of a namespace has 32 bits and is unique on the machine. */
+function nameAfterNamespace(kernel: Kernel): string {
+  const netns = kernel.netns();
+  netns.close();
+  return `${WIREGUARD_DEVICE}${Number(netns.id.split(":").at(-1)).toString(16)}`;
 }

@@ -8,7 +8,7 @@ import { measureAlternately } from "./paired.ts";
 
 const SECONDS = "2";
 const IMAGE = "busybox:test";
-const LOADS = [
+export const LOADS = [
   { name: "TCP throughput, one stream", unit: "Gbit/s", options: [], bits: 1e9 },
   { name: "UDP packet rate, 64 bytes", unit: "k/s", options: ["--udp", "--bitrate=0", "--length=64"], bits: 64 * 8e3 },
 ];
@@ -58,18 +58,11 @@ export const TUNNEL: Benchmark = {
     try {
       const ways = [await setUpOverlay(lab), await setUpBareVxlan(lab, serve), await setUpDockerOverlay(swarm, serve)];
       const lines: Measurement[] = [];
-      for (const { name, unit, options, bits } of LOADS) {
-        const rate = async ({ netns, address }: TrafficPath) => {
-          // The server needs a moment to listen.
-          await Bun.sleep(200);
-          const { end, error } =
-            await Bun.$`nsenter --net=${netns} iperf3 --json --connect-timeout 5000 -t ${SECONDS} -c ${address} ${options}`.json();
-          if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
-          return end.sum_received.bits_per_second / bits;
-        };
+      for (const load of LOADS) {
+        const { name, unit } = load;
         const [dcosNet = [], ...baseline] = await measureAlternately(
           runs,
-          ways.map((way) => () => rate(way)),
+          ways.map((way) => () => measureRate(way, load)),
         );
         for (const [index, reference] of ["bare VXLAN", "Docker's overlay"].entries()) {
           const samples = { dcosNet: summarize(dcosNet), baseline: summarize(baseline[index] ?? []) };
@@ -83,6 +76,16 @@ export const TUNNEL: Benchmark = {
     }
   },
 };
+
+/** Runs iperf3 once, and returns the received rate in the load's unit. */
+export async function measureRate({ netns, address }: TrafficPath, { options, bits }: (typeof LOADS)[number]): Promise<number> {
+  // The server needs a moment to listen.
+  await Bun.sleep(200);
+  const { end, error } =
+    await Bun.$`nsenter --net=${netns} iperf3 --json --connect-timeout 5000 -t ${SECONDS} -c ${address} ${options}`.json();
+  if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
+  return end.sum_received.bits_per_second / bits;
+}
 
 async function setUpOverlay(lab: ClusterLab): Promise<TrafficPath> {
   await lab.up("--nodes", "2");

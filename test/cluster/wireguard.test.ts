@@ -12,6 +12,10 @@ describeLab("the encrypted tunnel", () => {
 
   describeEncryptedTunnel(implementation, () => {
     labs = new Labs();
-    return new EncryptedLab(new LocalHost(), { directory: dirname(labs.root), executable: EXECUTABLE, gapSeconds: 0.01 });
+    return new EncryptedLab(new LocalHost(), {
+      directory: dirname(labs.root),
+      executable: EXECUTABLE,
+      gapSeconds: 0.01,
+    });
   });
 });

@@ -18,6 +18,7 @@ import { PEERS_PROGRAMMED } from "../bench/peers.ts";
 import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
 import { STARTUP } from "../bench/startup.ts";
+import { ENCRYPTION } from "../bench/encryption.ts";
 import { TUNNEL } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
 import { VIP_IPVS } from "../bench/vip-ipvs.ts";
@@ -41,6 +42,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   LEASES,
   PEERS_PROGRAMMED,
   TUNNEL,
+  ENCRYPTION,
   AGENT,
   SCALE,
   GROWTH,

@@ -39,7 +39,10 @@ export class EncryptedLab {
   async up(): Promise<void> {
     await this.#host.write(this.#file("traffic.pl"), PROGRAM);
     await this.lab("up --nodes 2");
-    await this.in("underlay", `ip address add ${OUTSIDER[4]}/24 dev underlay; ip address add ${OUTSIDER[6]}/64 dev underlay nodad`);
+    await this.in(
+      "underlay",
+      `ip address add ${OUTSIDER[4]}/24 dev underlay; ip address add ${OUTSIDER[6]}/64 dev underlay nodad`,
+    );
     await this.#start("underlay", "capture", "capture");
     for (const node of ["n1", "n2"]) await this.#addDefaultRoutes(node);
     await this.runContainer("n1", "client");
@@ -54,7 +57,8 @@ export class EncryptedLab {
       ports: [{ container: 7, vips: [`${VIP}:7`] }],
     }));
     await this.#host.write(this.path("n2", "tasks/echo.json"), JSON.stringify({ tasks }));
-    for (const { addresses } of tasks) await retry(() => this.in("n1", `nft list table inet dcos_l4lb | grep -F ${addresses[0]}`));
+    for (const { addresses } of tasks)
+      await retry(() => this.in("n1", `nft list table inet dcos_l4lb | grep -F ${addresses[0]}`));
     for (const log of ["capture", "server", "twin", "n2"]) await this.#host.retry(`grep ready ${this.#file(log)}`);
   }
 
@@ -94,7 +98,12 @@ export class EncryptedLab {
       [client, "send", ...servers, "10.77.0.2", "fd77::2"],
       ["n1", "send", ...servers],
       // These connections are masqueraded as the tunnel address.
-      ...(lasting ? [[client, "talk", "10.77.0.2"], ["n1", "talk", VIP]] : []),
+      ...(lasting
+        ? [
+            [client, "talk", "10.77.0.2"],
+            ["n1", "talk", VIP],
+          ]
+        : []),
     ];
     this.#runs += 1;
     this.#flows = flows.map(([from, role]) => `${from}-${role}-${this.#runs}`);
@@ -112,7 +121,9 @@ export class EncryptedLab {
   async waitForTraffic(event: "sent" | "answered"): Promise<void> {
     const before = await this.#count();
     await retry(async () => {
-      const stalled = Object.entries(await this.#count()).filter(([flow, counts]) => counts[event] < (before[flow]?.[event] ?? 0) + 3);
+      const stalled = Object.entries(await this.#count()).filter(
+        ([flow, counts]) => counts[event] < (before[flow]?.[event] ?? 0) + 3,
+      );
       expect(stalled, `flows with too few messages ${event}`).to.deep.equal([]);
     });
   }
@@ -138,14 +149,19 @@ export class EncryptedLab {
   async injectPlaintext(): Promise<string[]> {
     const [v4, v6] = this.addressesOf("server");
     const inject = `perl ${this.#file("traffic.pl")} inject /dev/null`;
-    await this.in("underlay", `
+    await this.in(
+      "underlay",
+      `
       ip route replace ${v4} via 10.77.0.2; ip route replace ${v6} via fd77::2
       ${inject} ${OUTSIDER[4]} ${v4}; ${inject} ${OUTSIDER[6]} ${v6}
       # These datagrams take the same link, so the others have been handled when both have arrived.
-      : >${this.#file("n2")}; ${inject} ${OUTSIDER[4]} 10.77.0.2; ${inject} ${OUTSIDER[6]} fd77::2`);
+      : >${this.#file("n2")}; ${inject} ${OUTSIDER[4]} 10.77.0.2; ${inject} ${OUTSIDER[6]} fd77::2`,
+    );
     await this.#host.retry(`test $(grep -c injected ${this.#file("n2")}) = 2`);
     const log = this.#file("server");
-    return (await this.#host.must(`grep injected ${log} | cut -d ' ' -f 3 | sort -u; : >${log}`)).split("\n").filter(Boolean);
+    return (await this.#host.must(`grep injected ${log} | cut -d ' ' -f 3 | sort -u; : >${log}`))
+      .split("\n")
+      .filter(Boolean);
   }
 
   async stopAgent(node: string, signal = "TERM"): Promise<void> {
@@ -156,13 +172,18 @@ export class EncryptedLab {
 
   async startAgent(node: string, environment = ""): Promise<void> {
     const agent = `${this.#options.executable} --config ${this.path(node, "config.json")} agent`;
-    await this.in(node, `${environment} $(command -v setsid) --fork ${agent} >>${this.path(node, "agent.log")} 2>&1 </dev/null`);
+    await this.in(
+      node,
+      `${environment} $(command -v setsid) --fork ${agent} >>${this.path(node, "agent.log")} 2>&1 </dev/null`,
+    );
   }
 
   /** Removes everything that a power cut removes from a node, and leaves its agent stopped. */
   async cutPower(node: string): Promise<void> {
     await this.stopAgent(node, "KILL");
-    await this.in(node, `
+    await this.in(
+      node,
+      `
       for link in $(ip -brief link | cut -d ' ' -f 1 | cut -d @ -f 1 | grep -vx -e lo -e eth0); do ip link delete $link; done
       for family in -4 -6; do
         while ip $family rule delete table 42 2>/dev/null; do :; done
@@ -170,11 +191,14 @@ export class EncryptedLab {
       done
       tc qdisc delete dev eth0 clsact
       nft flush ruleset
-      rm -r ${this.path(node, "run")}/*`);
+      rm -r ${this.path(node, "run")}/*`,
+    );
   }
 
   readLogs(): Promise<string> {
-    return this.#host.must(`tail -n 60 ${this.path("n*", "agent.log")} | cut -c 1-400; tail -n 3 ${this.#file("*.errors")}`);
+    return this.#host.must(
+      `tail -n 60 ${this.path("n*", "agent.log")} | cut -c 1-400; tail -n 3 ${this.#file("*.errors")}`,
+    );
   }
 
   /** Without default routes, a packet that misses the tunnel would never appear on the underlay. */
@@ -184,7 +208,10 @@ export class EncryptedLab {
 
   async #start(place: string, role: string, log: string, ...addresses: readonly string[]): Promise<void> {
     const command = `perl ${this.#file("traffic.pl")} ${role} ${this.#file(log)} ${addresses.join(" ")}`;
-    await this.in(place, `GAP_SECONDS=${this.#options.gapSeconds} setsid --fork ${command} >${this.#file(log)}.errors 2>&1 </dev/null`);
+    await this.in(
+      place,
+      `GAP_SECONDS=${this.#options.gapSeconds} setsid --fork ${command} >${this.#file(log)}.errors 2>&1 </dev/null`,
+    );
   }
 
   async #count(): Promise<Counts> {

@@ -17,7 +17,10 @@ export function describeEncryptedTunnel(implementation: WireguardImplementation,
   const fullOnly = (title: string, test: () => Promise<void>) => IS_FULL && it(title, test);
   const linkIndex = (node: string) => lab.in(node, "ip -oneline link show dcos-wg | cut -d : -f 1");
   const listState = (node: string) =>
-    lab.in(node, "ip -brief link | cut -d ' ' -f 1 | sort; ip route show table all | grep -v fe80 | sort; tc qdisc | grep -v noqueue || true");
+    lab.in(
+      node,
+      "ip -brief link | cut -d ' ' -f 1 | sort; ip route show table all | grep -v fe80 | sort; tc qdisc | grep -v noqueue || true",
+    );
   const expectSecrecy = async (event: "sent" | "answered") => {
     await lab.waitForTraffic(event);
     expect(await lab.takePlaintext()).to.deep.equal([]);
@@ -60,7 +63,7 @@ export function describeEncryptedTunnel(implementation: WireguardImplementation,
     for (const node of NODES) expect(await lab.in(node, "ip link show type vxlan")).to.equal("");
   });
 
-  it("carries full-sized packets of a container that has the MTU of VXLAN", async () => {
+  fullOnly("carries full-sized packets of a container that has the MTU of VXLAN", async () => {
     expect(await lab.in("client", "ip link show eth0")).to.include("mtu 1450");
     for (const address of lab.addressesOf("server")) {
       const size = address.includes(":") ? 1402 : 1422;
