@@ -57,7 +57,12 @@ export class DeviceConfigurator {
       await wireguard.change({ peers: revoked.map(([, publicKey]) => ({ publicKey, remove: true })) });
     if (change !== undefined) await this.#apply(wireguard, change);
     this.#endpoints = new Map(peers.map((peer) => [peer.publicKey, endpointKey(peer)]));
-    return { port, peers, hasChanged: change !== undefined, handshakes: new Map(state.peers.map((peer) => [peer.publicKey, peer.lastHandshake])) };
+    return {
+      port,
+      peers,
+      hasChanged: change !== undefined,
+      handshakes: new Map(state.peers.map((peer) => [peer.publicKey, peer.lastHandshake])),
+    };
   }
 
   /** Removes the device if its process hangs or has lost its socket, so that the next pass replaces the device. */

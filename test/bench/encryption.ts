@@ -56,7 +56,13 @@ export const ENCRYPTION: Benchmark = {
           () => measureRate({ netns, address: plain }, load),
         );
         const samples = { dcosNet: summarize(dcosNet), baseline: summarize(baseline) };
-        lines.push({ name: load.name, unit: load.unit, reference: "plain WireGuard", ...samples, budget: { minRatio: 0.95 } });
+        lines.push({
+          name: load.name,
+          unit: load.unit,
+          reference: "plain WireGuard",
+          ...samples,
+          budget: { minRatio: 0.95 },
+        });
       }
       return lines;
     } finally {

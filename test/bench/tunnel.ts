@@ -78,7 +78,10 @@ export const TUNNEL: Benchmark = {
 };
 
 /** Runs iperf3 once, and returns the received rate in the load's unit. */
-export async function measureRate({ netns, address }: TrafficPath, { options, bits }: (typeof LOADS)[number]): Promise<number> {
+export async function measureRate(
+  { netns, address }: TrafficPath,
+  { options, bits }: (typeof LOADS)[number],
+): Promise<number> {
   // The server needs a moment to listen.
   await Bun.sleep(200);
   const { end, error } =

@@ -96,7 +96,9 @@ export const WIREGUARD_CASES: Readonly<Record<string, (addNode: () => Promise<Te
     await alice.wireguard.change({ privateKey: ALICE.privateKey, port: PORT + 1, peers });
     await retry(async () => {
       const [peer] = (await bob.wireguard.read()).peers;
-      ok(peer?.lastHandshake !== undefined && peer.lastHandshake >= startedAt - 1000 && peer.lastHandshake <= Date.now());
+      ok(
+        peer?.lastHandshake !== undefined && peer.lastHandshake >= startedAt - 1000 && peer.lastHandshake <= Date.now(),
+      );
       deepStrictEqual(peer.endpoint, { ip: parseIp("192.0.2.1"), port: PORT + 1 });
     });
   },
