@@ -15,6 +15,7 @@ import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
+import { omitServiceSets, type ServiceSets } from "./service-sets.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
 import { guardTunnelSwap } from "./tunnel-swap.ts";
@@ -35,6 +36,8 @@ export interface OverlayOptions {
   readonly encryption?: () => EncryptedRouting | undefined;
   /** Called just before and just after the routes to `destinations` move between the two tunnels. */
   readonly onTunnelSwitch?: (destinations: readonly Prefix[]) => void;
+  /** The elements of the isolation table that change with the tasks. By default, no service is shared. */
+  readonly serviceSets?: ServiceSets;
 }
 
 /** The result of one reconciliation pass. */
@@ -96,7 +99,9 @@ class Reconciler implements OverlayReconciler {
 
   constructor(options: OverlayOptions) {
     this.#options = options;
-    this.#listIsolationTable = createTableReader(options.kernel, ISOLATION_TABLE);
+    const listTable = createTableReader(options.kernel, ISOLATION_TABLE);
+    const omitElements = memoLast(omitServiceSets);
+    this.#listIsolationTable = () => omitElements(listTable());
   }
 
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
@@ -198,7 +203,7 @@ class Reconciler implements OverlayReconciler {
     try {
       const listing = this.#listIsolationTable();
       if (listing === undefined) return "absent";
-      return this.#isolation.listing === listing ? "fits" : "differs";
+      return this.#isolation.listing === listing && !this.#options.serviceSets?.hasDrift() ? "fits" : "differs";
     } catch {
       // The attempt to set up the table reports the error.
       return "differs";
@@ -244,8 +249,13 @@ class Reconciler implements OverlayReconciler {
   }
 
   #isolate(plan: Plan, desired: DesiredState): void {
-    const { kernel } = this.#options;
-    if (plan.isolation.length > 0) kernel.nftables.run(plan.isolation);
+    const { kernel, serviceSets } = this.#options;
+    const isNeeded = desired.isolation.length > 0;
+    if (!isNeeded) serviceSets?.clear();
+    if (plan.isolation.length > 0) {
+      const elements = isNeeded ? serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) : undefined;
+      kernel.nftables.run([...plan.isolation, ...(elements ?? [])]);
+    }
     const commands = desired.isolation.join("\n");
     if (plan.isolation.length === 0 && this.#isolation?.commands === commands) return;
     this.#isolation = {

@@ -13,6 +13,7 @@ import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } f
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
+import type { ServiceSets } from "../../overlay/service-sets.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import type { RunningWireguard } from "../wireguard/feature.ts";
 import { followContainerServices } from "./container-services.ts";
@@ -58,6 +59,7 @@ export interface OverlayOptions
   > {
   readonly source: ClusterSource;
   readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections">;
+  readonly serviceSets?: ServiceSets;
 }
 
 type OverlayStatus = Pick<
@@ -105,6 +107,7 @@ export class RunningOverlay implements RunningFeature {
       scope: () => overlayScopeOf(config),
       encryption: () => dependencies.wireguard?.routing(),
       onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
+      ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
