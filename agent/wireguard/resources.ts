@@ -12,7 +12,7 @@ export function wireguardResources({ config, kernel, files }: Host): ManagedReso
   return [
     ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),
     ...listFilteredUplinks(kernel).map((link) => ({
-      what: `ingress filter of ${link.name}`,
+      what: `traffic filter of ${link.name}`,
       remove: () => removeUplinkFilter(kernel, link),
     })),
     ...(files.stat(marker) === undefined ? [] : [{ what: marker, remove: () => void files.remove(marker) }]),

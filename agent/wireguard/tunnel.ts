@@ -226,7 +226,7 @@ export class EncryptedTunnel {
         if (this.#hasFilters !== true) files.write(markerPath(config.run_dir), "");
         this.#hasFilters = true;
         const links = filterUplinks(kernel, cluster, self);
-        if (links.length > 0) log.info("ingress filter set", { links });
+        if (links.length > 0) log.info("traffic filter set", { links });
       }
       this.#filterProblem = undefined;
     } catch (error) {

@@ -1,4 +1,4 @@
-import { findFilteredLinks, setIngressFilter } from "../../kernel/ingress-filter.ts";
+import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
@@ -16,7 +16,7 @@ const PHYSICAL_KINDS: ReadonlySet<string | undefined> = new Set([
 ]);
 
 /**
- * Drops unencrypted packets that the underlay delivers from or to an address of a container or of the tunnel. Returns
+ * Keeps off the underlay all unencrypted packets from or to an address of a container or of the tunnel. Returns
  * the names of the links that were changed.
  */
 export function filterUplinks(kernel: Kernel, cluster: Cluster, self: ClusterNode): string[] {
@@ -29,7 +29,7 @@ export function filterUplinks(kernel: Kernel, cluster: Cluster, self: ClusterNod
     );
   const ranges = [...listRanges(cluster.overlays), ...listTunnelRanges(self)];
   const uplinks = kernel.links().filter(isUplink);
-  return uplinks.filter((link) => setIngressFilter(kernel, link, ranges)).map(({ name }) => name);
+  return uplinks.filter((link) => setRangeFilter(kernel, link, ranges)).map(({ name }) => name);
 }
 
 /** Lists the links that have the filter, including former uplinks. */
@@ -38,5 +38,5 @@ export function listFilteredUplinks(kernel: Kernel): Link[] {
 }
 
 export function removeUplinkFilter(kernel: Kernel, link: Link): void {
-  setIngressFilter(kernel, link, []);
+  setRangeFilter(kernel, link, []);
 }

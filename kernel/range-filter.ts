@@ -13,6 +13,7 @@ const TCA_BPF = { length: 4, program: 5, flags: 8 } as const;
 const TCA_BPF_FLAG_ACT_DIRECT = 1;
 const TCMSG_LENGTH = 20;
 const CLSACT = { handle: 0xffff0000, parent: 0xfffffff1, ingress: 0xfffffff2, egress: 0xfffffff3 } as const;
+const DIRECTIONS = [CLSACT.ingress, CLSACT.egress];
 const TC_ACT = { continue: 0xffffffff, drop: 2 } as const;
 
 /** Priority 42 in the upper half, and ETH_P_ALL in network byte order in the lower half. */
@@ -39,40 +40,44 @@ interface Filter {
 }
 
 /**
- * Makes the link drop every received packet whose source or destination is in one of the ranges. An empty list removes
- * the filter. Returns true if anything changed.
- * The filter is a traffic control classifier (Linux 4.5). Unlike a routing rule, it sees addresses before NAT. Unlike
- * an nftables rule, it survives a ruleset flush.
+ * Makes the link drop every packet, sent or received, whose source or destination is in one of the ranges. An empty
+ * list removes the filter. Returns true if anything changed.
+ * The filter is a traffic control classifier (Linux 4.5). Unlike a routing rule, it sees the addresses that are on the
+ * wire. Unlike an nftables rule, it survives a ruleset flush.
  */
-export function setIngressFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
+export function setRangeFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
   return withSocket(kernel, (socket) => {
-    const present = listFilters(socket, link, CLSACT.ingress).filter(({ program }) => program !== undefined);
     const programs = compilePrograms(ranges);
-    const writes = programs.flatMap((program, index) => {
-      const found = present.find(({ handle }) => handle === FIRST_HANDLE + index)?.program;
-      return Bun.deepEquals(found, program) ? [] : [encodeFilter(link, FIRST_HANDLE + index, program)];
-    });
-    const removals = present
-      .filter(({ handle }) => handle >= FIRST_HANDLE + programs.length)
-      .map(({ handle }) => startFilterMessage(RTM.deleteFilter, 0, link, handle).finish());
-    if (writes.length + removals.length === 0) return false;
-    const tried = () => `change the ingress filter of ${link.name}`;
+    const changes = DIRECTIONS.flatMap((parent) => planFilters(link, parent, programs, listFilters(socket, link, parent)));
+    if (changes.length === 0) return false;
+    const tried = () => `change the traffic filter of ${link.name}`;
     const send = (messages: Uint8Array[]) => socket.transact(messages.map((message) => ({ message, tried })));
-    const creation = writes.length === 0 ? [] : [encodeQdisc(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link)];
-    const errors = [...send(creation).filter((error) => !hasErrno(error, "EEXIST")), ...send([...writes, ...removals])];
+    const creation = programs.length === 0 ? [] : [encodeQdisc(RTM.newQdisc, NLM_F_CREATE | NLM_F_EXCL, link)];
+    const errors = [...send(creation).filter((error) => !hasErrno(error, "EEXIST")), ...send(changes)];
     for (const error of errors) if (error !== undefined) throw error;
     const isUnused = (parent: number) => listFilters(socket, link, parent).length === 0;
     // The kernel refuses to delete another program's `ingress` discipline, which is the intended result.
-    if (programs.length === 0 && [CLSACT.ingress, CLSACT.egress].every(isUnused))
-      send([encodeQdisc(RTM.deleteQdisc, 0, link)]);
+    if (programs.length === 0 && DIRECTIONS.every(isUnused)) send([encodeQdisc(RTM.deleteQdisc, 0, link)]);
     return true;
   });
+}
+
+function planFilters(link: LinkId, parent: number, programs: readonly Uint8Array[], filters: readonly Filter[]) {
+  const present = filters.filter(({ program }) => program !== undefined);
+  const writes = programs.flatMap((program, index) => {
+    const found = present.find(({ handle }) => handle === FIRST_HANDLE + index)?.program;
+    return Bun.deepEquals(found, program) ? [] : [encodeFilter(link, parent, FIRST_HANDLE + index, program)];
+  });
+  const removals = present
+    .filter(({ handle }) => handle >= FIRST_HANDLE + programs.length)
+    .map(({ handle }) => startFilterMessage(RTM.deleteFilter, 0, link, parent, handle).finish());
+  return [...writes, ...removals];
 }
 
 /** Returns the links that have a managed filter. */
 export function findFilteredLinks<T extends LinkId>(kernel: Kernel, links: readonly T[]): T[] {
   return withSocket(kernel, (socket) =>
-    links.filter((link) => listFilters(socket, link, CLSACT.ingress).some(({ program }) => program !== undefined)),
+    links.filter((link) => DIRECTIONS.flatMap((parent) => listFilters(socket, link, parent)).some(({ program }) => program !== undefined)),
   );
 }
 
@@ -111,14 +116,14 @@ function encodeQdisc(type: number, flags: number, { index }: LinkId): Uint8Array
     .finish();
 }
 
-function startFilterMessage(type: number, flags: number, { index }: LinkId, handle: number): MessageWriter {
+function startFilterMessage(type: number, flags: number, { index }: LinkId, parent: number, handle: number): MessageWriter {
   const writer = new MessageWriter(type, NLM_F_REQUEST | flags);
-  return writer.u32(0).u32(index).u32(handle).u32(CLSACT.ingress).u32(FILTER_INFO).attributeText(TCA_KIND, "bpf");
+  return writer.u32(0).u32(index).u32(handle).u32(parent).u32(FILTER_INFO).attributeText(TCA_KIND, "bpf");
 }
 
 /** Creates the filter, or replaces it atomically. */
-function encodeFilter(link: LinkId, handle: number, program: Uint8Array): Uint8Array {
-  return startFilterMessage(RTM.newFilter, NLM_F_CREATE, link, handle)
+function encodeFilter(link: LinkId, parent: number, handle: number, program: Uint8Array): Uint8Array {
+  return startFilterMessage(RTM.newFilter, NLM_F_CREATE, link, parent, handle)
     .nest(TCA_OPTIONS, (options) =>
       options
         .attributeU16(TCA_BPF.length, program.length / 8)
