@@ -48,7 +48,9 @@ interface Filter {
 export function setRangeFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
   return withSocket(kernel, (socket) => {
     const programs = compilePrograms(ranges);
-    const changes = DIRECTIONS.flatMap((parent) => planFilters(link, parent, programs, listFilters(socket, link, parent)));
+    const changes = DIRECTIONS.flatMap((parent) =>
+      planFilters(link, parent, programs, listFilters(socket, link, parent)),
+    );
     if (changes.length === 0) return false;
     const tried = () => `change the traffic filter of ${link.name}`;
     const send = (messages: Uint8Array[]) => socket.transact(messages.map((message) => ({ message, tried })));
@@ -77,7 +79,9 @@ function planFilters(link: LinkId, parent: number, programs: readonly Uint8Array
 /** Returns the links that have a managed filter. */
 export function findFilteredLinks<T extends LinkId>(kernel: Kernel, links: readonly T[]): T[] {
   return withSocket(kernel, (socket) =>
-    links.filter((link) => DIRECTIONS.flatMap((parent) => listFilters(socket, link, parent)).some(({ program }) => program !== undefined)),
+    links.filter((link) =>
+      DIRECTIONS.flatMap((parent) => listFilters(socket, link, parent)).some(({ program }) => program !== undefined),
+    ),
   );
 }
 
@@ -116,7 +120,13 @@ function encodeQdisc(type: number, flags: number, { index }: LinkId): Uint8Array
     .finish();
 }
 
-function startFilterMessage(type: number, flags: number, { index }: LinkId, parent: number, handle: number): MessageWriter {
+function startFilterMessage(
+  type: number,
+  flags: number,
+  { index }: LinkId,
+  parent: number,
+  handle: number,
+): MessageWriter {
   const writer = new MessageWriter(type, NLM_F_REQUEST | flags);
   return writer.u32(0).u32(index).u32(handle).u32(parent).u32(FILTER_INFO).attributeText(TCA_KIND, "bpf");
 }

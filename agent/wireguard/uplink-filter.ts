@@ -1,5 +1,5 @@
-import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
+import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { listTunnelRanges, listUnderlayAddresses } from "../../overlay/encryption/routing.ts";

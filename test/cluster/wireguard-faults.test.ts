@@ -28,7 +28,9 @@ function declareFaults(): void {
   const readStatus = async (node: string): Promise<EncryptionStatus> =>
     JSON.parse(await lab.command(node, "encryption status --json || true"));
   const expectTunnel = (state: string) =>
-    retry(async () => expect((await readStatus("n1")).nodes.flatMap(({ tunnel }) => tunnel?.state ?? [])).to.deep.equal([state]));
+    retry(async () =>
+      expect((await readStatus("n1")).nodes.flatMap(({ tunnel }) => tunnel?.state ?? [])).to.deep.equal([state]),
+    );
   const expectSecrecy = async (event: "sent" | "answered") => {
     await lab.waitForTraffic(event);
     expect(await lab.takePlaintext()).to.deep.equal([]);
@@ -36,7 +38,11 @@ function declareFaults(): void {
 
   before(async () => {
     labs = new Labs();
-    lab = new EncryptedLab(new LocalHost(), { directory: dirname(labs.root), executable: EXECUTABLE, gapSeconds: 0.01 });
+    lab = new EncryptedLab(new LocalHost(), {
+      directory: dirname(labs.root),
+      executable: EXECUTABLE,
+      gapSeconds: 0.01,
+    });
     await lab.up();
   });
   printsLogsOfFailures(() => labs.logs());
@@ -45,7 +51,7 @@ function declareFaults(): void {
   it("keeps VXLAN without loss while the port is blocked, and switches when the port opens", async () => {
     await lab.in("n2", BLOCK_PORT);
     await lab.startTraffic({ lasting: true });
-    await lab.command("n1", "encryption set preferred || true");
+    await lab.command("n1", "encryption set preferred --timeout 1s || true");
     await retry(async () => expect(await lab.command("n2", "status || true")).to.include("blocker"));
     await expectTunnel("plaintext");
     await lab.in("n2", "nft delete table inet blocker");
@@ -74,7 +80,11 @@ function declareFaults(): void {
 
   it("repairs changes to the device without replacing it", async () => {
     const readConfiguration = async () => (await wg("showconf")).split(/[\n,=]\s*/).sort();
-    const [configuration, link, peer] = [await readConfiguration(), await lab.in("n1", "ip link show dcos-wg"), await wg("show", "peers")];
+    const [configuration, link, peer] = [
+      await readConfiguration(),
+      await lab.in("n1", "ip link show dcos-wg"),
+      await wg("show", "peers"),
+    ];
     for (const damage of [
       `peer ${peer} remove peer $(wg genkey | wg pubkey) allowed-ips 0.0.0.0/0`,
       `listen-port 9 private-key <(wg genkey) peer ${peer} allowed-ips 192.0.2.0/24`,
@@ -105,7 +115,9 @@ function declareFaults(): void {
     await lab.stopAgent("n1");
     await lab.in("n1", `kill $(${FIND_WIREGUARD_GO})`);
     await lab.startAgent("n1", "PATH=/nonexistent");
-    await retry(async () => expect(await lab.command("n1", "status || true")).to.include("install the wireguard-go package"));
+    await retry(async () =>
+      expect(await lab.command("n1", "status || true")).to.include("install the wireguard-go package"),
+    );
     await expectSecrecy("sent");
     await lab.stopAgent("n1");
     await lab.startAgent("n1");
@@ -116,7 +128,7 @@ function declareFaults(): void {
     await lab.stopTraffic();
     await lab.stopAgent("n2");
     await lab.startTraffic({ lasting: true });
-    await lab.command("n1", "encryption set off || true");
+    await lab.command("n1", "encryption set off --timeout 1s || true");
     await retry(() => lab.in("n1", "ip link show m-dcos | grep 'mtu 1450'"));
     await lab.stopAgent("n1");
     await lab.startAgent("n1");

@@ -7,7 +7,7 @@ import { AGENT_UNIT, expectHealthy, expectTraffic, formCluster, startContainers,
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd", "wireguard-go"],
-  unavailable: IS_FULL ? undefined : "runs only at the full level",
+  unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 const SHOW_LINK = "ip -oneline link show dcos-wg | cut -d : -f 1";
 
@@ -50,7 +50,7 @@ describePeer("required encryption under systemd", NEEDS, function () {
 
   it("removes the device and its process when the node leaves", async () => {
     const { worker } = getPair();
-    await worker.must("podman rm --force --time 0 news; dcos-net leave --yes");
+    await worker.must("podman rm --force --time 0 news; dcos-net leave --force");
     await retry(async () => {
       const state = await worker.must("ip link; tc qdisc; ip route show table all; systemctl list-units; ps -e");
       expect(state).to.not.match(/dcos-wg|clsact|proto 171|wireguard/);

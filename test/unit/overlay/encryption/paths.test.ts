@@ -101,7 +101,10 @@ describe("the choice of the tunnel for a peer", () => {
 
   it("probes stable peers at a rate that does not grow with the cluster", () => {
     const paths = new PeerPaths("required");
-    paths.setPeers(Array.from({ length: 200 }, (_, index) => `n${index}`), new Set());
+    paths.setPeers(
+      Array.from({ length: 200 }, (_, index) => `n${index}`),
+      new Set(),
+    );
     const tick = () => paths.takeProbes().map(({ node }) => paths.recordAnswer(node, "wireguard", "wireguard")).length;
     const counts = Array.from({ length: 400 }, tick);
     expect(Math.max(...counts)).to.equal(64);

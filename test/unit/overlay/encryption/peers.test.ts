@@ -7,7 +7,11 @@ import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
 
 const PORT = 64_001;
 const PRIVATE_KEY = `00${"11".repeat(30)}40`;
-const NODES = [1, 2, 3].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}`, address6: `fd00::${number}` }));
+const NODES = [1, 2, 3].map((number) => ({
+  name: `n${number}`,
+  address: `10.0.0.${number}`,
+  address6: `fd00::${number}`,
+}));
 const CLUSTER = parseNodesFile(JSON.stringify({ nodes: NODES }));
 const KEYS = { n1: "k1", n2: "k2", n3: "k3" };
 
@@ -24,7 +28,10 @@ function observe(changes: Partial<WireguardPeer> = {}): WireguardState {
   return { privateKey: PRIVATE_KEY, port: PORT, peers };
 }
 
-function plan(state: WireguardState, { peers = listPeers(), removing = true, resets = false, privateKey = PRIVATE_KEY } = {}) {
+function plan(
+  state: WireguardState,
+  { peers = listPeers(), removing = true, resets = false, privateKey = PRIVATE_KEY } = {},
+) {
   return planDevice({ privateKey, port: PORT, peers }, state, { removing, resetsEndpoint: () => resets });
 }
 
@@ -46,7 +53,9 @@ describe("the peers of the WireGuard device", () => {
 
   it("do not compete for an underlay address", () => {
     const nodes = CLUSTER.nodes.map((node) => (node.name === "n3" ? { ...node, address: parseIp("10.0.0.2") } : node));
-    const holders = listPeers(KEYS, { ...CLUSTER, nodes }).filter(({ allowedIps }) => allowedIps.map(formatPrefix).includes("10.0.0.2/32"));
+    const holders = listPeers(KEYS, { ...CLUSTER, nodes }).filter(({ allowedIps }) =>
+      allowedIps.map(formatPrefix).includes("10.0.0.2/32"),
+    );
     expect(holders.map(({ publicKey }) => publicKey)).to.deep.equal(["k3"]);
   });
 
@@ -65,7 +74,9 @@ describe("the peers of the WireGuard device", () => {
     const [first, ...others] = n2.allowedIps;
     expect(plan(observe({ allowedIps: others }))?.peers).to.deep.equal([{ publicKey: "k2", allowedIps: [first] }]);
     const widened = observe({ allowedIps: [...n2.allowedIps, parsePrefix("0.0.0.0/0")] });
-    expect(plan(widened)?.peers).to.deep.equal([{ publicKey: "k2", replaceAllowedIps: true, allowedIps: n2.allowedIps }]);
+    expect(plan(widened)?.peers).to.deep.equal([
+      { publicKey: "k2", replaceAllowedIps: true, allowedIps: n2.allowedIps },
+    ]);
   });
 
   it("are greeted once under a new key before the old key is removed, even with an incomplete view", () => {
@@ -79,6 +90,11 @@ describe("the peers of the WireGuard device", () => {
   it("are all greeted after the own key has changed", () => {
     const change = plan(observe(), { privateKey: "22".repeat(32) });
     expect(change?.privateKey).to.equal("22".repeat(32));
-    expect(change?.peers.map(({ publicKey, keepalive }) => `${publicKey} ${keepalive}`)).to.deep.equal(["k2 25", "k3 25", "k2 0", "k3 0"]);
+    expect(change?.peers.map(({ publicKey, keepalive }) => `${publicKey} ${keepalive}`)).to.deep.equal([
+      "k2 25",
+      "k3 25",
+      "k2 0",
+      "k3 0",
+    ]);
   });
 });

@@ -12,7 +12,13 @@ function compute(changes: Partial<EncryptionSetup>, file: object = {}) {
   const nodes = [1, 2, 3].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
   const cluster = parseNodesFile(JSON.stringify({ nodes, ...file }));
   const self = cluster.nodes[0] as ClusterNode;
-  const defaults = { port: 64_001, linkIndex: 9, hasDevice: true, peers: new Set<string>(), revoked: new Set<string>() };
+  const defaults = {
+    port: 64_001,
+    linkIndex: 9,
+    hasDevice: true,
+    peers: new Set<string>(),
+    revoked: new Set<string>(),
+  };
   const underlay = { dev: "eth0", linkMtu: 1500, pathMtu: undefined };
   const encryption = { mode: "preferred", ...defaults, ...changes } as const;
   return { cluster, self, desired: computeDesiredState({ cluster, self, underlay, ipv6: true, encryption }) };
@@ -24,13 +30,26 @@ function listRoutes({ routes }: DesiredState): string[] {
     .map(({ dst, dev, table }) => [formatPrefix(dst), dev ?? "unreachable", table].join(" ").trim());
 }
 
-const routesTo = (number: number, dev: string) => [`44.128.0.${number}/32 ${dev}`, `9.0.${number - 1}.0/24 ${dev}`, `10.0.0.${number}/32 ${dev} 42`];
-const REJECTIONS = ["9.0.0.0/8 unreachable", "44.128.0.0/20 unreachable", "10.0.0.2/32 unreachable 42", "10.0.0.3/32 unreachable 42"];
+const routesTo = (number: number, dev: string) => [
+  `44.128.0.${number}/32 ${dev}`,
+  `9.0.${number - 1}.0/24 ${dev}`,
+  `10.0.0.${number}/32 ${dev} 42`,
+];
+const REJECTIONS = [
+  "9.0.0.0/8 unreachable",
+  "44.128.0.0/20 unreachable",
+  "10.0.0.2/32 unreachable 42",
+  "10.0.0.3/32 unreachable 42",
+];
 
 describe("the overlay's desired state with encryption", () => {
   it("routes only the probed peers through WireGuard", () => {
     const { desired } = compute({ peers: new Set(["n2"]) });
-    expect(listRoutes(desired)).to.have.members([...routesTo(2, "dcos-wg"), ...routesTo(3, "vtep1024"), "9.0.0.0/8 unreachable"]);
+    expect(listRoutes(desired)).to.have.members([
+      ...routesTo(2, "dcos-wg"),
+      ...routesTo(3, "vtep1024"),
+      "9.0.0.0/8 unreachable",
+    ]);
   });
 
   it("has no VXLAN if encryption is required, regardless of the probes", () => {
@@ -53,7 +72,11 @@ describe("the overlay's desired state with encryption", () => {
   });
 
   it("leaves room for WireGuard, also if the configured MTU does not", () => {
-    const listMtus = ({ desired }: ReturnType<typeof compute>) => [desired.mtu.mtu, desired.vtep?.mtu, desired.wireguard?.mtu];
+    const listMtus = ({ desired }: ReturnType<typeof compute>) => [
+      desired.mtu.mtu,
+      desired.vtep?.mtu,
+      desired.wireguard?.mtu,
+    ];
     expect(listMtus(compute({}))).to.deep.equal([1440, 1450, 1440]);
     expect(listMtus(compute({}, { overlay_mtu: 1450 }))).to.deep.equal([1450, 1450, 1440]);
     expect(listMtus(compute({}, { overlay_mtu: 1420 }))).to.deep.equal([1420, 1420, 1420]);
