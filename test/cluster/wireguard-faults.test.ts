@@ -128,7 +128,7 @@ function declareFaults(): void {
     await lab.stopTraffic();
     await lab.stopAgent("n2");
     await lab.startTraffic({ lasting: true });
-    await lab.command("n1", "encryption set off --timeout 1s || true");
+    await lab.command("n1", "encryption set off --timeout 30s || true");
     await retry(() => lab.in("n1", "ip link show m-dcos | grep 'mtu 1450'"));
     await lab.stopAgent("n1");
     await lab.startAgent("n1");
