@@ -12,6 +12,7 @@ import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
 import { encryptionFeature } from "./encryption/feature.ts";
 import type { Feature } from "./feature.ts";
+import { guardFeature } from "./guard/feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { hostMetadataFeature } from "./host-metadata/feature.ts";
 import { isolationFeature } from "./isolation/feature.ts";
@@ -35,7 +36,6 @@ export const FEATURES: readonly Feature[] = [
   networkFeature,
   definitionFeature,
   encryptionFeature,
-  wireguardFeature,
   dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,
@@ -46,6 +46,8 @@ export const FEATURES: readonly Feature[] = [
   isolationFeature,
   l4lbFeature,
   l7lbFeature,
+  guardFeature,
+  wireguardFeature,
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,

@@ -11,6 +11,7 @@ import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
+import type { GuardRequest } from "../../overlay/guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { ServiceSets } from "../../overlay/service-sets.ts";
@@ -60,6 +61,8 @@ export interface OverlayOptions
   readonly source: ClusterSource;
   readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections">;
   readonly serviceSets?: ServiceSets;
+  /** Returns the same object until a request changes. */
+  readonly guards?: () => readonly GuardRequest[];
 }
 
 type OverlayStatus = Pick<
@@ -88,6 +91,7 @@ export class RunningOverlay implements RunningFeature {
   #lastSuccess: string | undefined;
   #lastSeenCluster: KnownCluster | undefined;
   #lastSeenRouting: EncryptedRouting | undefined;
+  #lastSeenGuards: readonly GuardRequest[] | undefined;
   #repaired: AgentStatus["repaired"] = [];
   readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
@@ -108,6 +112,8 @@ export class RunningOverlay implements RunningFeature {
       encryption: () => dependencies.wireguard?.routing(),
       onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
+      guards: () => dependencies.guards?.() ?? [],
+      protectsTable: () => config.protect_tables === "on",
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
     this.stateChanged();
@@ -130,8 +136,11 @@ export class RunningOverlay implements RunningFeature {
     const previous = this.#lastSeenCluster?.cluster;
     // Nodes with different tunnel settings cannot reach each other, so all nodes must switch at the same time.
     const hasTunnelChanged = known?.cluster.port !== previous?.port || known?.cluster.vni !== previous?.vni;
+    const guards = this.#dependencies.guards?.();
+    const haveGuardsChanged = guards !== this.#lastSeenGuards;
+    this.#lastSeenGuards = guards;
     if (known !== undefined && this.#loop === undefined) this.#loop = this.#startLoop();
-    else if (hasTunnelChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
+    else if (hasTunnelChanged || haveGuardsChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
     else if (known !== this.#lastSeenCluster) this.#loop?.request();
     this.#lastSeenCluster = known;
     this.#followRouting(known?.cluster.nodes.length ?? 0);
@@ -166,6 +175,7 @@ export class RunningOverlay implements RunningFeature {
   async stop(): Promise<void> {
     this.#stopPolling();
     await this.#loop?.stop();
+    this.#reconciler.releaseTable();
   }
 
   status(): OverlayStatus {

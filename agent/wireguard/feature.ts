@@ -1,9 +1,11 @@
+import { hasTable } from "../../kernel/nft/table-reader.ts";
 import type { Prefix } from "../../lib/address.ts";
-import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import { ENCRYPTION_TABLE, WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { encryptionFeature } from "../encryption/feature.ts";
 import type { Feature, RunningFeature } from "../feature.ts";
+import { guardFeature } from "../guard/feature.ts";
 import { hostFirewallFeature } from "../host-firewall/feature.ts";
 import { markerPath } from "./marker.ts";
 import type { EncryptedTunnel } from "./tunnel.ts";
@@ -29,19 +31,22 @@ export const wireguardFeature: Feature<RunningWireguard> = {
         ...context,
         source: context.get(clusterFeature).source,
         input: () => control.input(),
+        requestGuard: (request) => context.get(guardFeature).request("wireguard", request),
         whenFirewallOpen: async () => context.find(hostFirewallFeature)?.whenOpen(),
         onRemoved: () => {
           tunnel = undefined;
         },
       });
+      tunnel.stateChanged();
     };
     control.useReport(() => tunnel?.report());
     const hasResources = files.stat(markerPath(config.run_dir)) ?? kernel.link(WIREGUARD_DEVICE);
-    if (control.input() !== undefined || hasResources !== undefined) startTunnel();
+    if (control.input() !== undefined || hasResources !== undefined || hasTable(kernel, ENCRYPTION_TABLE))
+      startTunnel();
     return {
       routing: () => tunnel?.routing,
       preserveConnections: (destinations) => tunnel?.preserveConnections(destinations),
-      overlayApplied: ({ encryption }) => tunnel?.overlayApplied(encryption),
+      overlayApplied: (overlay) => tunnel?.overlayApplied(overlay),
       stateChanged() {
         if (tunnel !== undefined) tunnel.stateChanged();
         else if (control.input() !== undefined) startTunnel();

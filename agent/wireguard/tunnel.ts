@@ -8,8 +8,9 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { memoLast } from "../../lib/memo.ts";
-import type { ClusterNode } from "../../overlay/cluster.ts";
+import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import {
+  ENCRYPTION_TABLE,
   type EncryptionInput,
   type EncryptionProblem,
   type EncryptionReport,
@@ -19,25 +20,28 @@ import {
 import { PeerPaths, PROBE_TICK_MS } from "../../overlay/encryption/paths.ts";
 import type { DesiredPeer } from "../../overlay/encryption/peers.ts";
 import { type EncryptedRouting, type EncryptionSetup, findEncryptedPeers } from "../../overlay/encryption/routing.ts";
-import type { FeatureContext } from "../feature.ts";
+import type { GuardRequest } from "../../overlay/guard/request.ts";
+import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import { PlaintextBarrier } from "./barrier.ts";
 import { type Configuration, DeviceConfigurator } from "./configurator.ts";
 import { markerPath } from "./marker.ts";
 import { preserveConnections } from "./open-connections.ts";
 import { TunnelProbes } from "./probes.ts";
 import { wireguardResources } from "./resources.ts";
-import { filterUplinks, listFilteredUplinks, removeUplinkFilter } from "./uplink-filter.ts";
 
 const MIN_GAP_MS = 500;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 4000;
 /** WireGuard sends no notifications, so its configuration is polled. The cost of a poll grows with the peers. */
 const POLL = { minMs: 4000, msPerPeer: 20 } as const;
+const BOOT_GATE: GuardRequest = { networks: "all", table: ENCRYPTION_TABLE };
 const NO_NODES: ReadonlySet<string> = new Set();
 
 export interface TunnelOptions
   extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "random" | "notifyStateChanged"> {
   readonly source: Pick<ClusterSource, "current" | "self">;
   readonly input: () => EncryptionInput | undefined;
+  readonly requestGuard: (request: GuardRequest | undefined) => void;
   /** Resolves when the host firewall allows the traffic of the last overlay pass. */
   readonly whenFirewallOpen: () => Promise<void>;
   /** Called when encryption is off and every resource has been removed. The tunnel has then stopped. */
@@ -51,6 +55,7 @@ export class EncryptedTunnel {
   readonly #options: TunnelOptions;
   readonly #device: WireguardDevice;
   readonly #configurator: DeviceConfigurator;
+  readonly #barrier: PlaintextBarrier;
   readonly #probes: TunnelProbes;
   readonly #loop: Loop;
   readonly #stopTicking: Cancel;
@@ -61,13 +66,11 @@ export class EncryptedTunnel {
   #routing: EncryptedRouting;
   /** The routing of the last successful overlay pass. */
   #applied: EncryptionSetup | undefined;
+  #appliedCluster: Cluster | undefined;
   #linkIndex: number | undefined;
   #implementation: Wireguard["implementation"] | undefined;
   #configuration: Configuration | undefined;
   #deviceProblem: EncryptionProblem | undefined;
-  #filterProblem: EncryptionProblem | undefined;
-  /** Undefined until the uplink filters were first set or removed. */
-  #hasFilters: boolean | undefined;
   #report: EncryptionReport | undefined;
   #lastPassAt = 0;
   #isStopped = false;
@@ -77,6 +80,7 @@ export class EncryptedTunnel {
     this.#options = options;
     this.#device = new WireguardDevice(kernel, files);
     this.#configurator = new DeviceConfigurator(this.#device, log);
+    this.#barrier = new PlaintextBarrier(kernel, log);
     this.#probes = new TunnelProbes(kernel);
     this.#input = options.input();
     this.#paths = new PeerPaths(this.#mode);
@@ -93,7 +97,6 @@ export class EncryptedTunnel {
       onFailure: (error) => this.#handleFailure(error),
     });
     this.#stopTicking = every(clock, PROBE_TICK_MS, () => this.#tick());
-    this.stateChanged();
   }
 
   get routing(): EncryptedRouting {
@@ -104,7 +107,7 @@ export class EncryptedTunnel {
     return this.#report;
   }
 
-  /** Follows changes of the input and the cluster. Runs before the overlay pass for the same change. */
+  /** Follows changes of the input and the cluster. Call it first before the overlay's next pass. */
   stateChanged(): void {
     const [input, known] = [this.#options.input(), this.#options.source.current()];
     if (input === this.#input && known === this.#known) return;
@@ -117,14 +120,16 @@ export class EncryptedTunnel {
       const encrypted = findEncryptedPeers(known.cluster, this.#options.kernel.routes({ dev: WIREGUARD_DEVICE }));
       this.#paths.setPeers([...encrypted], encrypted);
     }
-    this.#syncFilters();
     this.#updateRouting();
     this.#loop.requestUrgently();
+    this.#options.requestGuard(this.#mode === "required" ? BOOT_GATE : undefined);
   }
 
-  overlayApplied(applied: EncryptionSetup | undefined): void {
+  overlayApplied({ cluster, encryption }: AppliedOverlay): void {
     if (this.#applied === undefined) this.#loop.requestUrgently();
-    this.#applied = applied;
+    this.#applied = encryption;
+    this.#appliedCluster = cluster;
+    this.#syncBarrier();
     this.#publish();
   }
 
@@ -151,7 +156,7 @@ export class EncryptedTunnel {
 
   async #reconcile(): Promise<void> {
     this.#lastPassAt = this.#options.clock.monotonic();
-    this.#syncFilters();
+    this.#syncBarrier();
     if (this.#input === undefined && !this.#isDraining()) return this.#remove();
     const wireguard = await this.#ensureDevice();
     // A peer sends through the device as soon as its probe is answered, so the host must be ready before it has peers.
@@ -214,27 +219,13 @@ export class EncryptedTunnel {
     this.#options.notifyStateChanged();
   }
 
-  #syncFilters(): void {
-    const { config, kernel, files, log } = this.#options;
-    const [cluster, self] = [this.#known?.cluster, this.#self];
-    try {
-      if (this.#mode !== "required") {
-        if (this.#hasFilters !== false)
-          for (const link of listFilteredUplinks(kernel)) removeUplinkFilter(kernel, link);
-        this.#hasFilters = false;
-      } else if (cluster !== undefined && self !== undefined) {
-        if (this.#hasFilters !== true) files.write(markerPath(config.run_dir), "");
-        this.#hasFilters = true;
-        const links = filterUplinks(kernel, cluster, self);
-        if (links.length > 0) log.info("traffic filter set", { links });
-      }
-      this.#filterProblem = undefined;
-    } catch (error) {
-      this.#filterProblem = {
-        cause: `cannot filter unencrypted packets on the uplinks: ${messageOf(error)}`,
-        remedy: "use Linux 4.5 or later with the modules sch_ingress and cls_bpf, and leave tc filter priority 42 free",
-      };
-    }
+  /** The barrier follows the applied mode, because its table tells new containers that the routes are in place. */
+  #syncBarrier(): void {
+    const cluster = this.#appliedCluster;
+    const self = cluster?.nodes.find(({ name }) => name === this.#options.source.self.id);
+    if (cluster === undefined || self === undefined) return;
+    if (this.#applied?.mode === "required") this.#barrier.raise(cluster, self);
+    else this.#barrier.remove();
   }
 
   #tick(): void {
@@ -308,7 +299,7 @@ export class EncryptedTunnel {
 
   #buildReport(): EncryptionReport | undefined {
     const applied = this.#applied;
-    const problem = this.#deviceProblem ?? this.#filterProblem;
+    const problem = this.#deviceProblem ?? this.#barrier.problem;
     if (applied === undefined && problem === undefined) return undefined;
     const { keys } = this.#indexPeers(this.#configuration?.peers ?? NO_PEERS);
     const describePeer = (node: string): PeerReport => {

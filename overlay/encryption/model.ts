@@ -2,6 +2,8 @@ import type { Link } from "../../kernel/kernel.ts";
 import type { WireguardImplementation } from "../../kernel/wireguard.ts";
 
 export const WIREGUARD_DEVICE = "dcos-wg";
+/** The inet table that exists while encryption is required. */
+export const ENCRYPTION_TABLE = "dcos_encryption";
 
 /** Returns true for the kinds of links that the kernel module and wireguard-go create. */
 export function isWireguardLink({ kind }: Pick<Link, "kind">): boolean {

@@ -45,6 +45,6 @@ describePeer("the WireGuard module of Debian's stock kernel", NEEDS, function ()
 
   describe("the encrypted tunnel", () => {
     const options = { directory: "/run/test", executable: "dcos-net", gapSeconds: 0.2 };
-    describeEncryptedTunnel("kernel", () => new EncryptedLab(vm, options));
+    describeEncryptedTunnel("kernel", () => new EncryptedLab(vm, options), true);
   });
 });

@@ -11,7 +11,11 @@ const NODES = ["n1", "n2"];
 export const FIND_WIREGUARD_GO = `ss -Hulpn sport = 64001 | grep -o 'pid=[0-9]*' | head -n 1 | cut -c 5-`;
 
 /** Declares the tests of the encrypted tunnel that hold for both implementations. They build on each other. */
-export function describeEncryptedTunnel(implementation: WireguardImplementation, getLab: () => EncryptedLab): void {
+export function describeEncryptedTunnel(
+  implementation: WireguardImplementation,
+  getLab: () => EncryptedLab,
+  hasIpvs = false,
+): void {
   let lab: EncryptedLab;
   let logs = "";
   const fullOnly = (title: string, test: () => Promise<void>) => IS_FULL && it(title, test);
@@ -37,7 +41,7 @@ export function describeEncryptedTunnel(implementation: WireguardImplementation,
     plainState = await listState("n2");
   });
   afterEach("read the logs", async function () {
-    if (this.currentTest?.state === "failed") logs = await lab.readLogs();
+    if (this.currentTest?.state === "failed") logs = `${await lab.readLogs()}\n${this.currentTest.err?.message}`;
   });
   printsLogsOfFailures(() => ({ lab: logs }));
 
@@ -144,6 +148,26 @@ export function describeEncryptedTunnel(implementation: WireguardImplementation,
     await expectSecrecy("answered");
     expect(await lab.in("client2", "ip link show eth0")).to.include("mtu 1440");
   });
+
+  if (hasIpvs) {
+    fullOnly("encrypts a container's traffic through IPVS to a backend on another node's address", async () => {
+      await lab.stopTraffic();
+      await lab.stopAgent("n1");
+      await lab.in("n1", `sed -i 's/"nftables"/"ipvs"/' ${lab.path("n1", "config.json")}`);
+      await lab.startAgent("n1");
+      const tasks = [{ name: "on-host", addresses: ["10.77.0.2"], ports: [{ container: 7, vips: ["11.8.8.8:7"] }] }];
+      await lab.in("n2", `echo '${JSON.stringify({ tasks })}' >${lab.path("n2", "tasks/on-host.json")}`);
+      await retry(() => lab.in("n1", "ipvsadm -Ln -t 11.8.8.8:7 | grep -F 10.77.0.2:7"));
+      await retry(() =>
+        lab.in("client2", "exec 3<>/dev/tcp/11.8.8.8/7; echo plaintext-payload-marker >&3; read -t 30 <&3"),
+      );
+      expect(await lab.takePlaintext()).to.deep.equal([]);
+      await lab.stopAgent("n1");
+      await lab.in("n1", `sed -i 's/"ipvs"/"nftables"/' ${lab.path("n1", "config.json")}`);
+      await lab.startAgent("n1");
+      await retry(() => lab.in("n1", `nft list table inet dcos_l4lb | grep -F ${lab.addressesOf("twin")[0]}`));
+    });
+  }
 
   it("loses no datagram and no connection on the way to off, and leaves nothing behind", async () => {
     await lab.stopTraffic();
