@@ -58,6 +58,7 @@ export function buildPluginConfigs(
   return list.plugins.map((plugin: PluginConfig) => {
     const { capabilities, ...rest } = plugin;
     const offered = capabilities as { portMappings?: boolean } | undefined;
+    const { guard } = (plugin["dcosNet"] ?? {}) as { guard?: unknown };
     const passesPorts = portMappings.length > 0 && offered?.portMappings === true;
     return {
       ...rest,
@@ -65,7 +66,7 @@ export function buildPluginConfigs(
       cniVersion: list.cniVersion,
       name: list.name,
       ...(passesPorts ? { runtimeConfig: { portMappings } } : {}),
-      dcosNet: { logFile },
+      dcosNet: { logFile, ...(guard !== undefined && { guard }) },
     };
   });
 }

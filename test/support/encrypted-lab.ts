@@ -197,7 +197,7 @@ export class EncryptedLab {
 
   readLogs(): Promise<string> {
     return this.#host.must(
-      `tail -n 60 ${this.path("n*", "agent.log")} | cut -c 1-400; tail -n 3 ${this.#file("*.errors")}`,
+      `tail -n 60 ${this.path("n*", "agent.log")} | cut -c 1-400; grep . ${this.#file("*.errors")} || true`,
     );
   }
 
