@@ -1,5 +1,5 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeDcos, NodeEncryption, NodeKeys, NodeL7, NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeDcos, NodeEncryption, NodeKeys, NodeL7, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -32,6 +32,7 @@ export class OwnFacts {
   #problems: readonly NodeProblem[] = [];
   #metadata: NodeMetadata = {};
   #encryption: NodeEncryption | undefined;
+  #reserved: NodeReserved | undefined;
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
   #publishedOverlays: readonly string[] = [];
@@ -41,9 +42,12 @@ export class OwnFacts {
     this.#info = info;
     this.#containers = containers;
     // The previous run's assignments are still published, so the previous run's claim to the epoch remains valid.
-    this.#overlayEpoch = facts.view.snapshot().nodes.get(facts.id)?.fact.body.speaks.overlayEpoch;
+    const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
+    this.#overlayEpoch = previous?.speaks.overlayEpoch;
+    // Without these addresses, the other nodes would accept refused labels while this agent starts.
+    this.#reserved = previous?.reserved;
     // Peers would remove this node's tunnel if a restart withdrew the key, however briefly.
-    this.#encryption = facts.view.snapshot().nodes.get(facts.id)?.fact.body.encryption;
+    this.#encryption = previous?.encryption;
     this.#publishNode();
   }
 
@@ -112,6 +116,12 @@ export class OwnFacts {
     this.#publishNode();
   }
 
+  publishReserved(reserved: NodeReserved): void {
+    if (Bun.deepEquals(this.#reserved, reserved)) return;
+    this.#reserved = reserved;
+    this.#publishNode();
+  }
+
   /** Publishes the result of a reconciliation pass. */
   recordPass({ cluster, failure }: PassOutcome): void {
     const own = cluster.nodes.find(({ name }) => name === this.#facts.id);
@@ -147,12 +157,13 @@ export class OwnFacts {
       ...this.#tasks,
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
+    const reserved = this.#reserved === undefined ? {} : { reserved: this.#reserved };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
     const encryption = this.#encryption && { encryption: this.#encryption };
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...this.#metadata, ...encryption, speaks: authority, ...problems },
+      body: { ...this.#info, ...this.#metadata, ...encryption, ...reserved, speaks: authority, ...problems },
     });
     this.#facts.publisher.flush();
   }

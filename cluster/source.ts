@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { NodeEncryption, NodeMetadata } from "../facts/kinds/node.ts";
+import type { NodeEncryption, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { Tunnel } from "../overlay/leader/fact-body.ts";
@@ -145,6 +145,8 @@ export interface ClusterSource {
   publishProblems(problems: readonly NodeProblem[]): void;
   /** Replaces the metadata in this node's fact. */
   publishMetadata(metadata: NodeMetadata): void;
+  /** Publishes the addresses that VIP labels must not claim. */
+  publishReserved(reserved: NodeReserved): void;
   /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
   publishTunnelSources(sources: readonly string[] | undefined): void;
   /** Reloads the source's configuration files. */
