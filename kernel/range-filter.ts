@@ -43,7 +43,8 @@ interface Filter {
  * Makes the link drop every packet, sent or received, whose source or destination is in one of the ranges. An empty
  * list removes the filter. Returns true if anything changed.
  * The filter is a traffic control classifier (Linux 4.5). Unlike a routing rule, it sees the addresses that are on the
- * wire. Unlike an nftables rule, it survives a ruleset flush.
+ * wire. Unlike an nftables rule, it survives a ruleset flush. The kernel drops the link's outgoing packets for about
+ * a millisecond while it adds or removes the queueing discipline that holds the filters.
  */
 export function setRangeFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
   return withSocket(kernel, (socket) => {

@@ -126,6 +126,7 @@ function declareFaults(): void {
 
   it("keeps the device after off for a peer whose agent is stopped", async () => {
     await lab.stopTraffic();
+    await lab.addForeignFilters();
     await lab.stopAgent("n2");
     await lab.startTraffic({ lasting: true });
     await lab.command("n1", "encryption set off --timeout 30s || true");
@@ -141,6 +142,7 @@ function declareFaults(): void {
   });
 
   it("is removed by cleanup", async () => {
+    await lab.in("n1", "tc qdisc delete dev eth0 clsact");
     await lab.command("n1", "encryption set required");
     const pid = await lab.in("n1", FIND_WIREGUARD_GO);
     await lab.stopAgent("n1");

@@ -134,7 +134,7 @@ export class EncryptedLab {
     await this.stopTraffic();
     await retry(async () => {
       const lossy = Object.entries(await this.#count()).filter(([, { sent, answered }]) => sent !== answered);
-      expect(JSON.stringify(lossy)).to.equal("[]");
+      expect(lossy, JSON.stringify(lossy)).to.deep.equal([]);
     });
   }
 
@@ -162,6 +162,20 @@ export class EncryptedLab {
     return (await this.#host.must(`grep injected ${log} | cut -d ' ' -f 3 | sort -u; : >${log}`))
       .split("\n")
       .filter(Boolean);
+  }
+
+  /**
+   * Gives each uplink another program's traffic filter, so that the agent neither adds nor removes the queueing
+   * discipline. The kernel drops a link's outgoing packets for a moment during either change.
+   */
+  async addForeignFilters(): Promise<void> {
+    for (const node of ["n1", "n2"]) {
+      await this.in(
+        node,
+        `tc qdisc show dev eth0 | grep clsact || tc qdisc add dev eth0 clsact
+        tc filter replace dev eth0 ingress pref 9 handle 1 bpf bytecode '1,6 0 0 0'`,
+      );
+    }
   }
 
   async stopAgent(node: string, signal = "TERM"): Promise<void> {

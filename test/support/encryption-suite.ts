@@ -23,7 +23,7 @@ export function describeEncryptedTunnel(
   const listState = (node: string) =>
     lab.in(
       node,
-      "ip -brief link | cut -d ' ' -f 1 | sort; ip route show table all | grep -v fe80 | sort; tc qdisc | grep -v noqueue || true",
+      "ip -brief link | cut -d ' ' -f 1 | sort; ip route show table all | grep -v fe80 | sort; for hook in ingress egress; do tc filter show dev eth0 $hook; done",
     );
   const expectSecrecy = async (event: "sent" | "answered") => {
     await lab.waitForTraffic(event);
@@ -38,6 +38,7 @@ export function describeEncryptedTunnel(
   before("start two nodes without encryption", async () => {
     lab = getLab();
     await lab.up();
+    await lab.addForeignFilters();
     plainState = await listState("n2");
   });
   afterEach("read the logs", async function () {
@@ -171,6 +172,7 @@ export function describeEncryptedTunnel(
 
   it("loses no datagram and no connection on the way to off, and leaves nothing behind", async () => {
     await lab.stopTraffic();
+    await lab.addForeignFilters();
     await lab.startTraffic({ client: IS_FULL ? "client2" : "client", lasting: true });
     await lab.waitForTraffic("answered");
     await lab.command("n1", "encryption set off");
