@@ -1,7 +1,7 @@
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { createProtectedTable, hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
 import { createTableReader } from "../../kernel/nft/table-reader.ts";
-import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter.ts";
+import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter/range-filter.ts";
 import { equalIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";

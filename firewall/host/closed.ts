@@ -8,8 +8,8 @@ const MANAGED_CHAINS: readonly { readonly table: string; readonly chain: RegExp 
 ];
 /** If a table mentions the tunnel device, assume that the operator has configured it for dcos-net. */
 const TUNNEL = "vtep";
-/** Name patterns of the links through which container traffic enters the host: the tunnel and the overlay bridges. */
-export const CONTAINER_LINKS: readonly string[] = [`${TUNNEL}*`, "m-*", "d-*"];
+/** Name patterns of the links through which container traffic enters the host: the tunnels and the overlay bridges. */
+export const CONTAINER_LINKS: readonly string[] = [`${TUNNEL}*`, "dcos-wg", "m-*", "d-*"];
 
 /** The ports on which the nodes communicate. A static cluster has no gossip. */
 export interface RequiredPorts {

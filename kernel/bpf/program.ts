@@ -4,7 +4,7 @@ import { withoutSignals } from "../signal.ts";
 import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** Program types (linux/bpf.h, enum bpf_prog_type). */
-const TYPE = { "cgroup-sock": 9, "cgroup-sock-addr": 18 } as const;
+const TYPE = { classifier: 3, "cgroup-sock": 9, "cgroup-sock-addr": 18 } as const;
 
 /** The attach type (linux/bpf.h, enum bpf_attach_type) and program type of each cgroup hook. */
 const HOOK = {
@@ -34,7 +34,8 @@ const EINVAL = 22;
 export interface ProgramSpec {
   /** At most 15 letters, digits, `_` and `.`. */
   readonly name: string;
-  readonly hook: CgroupHook;
+  /** `traffic` is a link's ingress or egress. */
+  readonly hook: CgroupHook | "traffic";
   readonly instructions: Uint8Array;
 }
 
@@ -64,7 +65,7 @@ export function loadProgram(spec: ProgramSpec): number {
 
 function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undefined): number {
   const license = Uint8Array.of(0);
-  const { attach, type } = HOOK[hook];
+  const { attach, type } = hook === "traffic" ? { attach: 0, type: TYPE.classifier } : HOOK[hook];
   const attribute = encodeBpfAttribute({
     u32: {
       0: type,

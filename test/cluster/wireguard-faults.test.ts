@@ -93,8 +93,11 @@ function declareFaults(): void {
       await wg("set", damage);
       await retry(async () => expect(await readConfiguration()).to.deep.equal(configuration));
     }
-    await lab.in("n1", "ip link set dcos-wg mtu 1300; ip address flush dev dcos-wg; tc qdisc delete dev eth0 clsact");
-    await retry(() => lab.in("n1", "tc filter show dev eth0 egress | grep bpf"));
+    await lab.in(
+      "n1",
+      "ip link set dcos-wg mtu 1300; ip address flush dev dcos-wg; nft delete table inet dcos_encryption",
+    );
+    await retry(() => lab.in("n1", "nft list table inet dcos_encryption"));
     await expectSecrecy("answered");
     expect(await lab.in("n1", "ip link show dcos-wg")).to.equal(link);
   });
@@ -149,6 +152,9 @@ function declareFaults(): void {
     await lab.command("n1", `cleanup --force --cni-bin-dir ${lab.path("n1", "none")}`);
     const state = await lab.in("n1", "ip link; ip route show table all; tc qdisc; nft list tables; ss -uln");
     expect(state).to.not.match(/dcos-wg|proto 171|clsact|dcos_encryption|:64001/);
+    expect(await lab.command("n1", `cleanup --dry-run --cni-bin-dir ${lab.path("n1", "none")}`)).to.not.include(
+      "filter",
+    );
     if (!hasModule) await retry(() => expect(existsSync(`/proc/${pid}/exe`)).to.equal(false));
   });
 }

@@ -166,7 +166,8 @@ export class EncryptedLab {
 
   /**
    * Gives each uplink another program's traffic filter, so that the agent neither adds nor removes the queueing
-   * discipline. The kernel drops a link's outgoing packets for a moment during either change.
+   * discipline. The kernel drops a link's outgoing packets for a moment during either change. Linux 6.6
+   * and later need no discipline.
    */
   async addForeignFilters(): Promise<void> {
     for (const node of ["n1", "n2"]) {
@@ -203,7 +204,7 @@ export class EncryptedLab {
         while ip $family rule delete table 42 2>/dev/null; do :; done
         ip $family route flush table all proto 171
       done
-      tc qdisc delete dev eth0 clsact
+      tc qdisc delete dev eth0 clsact || true
       nft flush ruleset
       rm -r ${this.path(node, "run")}/*`,
     );

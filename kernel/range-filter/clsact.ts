@@ -1,9 +1,10 @@
-import { ipBytes, type Prefix } from "../lib/address.ts";
-import { fromCString } from "../lib/bytes.ts";
-import { hasErrno } from "../lib/error.ts";
-import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
-import type { Kernel, Link } from "./kernel.ts";
-import { NETLINK_ROUTE, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
+import type { Prefix } from "../../lib/address.ts";
+import { fromCString } from "../../lib/bytes.ts";
+import { hasErrno } from "../../lib/error.ts";
+import { MessageWriter, readAttributes, readU32 } from "../attribute.ts";
+import type { Kernel, Link } from "../kernel.ts";
+import { NETLINK_ROUTE, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "../netlink.ts";
+import { compileClassic } from "./program.ts";
 
 /** Constants from linux/rtnetlink.h, linux/pkt_sched.h and linux/pkt_cls.h. */
 const RTM = { newQdisc: 36, deleteQdisc: 37, newFilter: 44, deleteFilter: 45, getFilter: 46 } as const;
@@ -14,7 +15,6 @@ const TCA_BPF_FLAG_ACT_DIRECT = 1;
 const TCMSG_LENGTH = 20;
 const CLSACT = { handle: 0xffff0000, parent: 0xfffffff1, ingress: 0xfffffff2, egress: 0xfffffff3 } as const;
 const DIRECTIONS = [CLSACT.ingress, CLSACT.egress];
-const TC_ACT = { continue: 0xffffffff, drop: 2 } as const;
 
 /** Priority 42 in the upper half, and ETH_P_ALL in network byte order in the lower half. */
 const FILTER_INFO = 42 * 0x10000 + 0x0300;
@@ -23,14 +23,6 @@ const FIRST_HANDLE = 0xdc050000;
 /** Keeps a program within the buffer of MessageWriter. */
 const RANGES_PER_FILTER = 32;
 
-/** Classic BPF opcodes and special offsets (linux/filter.h). */
-const OP = { load: 0x20, and: 0x54, jumpIfEqual: 0x15, return: 0x06 } as const;
-const SKF_AD_PROTOCOL = -0x1000;
-const SKF_NET_OFF = -0x100000;
-/** The EtherType, and the offsets of the source and destination addresses in the IP header. */
-const HEADER = { 4: { type: 0x0800, offsets: [12, 16] }, 6: { type: 0x86dd, offsets: [8, 24] } } as const;
-
-type Instruction = readonly [opcode: number, operand: number];
 type LinkId = Pick<Link, "index" | "name">;
 
 interface Filter {
@@ -40,13 +32,10 @@ interface Filter {
 }
 
 /**
- * Makes the link drop every packet, sent or received, whose source or destination is in one of the ranges. An empty
- * list removes the filter. Returns true if anything changed.
- * The filter is a traffic control classifier (Linux 4.5). Unlike a routing rule, it sees the addresses that are on the
- * wire. Unlike an nftables rule, it survives a ruleset flush. The kernel drops the link's outgoing packets for about
- * a millisecond while it adds or removes the queueing discipline that holds the filters.
+ * Sets the filter of range-filter.ts as classifiers (Linux 4.5). The kernel drops the link's outgoing packets for about
+ * a millisecond while it adds or removes the queueing discipline that holds them.
  */
-export function setRangeFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
+export function setClsactFilter(kernel: Kernel, link: LinkId, ranges: readonly Prefix[]): boolean {
   return withSocket(kernel, (socket) => {
     const programs = compilePrograms(ranges);
     const changes = DIRECTIONS.flatMap((parent) =>
@@ -78,7 +67,7 @@ function planFilters(link: LinkId, parent: number, programs: readonly Uint8Array
 }
 
 /** Returns the links that have a managed filter. */
-export function findFilteredLinks<T extends LinkId>(kernel: Kernel, links: readonly T[]): T[] {
+export function findClsactFilters<T extends LinkId>(kernel: Kernel, links: readonly T[]): T[] {
   return withSocket(kernel, (socket) =>
     links.filter((link) =>
       DIRECTIONS.flatMap((parent) => listFilters(socket, link, parent)).some(({ program }) => program !== undefined),
@@ -147,31 +136,7 @@ function encodeFilter(link: LinkId, parent: number, handle: number, program: Uin
 function compilePrograms(ranges: readonly Prefix[]): Uint8Array[] {
   const programs: Uint8Array[] = [];
   for (let start = 0; start < ranges.length; start += RANGES_PER_FILTER) {
-    const words = ranges
-      .slice(start, start + RANGES_PER_FILTER)
-      .flatMap((range) => HEADER[range.ip.family].offsets.flatMap((offset) => compileMatch(range, offset)));
-    programs.push(new Uint8Array(Uint32Array.from([...words, OP.return, TC_ACT.continue]).buffer));
+    programs.push(compileClassic(ranges.slice(start, start + RANGES_PER_FILTER)));
   }
   return programs;
-}
-
-/** Returns the words of a block that drops the packet if the address at `offset` is in the range. */
-function compileMatch({ ip, length }: Prefix, offset: number): number[] {
-  const address = Buffer.from(ipBytes(ip));
-  const block: Instruction[] = [
-    [OP.load, SKF_AD_PROTOCOL],
-    [OP.jumpIfEqual, HEADER[ip.family].type],
-  ];
-  for (let bit = 0; bit < length; bit += 32) {
-    const mask = -1 << Math.max(0, 32 - (length - bit));
-    block.push([OP.load, SKF_NET_OFF + offset + bit / 8]);
-    if (mask !== -1) block.push([OP.and, mask]);
-    block.push([OP.jumpIfEqual, address.readInt32BE(bit / 8) & mask]);
-  }
-  block.push([OP.return, TC_ACT.drop]);
-  // struct sock_filter: a 16-bit opcode, the jump distances if true and if false, and a 32-bit operand.
-  return block.flatMap(([opcode, operand], index) => [
-    opcode === OP.jumpIfEqual ? opcode | ((block.length - index - 1) << 24) : opcode,
-    operand,
-  ]);
 }
