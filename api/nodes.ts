@@ -1,3 +1,4 @@
+import { indexTunnels, type PeerEncryption } from "../diagnosis/encryption.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import { lossRatio } from "../diagnosis/paths/loss.ts";
 import type { AssignmentFact, NodeFact } from "../facts/fact.ts";
@@ -42,6 +43,8 @@ export interface NodeEntry {
   readonly refused?: Readonly<Record<string, string>>;
   /** Round-trip time and loss ratio of tunnel probes. Omitted if the node is not probed. */
   readonly path?: { readonly delayMs?: number; readonly loss: number };
+  /** The state of this node's tunnel to the node. Omitted for the local node and while encryption is off. */
+  readonly encryption?: PeerEncryption;
   /** Set if the node's allocation was restored from a backup and the node has not joined since. */
   readonly restored?: true;
   /** Set for the local node. */
@@ -81,6 +84,7 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
   for (const member of state.members()) if (member.status !== "forgotten") members.set(member.id, member);
   const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, { path: toPathEntry(path) }]));
+  const tunnels = indexTunnels(state.encryption?.status());
   const stored = state.masters?.()?.allocatedNodes();
   // Prefer the stored allocations to the assignment facts. The facts of a dead leader still list nodes that were
   // forgotten after the leader died.
@@ -91,12 +95,14 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
     .map((id): NodeEntry => {
       const fact = nodes.get(id)?.fact;
       const record = records?.get(id);
+      const encryption = tunnels.get(id);
       return {
         ...factFields(fact, members.get(id)?.address ?? (record && formatIp(record.address))),
         id,
         ...statusFields(members.get(id), state.now()),
         ...assignmentFields(assignments.get(id)),
         ...paths.get(id),
+        ...(encryption && { encryption }),
         ...(fact === undefined && record?.restored && { restored: true }),
         ...(id === state.self.id && { self: true }),
         ...(id === leader && { leader: true }),

@@ -132,6 +132,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       config,
       files,
       log,
+      definition,
       member: () => member,
       cluster: () => mode?.current(),
       currentSecret: () => peers.trust.commands.secretForJoin(),

@@ -61,6 +61,11 @@ export interface EncryptionStatus {
   readonly nodes: readonly NodeEncryptionStatus[];
 }
 
+/** Returns the state of each peer by node ID. */
+export function indexTunnels(status: EncryptionStatus | undefined): ReadonlyMap<string, PeerEncryption> {
+  return new Map(status?.nodes.flatMap(({ id, tunnel }) => (tunnel === undefined ? [] : [[id, tunnel] as const])));
+}
+
 export function listPeerStates({ nodes }: EncryptionStatus): PeerState[] {
   return nodes.flatMap(({ tunnel }) => tunnel?.state ?? []);
 }
@@ -82,6 +87,18 @@ export function summarizeEncryption(status: EncryptionStatus): string {
 
 export function formatPeerState(state: PeerState): string {
   return state === "cut-off" ? "cut off" : state;
+}
+
+/** Throws a NetError unless the cluster can switch to the mode `required` at once, without cutting off a node. */
+export function requireReadyForRequired(status: EncryptionStatus, tried: string): void {
+  requireNoObstacles(status, tried, status.mode === "off");
+  if (status.mode !== "off") return;
+  const names = truncateList(
+    status.nodes.map(({ name }) => name),
+    MAX_OBSTACLES_SHOWN,
+  );
+  const remedy = "run `dcos-net encryption set required`, which passes through the mode preferred";
+  throw new NetError("conflict", { tried, said: `these nodes have no tunnel key yet: ${names.join(", ")}`, remedy });
 }
 
 /** Throws a NetError that names the nodes that prevent the mode `required`. */

@@ -93,6 +93,22 @@ paths:
       summary: Start a secret rotation
       requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/encryption:
+    get:
+      operationId: encryption
+      summary: Get the encryption mode and the state of each tunnel
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    post:
+      operationId: setEncryption
+      summary: Set the encryption mode
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], additionalProperties: false, properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/encryption/rotate:
+    post:
+      operationId: rotateTunnelKey
+      summary: Replace a node's WireGuard key
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], additionalProperties: false, properties: { node: { type: string }, force: { type: boolean } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/vips:
     get:
       operationId: vips
@@ -407,6 +423,7 @@ components:
         refused: { type: object, additionalProperties: { type: string } }
         self: { const: true }
         leader: { const: true }
+        encryption: { type: object, required: [state], properties: { state: { enum: [encrypted, plaintext, cut-off] } } }
         restored: { const: true }
         unmigrated: { const: true }
     Vip:

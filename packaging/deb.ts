@@ -34,7 +34,7 @@ Architecture: ${ARCHITECTURES[arch]}
 Maintainer: ${MAINTAINER}
 Installed-Size: ${Math.round(Bun.file(executable).size / 1024) + 1024}
 Depends: libc6 (>= 2.17), libnftables1
-Suggests: docker.io, podman, containerd, containernetworking-plugins, haproxy, logrotate
+Suggests: docker.io, podman, containerd, containernetworking-plugins, haproxy, logrotate, wireguard-go
 Section: net
 Priority: optional
 Description: ${manifest.description}

@@ -24,6 +24,8 @@ License: ${manifest.license}
 # Depend on the soname, because the package name differs between distributions. The dependency is weak, because
 # the DC/OS mode runs on systems that do not have the library.
 Recommends: libnftables.so.1()(64bit)
+# Encrypts the tunnel if the kernel has no WireGuard module.
+Suggests: wireguard-go
 
 %description
 ${DESCRIPTION}

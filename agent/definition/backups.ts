@@ -1,8 +1,11 @@
+import type { FeatureState } from "../../api/state.ts";
 import { createBackup } from "../../cluster/backup/create.ts";
+import { setsRequiredEncryption } from "../../cluster/backup/encryption.ts";
 import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../cluster/backup/format.ts";
 import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { requireReadyForRequired } from "../../diagnosis/encryption.ts";
 import { NetError } from "../../lib/error.ts";
 import type { AgentEnvironment } from "../feature.ts";
 
@@ -29,16 +32,19 @@ export interface LiveRestoreSummary extends RestoreSummary {
 /** Restores the backup that the CLI has placed in the state directory. */
 export async function restoreStagedBackup(
   { definition, facts }: ClusterSource,
-  { config, files, log, isStatic }: AgentEnvironment,
+  { config, files, log, isStatic, state }: AgentEnvironment & { readonly state?: Pick<FeatureState, "encryption"> },
   id: string,
 ): Promise<LiveRestoreSummary> {
   const tried = "restore the backup";
   if (isStatic) throw staticClusterError(tried);
   const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
   if (definition.syncState === "pending") throw notSyncedError(tried);
+  const encryption = await state?.encryption?.describe();
   const view = facts.view.snapshot();
   requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);
+  if (setsRequiredEncryption(records) && encryption !== undefined && encryption.mode !== "required")
+    requireReadyForRequired(encryption, "restore a backup that requires encryption");
   definition.merge(records);
   await definition.replicate();
   log.info("backup restored", { nodes: summary.nodes, records: summary.records, skipped: summary.skipped.length });

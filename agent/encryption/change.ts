@@ -2,7 +2,7 @@ import type { ModeRequest } from "../../api/encryption.ts";
 import { requireSynced } from "../../cluster/change-support.ts";
 import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
 import type { EncryptionStatus } from "../../diagnosis/encryption.ts";
-import { requireNoObstacles } from "../../diagnosis/encryption.ts";
+import { requireReadyForRequired } from "../../diagnosis/encryption.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { NetError } from "../../lib/error.ts";
 import type { EncryptionProblem } from "../../overlay/encryption/model.ts";
@@ -33,13 +33,7 @@ export async function changeMode(context: EncryptionContext, status: EncryptionS
   const tried = `set the encryption mode to ${mode}`;
   requireManageable(context, tried);
   if (mode !== "off" || port !== status.port) validatePort(context, status, port, tried);
-  if (mode === "required" && status.mode !== "required") {
-    requireNoObstacles(status, tried, status.mode === "off");
-    if (status.mode === "off") {
-      const remedy = "set the mode preferred first; `dcos-net encryption set required` does both";
-      throw new NetError("conflict", { tried, said: "the nodes have no tunnel keys yet", remedy });
-    }
-  }
+  if (mode === "required" && status.mode !== "required") requireReadyForRequired(status, tried);
   source.definition.put(encryptionKind, ENCRYPTION_KEY, { mode, port });
   if (mode !== status.mode) log.info("encryption mode changed", { mode, port });
   await source.definition.replicate();

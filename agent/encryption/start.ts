@@ -77,7 +77,10 @@ export class RunningEncryption implements RunningFeature {
     return stored ?? this.#saved ?? { ...ENCRYPTION_OFF, mode: "required" };
   }
 
-  /** Adds the saved mode to the definition as a default, which loses to every mode that an operator has set. */
+  /**
+   * On a master, adds the saved mode to the definition as a default, which loses to every mode that an operator has
+   * set. Other nodes only follow their saved mode, so that a leftover file cannot change the whole cluster.
+   */
   #restoreSavedMode(): void {
     const { files, config, source, retries } = this.#context;
     try {
@@ -86,7 +89,8 @@ export class RunningEncryption implements RunningFeature {
       retries.note(READ_MODE, `${messageOf(error)}; until then, this node assumes the mode required`);
       return;
     }
-    if (this.#saved.mode === "off" || source.definition.record(encryptionKind, ENCRYPTION_KEY) !== undefined) return;
+    const isRecorded = source.definition.record(encryptionKind, ENCRYPTION_KEY) !== undefined;
+    if (this.#saved.mode === "off" || isRecorded || source.self.role !== "master") return;
     source.definition.merge([anonymousRecord(encryptionKind, ENCRYPTION_KEY, this.#saved)]);
   }
 

@@ -6,6 +6,7 @@ import {
   requireLeader,
   requireSynced,
 } from "../../cluster/change-support.ts";
+import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
 import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../../host/config.ts";
@@ -97,6 +98,9 @@ function validateValue(source: ChangeSource, key: Key, value: SettingValue, trie
       said: `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link`,
     });
   }
+  const encryption = source.definition.get(encryptionKind, ENCRYPTION_KEY);
+  if (key === "vxlan_port" && encryption?.port === value && encryption.mode !== "off")
+    throw new NetError("conflict", { tried, said: "WireGuard uses this port", remedy: "choose another port" });
   const network = networkInEffect(source);
   const usedRanges = network === undefined ? [] : listNetworkRanges(network);
   for (const range of listPoolRanges(key, next)) {

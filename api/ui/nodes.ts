@@ -1,3 +1,4 @@
+import { indexTunnels, type PeerEncryption } from "../../diagnosis/encryption.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
@@ -123,6 +124,7 @@ export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow
   const members = indexMembers(state);
   const leader = findLeader(state)?.id;
   const paths = new Map(state.paths().map((path) => [path.node, path]));
+  const tunnels = indexTunnels(state.encryption?.status());
   return ({ id, name, state: nodeState, problem }) => {
     const fact = snapshot.nodes.get(id)?.fact;
     const assignment = snapshot.assignments.get(id);
@@ -146,11 +148,19 @@ export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow
       ...(id === leader && { leader: true }),
       ...(id === state.self.id && { self: true }),
       ...(problem !== undefined && { problem }),
+      ...toEncryptionField(tunnels.get(id)),
       ...(path && { path: toNodePath(path, state.now()) }),
       ...(fact && { fact: toFactSource(fact, snapshot) }),
       ...(assignment && { assignment: toFactSource(assignment, snapshot) }),
     };
   };
+}
+
+/** Omits the time of the last handshake, which would trigger an event every two minutes for each peer. */
+function toEncryptionField(tunnel: PeerEncryption | undefined): Pick<NodeRow, "encryption"> {
+  return tunnel === undefined
+    ? {}
+    : { encryption: { state: tunnel.state, ...(tunnel.cause && { cause: tunnel.cause }) } };
 }
 
 function toNodePath({ sent, lost, delayMs, silentMs, full }: PathObservation, now: number): NodePath {

@@ -96,6 +96,8 @@ export interface NodeRow {
   readonly problem?: string;
   /** Omitted for the local node and for nodes that have not been probed. */
   readonly path?: NodePath;
+  /** Omitted for the local node and while encryption is off. */
+  readonly encryption?: { readonly state: "encrypted" | "plaintext" | "cut-off"; readonly cause?: string };
   readonly fact?: FactSource;
   readonly assignment?: FactSource;
 }

@@ -1,4 +1,6 @@
 import type { Command } from "commander";
+import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
+import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { formatAge, show } from "../../host/output.ts";
 import { formatPrefix, parsePrefix } from "../../lib/address.ts";
@@ -6,6 +8,7 @@ import { listUsedRanges } from "../../overlay/free-range.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
 import { findAdvertisedAddress, selectAdvertiseAddress } from "../membership/address.ts";
+import { planEncryption } from "../membership/encryption.ts";
 import { alreadyMemberError, checkSameAddress, type ExistingSetup, findExistingSetup } from "../membership/existing.ts";
 import { checkNewHost, type NewHost, openHost } from "../membership/new-host.ts";
 import { chooseRanges, renderOverlayNetwork } from "../membership/ranges.ts";
@@ -27,6 +30,7 @@ const TIMEOUT_REMEDY = "check `dcos-net status`, or undo the setup with `dcos-ne
 interface Options extends TokenOptions, TokenLimits {
   readonly advertiseAddr?: string;
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
+  readonly encrypt?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
 }
@@ -43,6 +47,7 @@ export function addInit(program: Command, app: App): void {
       "subnets that the cluster must not use, such as networks on other hosts",
       repeatable(parsePrefix),
     )
+    .option("--encrypt", "encrypt the traffic between nodes with WireGuard (encryption mode `required`)")
     .addOption(ttlOption("join token lifetime, such as 30m, 2h or 1d"))
     .option("--uses <number>", "maximum number of token uses (default: unlimited)", integerInRange(1, 10_000))
     .option("--dry-run", "show the files without writing them")
@@ -89,13 +94,15 @@ async function init(app: App, options: Options): Promise<void> {
     ]);
   }
   const { config } = host;
+  const saved = readSavedEncryption(files, config.state_dir);
+  const tunnelPort = saved?.mode === "required" ? saved.port : config.vxlan_port;
   const invitation = record
     ? describeInvitation(config, address, record)
     : createInvitation(app, config, address, options);
   show(out, json, { node, ...output, changed, invitation }, () => [
     `${node} at ${address} is healthy and is the first node of a new cluster.`,
     ...formatInvitation(invitation),
-    `Allow TCP and UDP port ${config.gossip_port} and UDP port ${config.vxlan_port} between the hosts.`,
+    `Allow TCP and UDP port ${config.gossip_port} and UDP port ${tunnelPort} between the hosts.`,
   ]);
   await markComplete(files, config);
 }
@@ -119,6 +126,10 @@ async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, 
     const original = `a lifetime of ${formatAge(record.ttl)} and ${record.uses === undefined ? "no use limit" : `--uses ${record.uses}`}`;
     const remedy = "use the original --ttl and --uses, or pass the new values to `dcos-net token create`";
     throw alreadyMemberError(OPERATION, `its token was created with ${original}`, remedy);
+  }
+  if (options.encrypt === true && readSavedEncryption(app.files, host.config.state_dir)?.mode !== "required") {
+    const remedy = "run `dcos-net encryption set required`";
+    throw alreadyMemberError(OPERATION, "the cluster does not require encryption", remedy);
   }
   const avoid = listAvoided(options);
   if (record.avoid === undefined) {
@@ -160,7 +171,9 @@ function planCluster(app: App, host: NewHost, options: Options) {
   const settings = planSettings(files, host.configFile, needed, defaultTaskSettings(host));
   const { ttl, uses } = options;
   const record = { command: "init", isComplete: false, avoid: listAvoided(options), ttl, uses } as const;
-  const plan: SetupPlan = { settings, others: [secret, ...overlays], record };
+  const required = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
+  const encryption = planEncryption(app, host.config, OPERATION, options.encrypt === true ? required : undefined);
+  const plan: SetupPlan = { settings, others: [secret, ...overlays, ...encryption], record };
   return { address, ranges: ranges.reasons, plan };
 }
 

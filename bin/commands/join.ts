@@ -1,4 +1,6 @@
 import { type Command, Option } from "commander";
+import type { EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
+import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Config } from "../../host/config.ts";
@@ -9,6 +11,7 @@ import type { App } from "../app.ts";
 import { selectAdvertiseAddress } from "../membership/address.ts";
 import { checkClock } from "../membership/clock.ts";
 import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSecret } from "../membership/contact.ts";
+import { checkEncryptedTunnel, planEncryption } from "../membership/encryption.ts";
 import {
   checkSameAddress,
   type ExistingSetup,
@@ -96,7 +99,7 @@ async function join(app: App, address: string, options: Options): Promise<void> 
   if (dryRun) return show(out, json, output, ({ files }) => formatFiles(files));
 
   await applyPlan(app, host, plan);
-  const ports = clusterPorts(parseSharedSettings(offer));
+  const ports = clusterPorts(parseSharedSettings(offer), offer.encryption);
   const { node, changed } = await startAgent(app, host, seed, ports, 2);
   await completeJoin(app, host, offer.node, ports);
   const others = await listLivePeers(host.config);
@@ -122,7 +125,7 @@ async function repeatJoin(
   if (dryRun) return show(out, json, { member: await findMember(), files }, () => formatFiles(files));
 
   await applyPlan(app, host, remaining);
-  const ports = clusterPorts(host.config);
+  const ports = clusterPorts(host.config, readSavedEncryption(app.files, host.config.state_dir));
   // A host that has finished joining remains a member while all other nodes are down.
   const isJoining = record.command === "join" && !record.isComplete;
   const { node, changed } = await waitForCluster(wait, out.note, () =>
@@ -147,13 +150,14 @@ async function planJoin(
   checkClock(offer.time, Date.now(), parseEndpoint(endpoint).host);
   const shared = parseSharedSettings(offer);
   checkRanges(offer, shared, listUsedRanges(app.kernel));
-  await checkUdp(endpoint, clusterPorts(shared));
+  await checkUdp(endpoint, clusterPorts(shared, offer.encryption));
+  const encryption = planEncryption(app, host.config, "join", offer.encryption);
   const path = `${host.dir}/secret`;
   const join = formatSeeds(seed, offer, shared.gossip_port);
   const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...addressSettings };
   const settings = planSettings(app.files, host.configFile, needed, defaultTaskSettings(host));
   const record = { command: "join", isComplete: false, through: { seed, node: offer.node } } as const;
-  return { settings, others: [planSecretFile(app, path, offer)], record };
+  return { settings, others: [planSecretFile(app, path, offer), ...encryption], record };
 }
 
 function startAgent(app: App, host: NewHost, seed: string, ports: ClusterPorts, members: number) {
@@ -162,6 +166,7 @@ function startAgent(app: App, host: NewHost, seed: string, ports: ClusterPorts, 
 }
 
 async function completeJoin(app: App, { config }: NewHost, member: string, ports: ClusterPorts): Promise<void> {
+  await checkEncryptedTunnel(app, config, member, ports);
   await checkTunnel(app.kernel, config, member, ports);
   await markComplete(app.files, config);
 }
@@ -171,8 +176,12 @@ async function listLivePeers(config: Config): Promise<string[]> {
   return nodes.filter(({ self, status }) => self !== true && status === "alive").map(({ id }) => id);
 }
 
-function clusterPorts({ gossip_port, vxlan_port }: Pick<Config, "gossip_port" | "vxlan_port">): ClusterPorts {
-  return { gossip: gossip_port, vxlan: vxlan_port };
+function clusterPorts(
+  { gossip_port, vxlan_port }: Pick<Config, "gossip_port" | "vxlan_port">,
+  encryption: EncryptionSetting | undefined,
+): ClusterPorts {
+  const isEncrypted = encryption !== undefined && encryption.mode !== "off";
+  return { gossip: gossip_port, vxlan: vxlan_port, ...(isEncrypted && { wireguard: encryption.port }) };
 }
 
 /** Plans the secret file; {@link withSecret} adds the content. Throws a NetError if a different secret exists. */

@@ -1,5 +1,6 @@
 import type { Command } from "commander";
 import type { NodeEntry } from "../../api/nodes.ts";
+import { formatPeerState } from "../../diagnosis/encryption.ts";
 import { fields, formatAge, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
@@ -77,6 +78,7 @@ function formatNodeDetails(node: NodeEntry): string[] {
       status: seconds === undefined ? status : `${status} for ${formatAge(seconds * 1000)}`,
       addresses: node.addresses.join(" "),
       tunnel: node.vtep?.join(" "),
+      encryption: node.encryption && formatEncryption(node),
       ...Object.fromEntries(Object.entries(subnets).map(([overlay, held]) => [overlay, held.join(" ")])),
       versions: Object.entries(versions)
         .map((pair) => pair.join(" "))
@@ -89,6 +91,7 @@ function formatNodeDetails(node: NodeEntry): string[] {
 /** Formats one line per node, followed by any rejected allocation requests. */
 export function formatNodes(nodes: readonly NodeEntry[]): string[] {
   const hasPaths = nodes.some(({ path }) => path !== undefined);
+  const hasEncryption = nodes.some(({ encryption }) => encryption !== undefined);
   const rows = nodes.map((node) => [
     node.hostname || (node.restored ? "(restored)" : "?"),
     node.id,
@@ -96,12 +99,13 @@ export function formatNodes(nodes: readonly NodeEntry[]): string[] {
     node.private_ip,
     node.age === undefined ? node.status : `${node.status} ${formatAge(node.age * 1000)}`,
     node.vtep?.[0] ?? "-",
+    ...(hasEncryption ? [formatEncryption(node)] : []),
     ...(hasPaths ? [formatPath(node)] : []),
     Object.values(node.subnets ?? {})
       .flat()
       .join(" ") || "-",
   ]);
-  const pathColumns = hasPaths ? ["DELAY"] : [];
+  const pathColumns = [...(hasEncryption ? ["ENCRYPTION"] : []), ...(hasPaths ? ["DELAY"] : [])];
   const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...pathColumns, "SUBNETS"];
   const notes = nodes.some(({ restored }) => restored) ? [RESTORED_NOTE] : [];
   return [...table(header, rows), ...nodes.flatMap(formatRejections), ...notes];
@@ -115,8 +119,13 @@ function formatPath({ path }: NodeEntry): string {
   return [...(delayMs === undefined ? [] : [`${delayMs.toFixed(1)} ms`]), ...lost].join(", ") || "-";
 }
 
-function formatRejections({ hostname, id, refusal, refused = {} }: NodeEntry): string[] {
+function formatEncryption({ encryption }: NodeEntry): string {
+  return encryption === undefined ? "-" : formatPeerState(encryption.state);
+}
+
+function formatRejections({ hostname, id, refusal, refused = {}, encryption }: NodeEntry): string[] {
   return [
+    ...(encryption?.cause === undefined ? [] : [`! ${formatPeerState(encryption.state)}: ${encryption.cause}`]),
     ...(refusal === undefined ? [] : [`! ${hostname || id}: ${refusal}`]),
     ...Object.entries(refused).map(([overlay, reason]) => `! ${hostname || id} has no subnet in ${overlay}: ${reason}`),
   ];

@@ -12,6 +12,7 @@ import { loadSavedBackup, restoreOffline } from "../../cluster/backup/offline.ts
 import type { RestoreSummary } from "../../cluster/backup/restore.ts";
 import { lockStateDir } from "../../cluster/prepare.ts";
 import { formatCount, show } from "../../host/output.ts";
+import { findEncryptionProblem } from "../../host/wireguard/support.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { FileLock } from "../../lib/files.ts";
@@ -76,12 +77,17 @@ async function restore(app: App, file: string, { json = false }: Options): Promi
   const { config } = app.settings();
   const backup = readClusterBackup(files, resolve(file));
   const lock = lockUnlessAgentRuns(app);
+  const offline = {
+    config,
+    files,
+    clock: systemClock,
+    log: createCleanupLog(app),
+    findEncryptionProblem: () => findEncryptionProblem(app.kernel),
+  };
   const summary =
     lock === undefined
       ? await restoreThroughAgent(app, backup)
-      : await restoreOffline(backup, { config, files, clock: systemClock, log: createCleanupLog(app) }).finally(() =>
-          lock.release(),
-        );
+      : await restoreOffline(backup, offline).finally(() => lock.release());
   show(app.out, json, summary, ({ skipped }) => [
     ...skipped.map(({ object, reason }) => `skipped ${object}: ${reason}`),
     describeRestore(summary),

@@ -1,4 +1,5 @@
 import { hostname } from "node:os";
+import { listEncryptionFeatures } from "../../cluster/encryption/support.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { requestJoin } from "../../cluster/join/client.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
@@ -94,6 +95,7 @@ function sendRequest(files: Files, config: Config, endpoint: string, token: stri
     name: config.node || hostname(),
     ...(id !== undefined && { id }),
     ...(attempt && { attempt: new TextDecoder().decode(attempt) }),
+    features: listEncryptionFeatures(config),
     trial,
   };
   const randomBytes = (count: number): Uint8Array => crypto.getRandomValues(new Uint8Array(count));

@@ -12,6 +12,8 @@ const CONNECT_LIMIT_MS = 5000;
 export interface ClusterPorts {
   readonly gossip: number;
   readonly vxlan: number;
+  /** Absent while encryption is off. */
+  readonly wireguard?: number;
 }
 
 /** Tests a TCP connection to a member. On failure, throws a NetError with the likely cause and fix. */
@@ -68,12 +70,13 @@ export async function checkUdp(endpoint: string, ports: ClusterPorts): Promise<v
 }
 
 /** Returns instructions for opening the cluster ports with nftables or firewalld. */
-export function firewallRemedy(host: string, { gossip, vxlan }: ClusterPorts): string {
-  const rule = `meta l4proto { tcp, udp } th dport { ${gossip}, ${vxlan} } accept`;
-  const ports = [`${gossip}/tcp`, `${gossip}/udp`, `${vxlan}/udp`];
+export function firewallRemedy(host: string, { gossip, vxlan, wireguard }: ClusterPorts): string {
+  const tunnels = wireguard === undefined ? [vxlan] : [vxlan, wireguard];
+  const rule = `meta l4proto { tcp, udp } th dport { ${[gossip, ...tunnels].join(", ")} } accept`;
+  const ports = [`${gossip}/tcp`, `${gossip}/udp`, ...tunnels.map((port) => `${port}/udp`)];
   const options = ports.map((port) => `--add-port=${port}`).join(" ");
   return (
-    `on ${host}, allow inbound TCP and UDP port ${gossip} and UDP port ${vxlan}; with nftables: ` +
+    `on ${host}, allow inbound TCP and UDP port ${gossip} and UDP port ${tunnels.join(" and ")}; with nftables: ` +
     `nft 'insert rule inet filter input ${rule}'; with firewalld: ` +
     `firewall-cmd ${options} && firewall-cmd --runtime-to-permanent`
   );

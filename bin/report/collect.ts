@@ -16,7 +16,16 @@ const NO_RULESET = "(not collected in the DC/OS mode: attach the output of iptab
 const TIMEOUT_MS = 10_000;
 const CNI_LOG = "/var/log/dcos-net/cni.log";
 
-const API_PATHS = ["findings", "nodes", "vips", "drains", "dns/zones", "facts?kind=node", "facts?kind=assignment"];
+const API_PATHS = [
+  "findings",
+  "nodes",
+  "vips",
+  "drains",
+  "encryption",
+  "dns/zones",
+  "facts?kind=node",
+  "facts?kind=assignment",
+];
 /** Files that describe the operating system and its load. */
 const SYSTEM_FILES = ["/etc/os-release", "/proc/version", "/proc/meminfo", "/proc/loadavg", "/proc/modules"];
 

@@ -11,6 +11,7 @@ import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
+import { buildEncryptionHops } from "./encryption.ts";
 import type { Hop } from "./hop.ts";
 import { findGateway, type TraceOrigin } from "./origin.ts";
 import { type PingResult, pingAll } from "./ping.ts";
@@ -43,7 +44,7 @@ export async function traceTarget(context: TraceContext, origin: TraceOrigin, ta
 
 async function tracePath(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
   const address = formatIp(target.ip);
-  const hops: Hop[] = [];
+  const hops = buildEncryptionHops(context, origin, address);
   const route = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
   hops.push(buildRouteHop(context, origin, address, route));
   if (route === undefined) return hops;

@@ -8,6 +8,7 @@ import type { ApiOptions } from "../commands/api-option.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
 import { fetchTraceContext } from "./any.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
+import { buildEncryptionHops } from "./encryption.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { explainFailure, type TraceContext } from "./reasons.ts";
@@ -33,7 +34,8 @@ export async function traceVipBackends(
   const context = await fetchTraceContext(app, options);
   const probes = (await Promise.all(services.map((service) => probeBackends(context, service)))).flat();
   const results = tolerateIpv4Only(probes);
-  const all = [...hops, ...results.map(({ hop }) => hop)];
+  const tunnels = probes.flatMap(({ backend }) => buildEncryptionHops(context, origin, backend.ip));
+  const all = [...hops, ...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...results.map(({ hop }) => hop)];
   if (all.some(({ ok }) => !ok)) return all;
   const httpBackends = services.flatMap(({ protocol, port, backends }) =>
     protocol === "tcp" ? backends.filter((backend) => isHttpPort(port) || isHttpPort(backend.port)) : [],

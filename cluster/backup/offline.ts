@@ -2,7 +2,7 @@ import { FactView, type Snapshot } from "../../facts/view.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import { type Log, truncateList } from "../../lib/log.ts";
 import { restoreAllocations } from "../../overlay/leader/backup.ts";
 import { snapshotPath } from "../cluster-mode.ts";
 import { ClusterDefinition } from "../definition/definition.ts";
@@ -12,11 +12,13 @@ import { loadSavedView, missingStateError } from "../saved-cluster.ts";
 import type { MemberSettings } from "../settings.ts";
 import { openUncheckedStore, storePath } from "../store.ts";
 import { createBackup } from "./create.ts";
+import { setsRequiredEncryption } from "./encryption.ts";
 import type { ClusterBackup } from "./format.ts";
 import { planRestore, type RestoreSummary } from "./restore.ts";
 
 /** Limits how long a restore waits for an unavailable ZooKeeper. */
 const RESTORE_LIMIT_MS = 30_000;
+const MAX_NAMES_SHOWN = 10;
 const WRITER = "dcos-net overlay restore";
 
 export interface OfflineRestoreOptions {
@@ -24,6 +26,8 @@ export interface OfflineRestoreOptions {
   readonly files: Files;
   readonly clock: Clock;
   readonly log: Log;
+  /** Returns the reason why this host cannot encrypt, if any. */
+  readonly findEncryptionProblem?: () => { readonly cause: string; readonly remedy: string } | undefined;
 }
 
 /** Creates a backup from the state directory. Throws a NetError if the state is missing or incomplete. */
@@ -50,12 +54,14 @@ export function loadSavedBackup(files: Files, stateDir: string): ClusterBackup {
  */
 export async function restoreOffline(
   backup: ClusterBackup,
-  { config, files, clock, log }: OfflineRestoreOptions,
+  { config, files, clock, log, findEncryptionProblem }: OfflineRestoreOptions,
 ): Promise<RestoreSummary> {
   const { state_dir: stateDir, overlay_store: store } = config;
   const definition = new ClusterDefinition({ self: WRITER, stateDir, files, clock, log });
   try {
-    const { records, allocations, summary } = planRestore(backup, definition, loadOptionalView(files, stateDir));
+    const view = loadOptionalView(files, stateDir);
+    const { records, allocations, summary } = planRestore(backup, definition, view);
+    if (setsRequiredEncryption(records)) requireEncryptingNodes(view, findEncryptionProblem?.());
     const opened = openUncheckedStore({ store, path: storePath(stateDir), self: WRITER, files, clock });
     await restoreAllocations(opened, allocations, AbortSignal.timeout(RESTORE_LIMIT_MS));
     definition.merge(records);
@@ -64,6 +70,21 @@ export async function restoreOffline(
   } finally {
     await definition.stop();
   }
+}
+
+/** Throws a NetError if this host or a node in its saved view could not follow the mode `required`. */
+function requireEncryptingNodes({ nodes }: Snapshot, problem: { cause: string; remedy: string } | undefined): void {
+  const tried = "restore a backup that requires encryption";
+  if (problem !== undefined) throw new NetError("unsupported", { tried, said: problem.cause, remedy: problem.remedy });
+  const names = [...nodes.values()].flatMap(({ fact: { body } }) =>
+    body.encryption?.publicKey === undefined || body.encryption.problem !== undefined ? body.name : [],
+  );
+  if (names.length === 0) return;
+  throw new NetError("conflict", {
+    tried,
+    said: `these nodes have no tunnel key or cannot encrypt: ${truncateList(names.sort(), MAX_NAMES_SHOWN).join(", ")}`,
+    remedy: "start the agent, run `dcos-net encryption set required`, and then repeat the restore",
+  });
 }
 
 /** Loads the saved fact view. A missing or damaged snapshot is ignored, so that it cannot prevent a recovery. */

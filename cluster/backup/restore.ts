@@ -13,6 +13,7 @@ import { anonymousRecord, type DefinitionRecord, encodeRecord } from "../definit
 import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
 import { resolveNetwork, toSpecs } from "../desired-network.ts";
 import { belongsInBackup, currentAllocations } from "./create.ts";
+import { omitWeakerEncryption } from "./encryption.ts";
 import type { ClusterBackup } from "./format.ts";
 
 export interface RestoreSummary {
@@ -45,10 +46,10 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
   const isRebuilt = current !== undefined && !backup.allocations.records.some(({ id }) => isKnown(id));
   const merged = RecordSet.from(definition.records());
   const records: DefinitionRecord[] = [];
-  const skipped: RestoreSummary["skipped"][number][] = [];
+  const { kept, skipped } = omitWeakerEncryption(savedRecords(backup), definition);
   // Later changes must also exceed the backup's versions, or a second restore would undo them.
   const version = backup.definition.reduce((max, saved) => Math.max(max, saved.version), merged.maxVersion) + 1;
-  for (const saved of savedRecords(backup)) {
+  for (const saved of kept) {
     const record = isRebuilt ? { ...saved, version } : saved;
     const stored = merged.find(record.kind, record.key)?.record;
     if (stored !== undefined && Bun.deepEquals(stored.value, record.value)) continue;

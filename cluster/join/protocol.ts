@@ -2,6 +2,7 @@ import * as v from "valibot";
 import { type ErrorCode, NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import { jsonObject, validateJson } from "../../lib/schema.ts";
+import { type EncryptionSetting, encryptionSchema } from "../definition/kinds/encryption.ts";
 import type { TokenProblem } from "./tokens.ts";
 
 // A joining host connects to a member's gossip port over TCP and sends RPC_MAGIC and its token's fingerprint. To reject
@@ -24,6 +25,8 @@ export interface JoinRequest {
   readonly id?: string;
   /** A random value that stays the same if the host repeats an interrupted join. */
   readonly attempt?: string;
+  /** Optional protocols that the host supports. Older releases omit this field. */
+  readonly features?: readonly string[];
   /** Requests a dry run, whose response omits the secret. The name is part of the released format. */
   readonly trial: boolean;
 }
@@ -44,6 +47,8 @@ export interface JoinResponse {
   readonly seeds: readonly string[];
   /** Address ranges reserved by the cluster. */
   readonly ranges: readonly ClusterRange[];
+  /** Absent if the cluster has never used encryption, and in older releases. */
+  readonly encryption?: EncryptionSetting;
 }
 
 export interface ClusterRange {
@@ -74,6 +79,7 @@ const requestSchema = v.object({
   name: printable,
   id: v.exactOptional(text),
   attempt: v.exactOptional(text),
+  features: v.exactOptional(v.pipe(v.array(text), v.maxLength(MAX_ENTRIES))),
   trial: v.boolean(),
 });
 const acceptance = v.object({ key: text, sealed: v.string() });
@@ -88,6 +94,7 @@ const responseSchema = v.object({
   settings: v.pipe(jsonObject, v.record(text, v.union([text, v.number()])), v.maxEntries(MAX_ENTRIES)),
   seeds: v.pipe(v.array(text), v.maxLength(MAX_ENTRIES)),
   ranges: v.pipe(v.array(v.object({ what: printable, prefix: text })), v.maxLength(MAX_ENTRIES)),
+  encryption: v.exactOptional(encryptionSchema),
 });
 
 export function parseJoinRequest(content: Uint8Array): JoinRequest {

@@ -8,6 +8,9 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { VERSION } from "../../lib/version.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
+import { ENCRYPTION_KEY, type EncryptionSetting, encryptionKind } from "../definition/kinds/encryption.ts";
+import type { DefinitionReader } from "../definition/record-set.ts";
+import { ENCRYPTION_FEATURE } from "../encryption/support.ts";
 import type { KnownMember } from "../member.ts";
 import type { ClusterRange, JoinRequest } from "./protocol.ts";
 import { JoinServer } from "./server.ts";
@@ -29,6 +32,7 @@ export interface ClusterJoinOptions {
   readonly config: SharedSettings & { readonly state_dir: string };
   readonly files: Files;
   readonly log: Log;
+  readonly definition: DefinitionReader;
   /** Returns the base64 cluster secret. Throws a NetError if this node cannot admit a host now. */
   readonly currentSecret: () => { readonly secret: string; readonly fingerprint: string };
   /** Returns the local member, whose address can change. */
@@ -48,6 +52,7 @@ export function createJoinServer({
   config,
   files,
   log,
+  definition,
   member,
   cluster,
   currentSecret,
@@ -68,6 +73,8 @@ export function createJoinServer({
         });
       }
       rejectClone(request, from, member().members());
+      const encryption = definition.get(encryptionKind, ENCRYPTION_KEY);
+      rejectPlaintextHost(request, encryption);
       const { secret, fingerprint } = currentSecret();
       return {
         node: member().id,
@@ -78,6 +85,7 @@ export function createJoinServer({
         settings: Object.fromEntries(SHARED_SETTINGS.map((key) => [key, config[key]])),
         seeds: selectSeeds(member()),
         ranges: listClusterRanges(currentCluster),
+        ...(encryption && { encryption }),
       };
     },
   });
@@ -86,6 +94,16 @@ export function createJoinServer({
 /** Returns a hexadecimal fingerprint that identifies a secret without revealing it. */
 export function secretFingerprint(secret: Uint8Array, identity: string): string {
   return deriveClusterKey(secret, identity === "" ? undefined : identity).fingerprint.toHex();
+}
+
+/** An older release would ignore the mode, send plaintext and be cut off. */
+function rejectPlaintextHost({ features = [] }: JoinRequest, encryption: EncryptionSetting | undefined): void {
+  if (encryption?.mode !== "required" || features.includes(ENCRYPTION_FEATURE)) return;
+  throw new NetError("unsupported", {
+    tried: "add the host to the cluster",
+    said: "the cluster requires encryption, and the host's release of dcos-net cannot encrypt",
+    remedy: "upgrade dcos-net on the new host, or run `dcos-net encryption set preferred` on a node",
+  });
 }
 
 /** Rejects a cloned host, because two nodes with the same ID would overwrite each other's state. */

@@ -33,6 +33,8 @@ export interface Model {
   readonly foreignReplacement?: RegExp;
   /** Starts peers, such as backends, before the agent first starts. They exit with the host. */
   setUp?(host: Host): Promise<void>;
+  /** Applies the resources that commands set. Runs after the first start and after each change of the input. */
+  runCommands?(host: Host, input: Input): Promise<void>;
   /** Reads the real state. Must work while the agent is paused or stopped. */
   state(host: Host): Promise<string[]>;
   /** Sends real traffic and describes the results. */

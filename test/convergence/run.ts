@@ -88,6 +88,7 @@ export class Run {
       await this.#writeInput(subject);
       if (step.kind === "reload" || this.#model.needsReload) await subject.signalAgent("SIGHUP");
     }
+    await this.#model.runCommands?.(subject, this.#input);
   }
 
   /** Returns the damaged state. */
@@ -150,6 +151,7 @@ export class Run {
     await this.#writeInput(host);
     await this.#model.setUp?.(host);
     await host.startAgent();
+    await this.#model.runCommands?.(host, this.#input);
   }
 
   async #writeInput(host: Host): Promise<void> {

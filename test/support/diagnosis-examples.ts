@@ -5,6 +5,7 @@ import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
+import type { EncryptionObservations } from "../../diagnosis/rules/encryption.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
@@ -12,8 +13,10 @@ import type { NetworkObservations, SettingsObservations } from "../../diagnosis/
 import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
+import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
 
 type Example = SettingsObservations &
+  EncryptionObservations &
   MigrationObservations &
   NetworkObservations &
   Observations &
@@ -475,6 +478,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       ],
     },
   ],
+  ...ENCRYPTION_EXAMPLES,
   "l7-refused": [
     {
       balancers: [

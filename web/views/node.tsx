@@ -8,7 +8,7 @@ import { Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
-import { NODE_CONDITION } from "./nodes.tsx";
+import { ENCRYPTION_MEANING, Encryption, NODE_CONDITION } from "./nodes.tsx";
 import { TaskTable } from "./tasks.tsx";
 
 const nodeIdParameter = ({ parts: [id = ""] }: Address): string => id;
@@ -83,7 +83,7 @@ function Body({ address, answers }: ViewProps) {
 
 function NodeSummary({ node, addresses, versions }: NodeView) {
   if (node === undefined) return null;
-  const { id, name, role, state, since, tunnel, problem, drained, fact, leader } = node;
+  const { id, name, role, state, since, tunnel, problem, drained, fact, leader, encryption } = node;
   const buildExplanation = (title: string, meaning: string) => {
     return { title, of: name, meaning, fact, command: COMMANDS.nodes() };
   };
@@ -130,10 +130,19 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
           <>
             <dt>Tunnel endpoint</dt>
             <dd class="code">
-              <Value
-                explanation={buildExplanation("Tunnel endpoint", "The node's address in the VXLAN tunnel (VTEP).")}
-              >
+              <Value explanation={buildExplanation("Tunnel endpoint", "The node's address in the tunnel (VTEP).")}>
                 {tunnel}
+              </Value>
+            </dd>
+          </>
+        )}
+        {encryption !== undefined && (
+          <>
+            <dt>Encryption</dt>
+            <dd>
+              <Value explanation={buildExplanation("Encryption", ENCRYPTION_MEANING)}>
+                <Encryption encryption={encryption} />
+                {encryption.cause !== undefined && <UserText text={`: ${encryption.cause}`} />}
               </Value>
             </dd>
           </>

@@ -80,6 +80,28 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   },
 ];
 
+const ENCRYPTION_CONDITION = { encrypted: "ok", plaintext: "degraded", "cut-off": "failing" } as const;
+
+export const ENCRYPTION_MEANING =
+  "Whether WireGuard carries the tunnel traffic between this agent's node and the node, in both directions.";
+
+const ENCRYPTION_COLUMN: Column<NodeRow> = {
+  head: "Encryption",
+  cell: ({ encryption }) => <Encryption encryption={encryption} />,
+  meaning: ENCRYPTION_MEANING,
+  command: COMMANDS.nodes,
+};
+
+export function Encryption({ encryption }: { readonly encryption: NodeRow["encryption"] }) {
+  if (encryption === undefined) return <span class="none">–</span>;
+  return <State is={ENCRYPTION_CONDITION[encryption.state]}>{encryption.state.replace("-", " ")}</State>;
+}
+
+function selectColumns(rows: readonly NodeRow[]): readonly Column<NodeRow>[] {
+  if (rows.every(({ encryption }) => encryption === undefined)) return COLUMNS;
+  return COLUMNS.flatMap((column) => (column.head === "Tunnel" ? [column, ENCRYPTION_COLUMN] : column));
+}
+
 function Path({ condition, sent = 0, lost = 0, delayMs, full, silentSince }: Partial<NodePath>) {
   if (condition === undefined) return <span class="none">–</span>;
   if (silentSince !== undefined)
@@ -121,7 +143,7 @@ function Body({ address, answers }: ViewProps) {
       <Table
         caption="Cluster nodes, problems first"
         rows={nodes.rows}
-        columns={COLUMNS}
+        columns={selectColumns(nodes.rows)}
         keyOf={({ id }) => id}
         nameOf={({ name }) => name}
         factOf={({ fact }) => fact}

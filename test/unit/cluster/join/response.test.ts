@@ -3,6 +3,12 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import type { ClusterDefinition } from "../../../../cluster/definition/definition.ts";
+import {
+  ENCRYPTION_KEY,
+  type EncryptionMode,
+  encryptionKind,
+} from "../../../../cluster/definition/kinds/encryption.ts";
 import { KeyAgreement } from "../../../../cluster/join/agreement.ts";
 import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../../../cluster/join/token.ts";
@@ -13,6 +19,7 @@ import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
 import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
+import { memoryDefinition } from "../../../support/definition.ts";
 import { localFacts } from "../../../support/l7-source.ts";
 
 const SECRET = Buffer.from("0123456789abcdef-cluster");
@@ -28,16 +35,21 @@ describe("the cluster secret in a join response", () => {
   let directory: string;
   let tokens: JoinTokens;
   let token: string;
+  let definition: ClusterDefinition;
 
   beforeEach(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-join-"));
+    definition = memoryDefinition("a");
     tokens = new JoinTokens(linuxFiles, directory, Date.now);
     token = tokens.create(86_400_000, 1, randomBytes).token;
   });
   afterEach(() => rmSync(directory, { recursive: true }));
 
   /** Returns the decrypted response. The secret must never be logged, or be readable with the token alone. */
-  function request(fields: { trial: boolean; id?: string }, afterHandshake?: () => void): Record<string, unknown> {
+  function request(
+    fields: { trial: boolean; id?: string; features?: string[] },
+    afterHandshake?: () => void,
+  ): Record<string, unknown> {
     const logged: string[] = [];
     const log = createJsonLog(
       "test",
@@ -50,6 +62,7 @@ describe("the cluster secret in a join response", () => {
       currentSecret: () => ({ secret: SECRET.toBase64(), fingerprint: "00000000" }),
       files: linuxFiles,
       log,
+      definition,
       member: () => ({ ...MEMBER, view: localFacts("a", log).view, members: () => [MEMBER] }),
       cluster: () => ({ cluster: CLUSTER }),
     });
@@ -91,6 +104,14 @@ describe("the cluster secret in a join response", () => {
     expect(request({ trial: false }, () => tokens.revoke(undefined))).to.have.all.keys("refusal");
     token = tokens.create(86_400_000, 1, randomBytes).token;
     expect(request({ trial: false }, () => request({ trial: false }))).to.have.all.keys("refusal");
+  });
+
+  it("is withheld from a host that cannot encrypt only if the cluster requires encryption", () => {
+    definition.put(encryptionKind, ENCRYPTION_KEY, { mode: "preferred" as EncryptionMode, port: 7 });
+    expect(request({ trial: true })).to.deep.include({ encryption: { mode: "preferred", port: 7 } });
+    definition.put(encryptionKind, ENCRYPTION_KEY, { mode: "required" as EncryptionMode, port: 7 });
+    expect(request({ trial: false })).to.have.all.keys("refusal");
+    expect(request({ trial: false, features: ["encryption"] })).to.include({ secret: SECRET.toBase64() });
   });
 
   it("is withheld from a host with the ID of a running node", () => {
