@@ -41,10 +41,13 @@ export class DeviceConfigurator {
     const { cluster, self, input, isComplete, isBroken } = configuration;
     const state = await this.#read(wireguard);
     const port = input?.port ?? state.port;
-    const peers =
-      input === undefined
-        ? computePeers(cluster, self, recoverKeys(cluster, state), port)
-        : this.#computePeers(cluster, self, input);
+    const present = recoverKeys(cluster, state);
+    // A node withdraws its key as soon as it turns encryption off, possibly before this node has learned the mode.
+    // The key stays in use while the node answers with it.
+    const withdrawn = [...present].filter(
+      ([node]) => !input?.peers.has(node) && (input === undefined || !isBroken(node)),
+    );
+    const peers = this.#computePeers(cluster, self, input, withdrawn.length === 0 ? undefined : withdrawn, port);
     const hasMoved = (peer: DesiredPeer) =>
       (this.#endpoints.get(peer.publicKey) ?? endpointKey(peer)) !== endpointKey(peer);
     const change = planDevice({ privateKey: input?.privateKey?.toHex(), port, peers }, state, {
@@ -52,7 +55,7 @@ export class DeviceConfigurator {
       resetsEndpoint: (peer) => hasMoved(peer) || isBroken(peer.node.name),
     });
     // A removed node loses its access even if the view is incomplete.
-    const revoked = [...recoverKeys(cluster, state)].filter(([node]) => input?.revoked.has(node));
+    const revoked = [...present].filter(([node]) => input?.revoked.has(node));
     if (revoked.length > 0)
       await wireguard.change({ peers: revoked.map(([, publicKey]) => ({ publicKey, remove: true })) });
     if (change !== undefined) await this.#apply(wireguard, change);
@@ -94,8 +97,15 @@ export class DeviceConfigurator {
   }
 }
 
-function computePeersOfInput(cluster: Cluster, self: ClusterNode, { peers, revoked, port }: EncryptionInput) {
-  const keys = [...peers].flatMap(([node, key]) => (revoked.has(node) ? [] : [[node, key.toHex()] as const]));
+function computePeersOfInput(
+  cluster: Cluster,
+  self: ClusterNode,
+  input: EncryptionInput | undefined,
+  withdrawn: readonly (readonly [string, WireguardKey])[] | undefined,
+  port: number,
+): DesiredPeer[] {
+  const published = [...(input?.peers ?? [])].map(([node, key]) => [node, key.toHex()] as const);
+  const keys = [...published, ...(withdrawn ?? [])].filter(([node]) => !input?.revoked.has(node));
   return computePeers(cluster, self, new Map(keys), port);
 }
 
