@@ -72,9 +72,7 @@ export class EncryptionCluster extends VipLab {
 
   /** Reads the public keys of a host's peers from its WireGuard device. */
   async listPeers(host: number): Promise<string[]> {
-    const device = await new WireguardDevice(this.kernel(host), linuxFiles)
-      .open()
-      ?.read();
+    const device = await new WireguardDevice(this.kernel(host), linuxFiles).open()?.read();
     return (device?.peers ?? []).map(({ publicKey }) => Uint8Array.fromHex(publicKey).toBase64());
   }
 }

@@ -33,6 +33,9 @@ export function describeEncryptedTunnel(
     await retry(async () => expect(await lab.takePlaintext()).to.not.be.empty);
     await retry(async () => expect(await lab.injectPlaintext()).to.have.members([...lab.addressesOf("server")]));
   };
+  // The node as a whole may be unhealthy, because a virtual machine has no upstream DNS server.
+  const waitForTunnel = (node: string) =>
+    retry(() => lab.command(node, "encryption status | grep 'peers: 1 encrypted'"));
   let plainState: string;
 
   before("start two nodes without encryption", async () => {
@@ -82,7 +85,7 @@ export function describeEncryptedTunnel(
     await lab.stopAgent("n2");
     await expectSecrecy("answered");
     await lab.startAgent("n2");
-    await retry(() => lab.command("n2", "status"));
+    await waitForTunnel("n2");
     await lab.expectNoLoss();
     expect(await linkIndex("n2")).to.equal(index);
     await lab.startTraffic();
@@ -133,7 +136,7 @@ export function describeEncryptedTunnel(
     expect(await lab.injectPlaintext()).to.deep.equal([]);
     for (const node of NODES) await lab.startAgent(node);
     await lab.stopTraffic();
-    await retry(() => lab.command("n1", "status"));
+    await waitForTunnel("n1");
     await lab.startTraffic();
     await expectSecrecy("answered");
   });
