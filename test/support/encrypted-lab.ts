@@ -134,7 +134,7 @@ export class EncryptedLab {
     await this.stopTraffic();
     await retry(async () => {
       const lossy = Object.entries(await this.#count()).filter(([, { sent, answered }]) => sent !== answered);
-      expect(JSON.stringify(lossy)).to.equal("[]");
+      expect(lossy, JSON.stringify(lossy)).to.deep.equal([]);
     });
   }
 
@@ -164,6 +164,21 @@ export class EncryptedLab {
       .filter(Boolean);
   }
 
+  /**
+   * Gives each uplink another program's traffic filter, so that the agent neither adds nor removes the queueing
+   * discipline. The kernel drops a link's outgoing packets for a moment during either change. Linux 6.6
+   * and later need no discipline.
+   */
+  async addForeignFilters(): Promise<void> {
+    for (const node of ["n1", "n2"]) {
+      await this.in(
+        node,
+        `tc qdisc show dev eth0 | grep clsact || tc qdisc add dev eth0 clsact
+        tc filter replace dev eth0 ingress pref 9 handle 1 bpf bytecode '1,6 0 0 0'`,
+      );
+    }
+  }
+
   async stopAgent(node: string, signal = "TERM"): Promise<void> {
     const pid = await this.#host.must(`grep -o '[0-9]*' ${this.path(node, "run/agent.pid")} | head -n 1`);
     await this.#host.must(`kill -${signal} ${pid}`);
@@ -189,7 +204,7 @@ export class EncryptedLab {
         while ip $family rule delete table 42 2>/dev/null; do :; done
         ip $family route flush table all proto 171
       done
-      tc qdisc delete dev eth0 clsact
+      tc qdisc delete dev eth0 clsact || true
       nft flush ruleset
       rm -r ${this.path(node, "run")}/*`,
     );
