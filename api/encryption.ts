@@ -26,7 +26,7 @@ export interface EncryptionState {
   status(): EncryptionStatus | undefined;
   /** Like `status`, but omits the peers whose state is too recent to be a problem. */
   observe(): EncryptionStatus | undefined;
-  /** Like `status`, but also describes a cluster whose encryption is off. */
+  /** Like `status`, but also describes a cluster whose encryption is off. Rejects if the node cannot take part. */
   describe(): Promise<EncryptionStatus>;
   setMode(request: ModeRequest): Promise<EncryptionStatus>;
   rotate(request: KeyRotationRequest): Promise<KeyRotation>;

@@ -1,4 +1,4 @@
-import type { AssignmentFact, NodeProblem } from "../facts/fact.ts";
+import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
@@ -10,7 +10,6 @@ import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { ISOLATION_FEATURE } from "../overlay/isolation.ts";
-import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
 import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
@@ -24,7 +23,7 @@ import { Replicator } from "./definition/replicator.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
 import { listEncryptionFeatures } from "./encryption/support.ts";
-import { affectsOverlay, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
+import { affectsOverlay, clusterFromFacts, hasCompleteAssignments, listRejections } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { InitialSync } from "./initial-sync.ts";
 import { createJoinServer } from "./join/response.ts";
@@ -592,11 +591,4 @@ export class ClusterMode implements ClusterSource {
 
 function formatAddresses({ address, address6 }: OwnAddresses): string[] {
   return [address, address6].flatMap((ip) => (ip === undefined ? [] : formatIp(ip)));
-}
-
-function listRejections({ body }: AssignmentFact): string[] {
-  const overlayRejections = listOverlayAssignments(body).flatMap(({ name, refusal }) =>
-    refusal === undefined ? [] : `${name}: ${refusal}`,
-  );
-  return body.refusal === undefined ? overlayRejections : [body.refusal, ...overlayRejections];
 }

@@ -6,6 +6,7 @@ import type { Cluster } from "../overlay/cluster.ts";
 import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
+import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import { affectsStaticAddresses, locateStaticAddresses } from "./static-addresses.ts";
 
 /**
@@ -84,4 +85,12 @@ function addressesIn({ nodes }: Snapshot, id: string): NodeAddresses | undefined
 export function underlayAddresses(addresses: readonly Ip[]): NodeAddresses | undefined {
   const [v4, v6] = ([4, 6] as const).map((wanted) => addresses.find(({ family }) => family === wanted));
   return v4 === undefined ? v6 && { address: v6, address6: undefined } : { address: v4, address6: v6 };
+}
+
+/** Returns the reasons for which the leader rejected a node's allocation request or parts of it. */
+export function listRejections({ body }: AssignmentFact): string[] {
+  const overlayRejections = listOverlayAssignments(body).flatMap(({ name, refusal }) =>
+    refusal === undefined ? [] : `${name}: ${refusal}`,
+  );
+  return body.refusal === undefined ? overlayRejections : [body.refusal, ...overlayRejections];
 }

@@ -39,11 +39,11 @@ export async function restoreStagedBackup(
   if (isStatic) throw staticClusterError(tried);
   const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
   if (definition.syncState === "pending") throw notSyncedError(tried);
-  const encryption = await state?.encryption?.describe();
   const view = facts.view.snapshot();
   requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);
-  if (setsRequiredEncryption(records) && encryption !== undefined && encryption.mode !== "required")
+  const encryption = setsRequiredEncryption(records) ? await state?.encryption?.describe() : undefined;
+  if (encryption !== undefined && encryption.mode !== "required")
     requireReadyForRequired(encryption, "restore a backup that requires encryption");
   definition.merge(records);
   await definition.replicate();

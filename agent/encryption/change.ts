@@ -19,10 +19,14 @@ export function findUnsupportedCluster({ source, config }: EncryptionContext): E
   return { cause: "the DC/OS mode shares the VXLAN tunnel with DC/OS, which cannot encrypt", remedy };
 }
 
-/** Throws a NetError unless this node can change the cluster's encryption. */
-export function requireManageable(context: EncryptionContext, tried: string): void {
+export function requireSupportedCluster(context: EncryptionContext, tried: string): void {
   const problem = findUnsupportedCluster(context);
   if (problem !== undefined) throw new NetError("unsupported", { tried, said: problem.cause, remedy: problem.remedy });
+}
+
+/** Throws a NetError unless this node can change the cluster's encryption. */
+export function requireManageable(context: EncryptionContext, tried: string): void {
+  requireSupportedCluster(context, tried);
   requireSynced(context.source, tried);
 }
 

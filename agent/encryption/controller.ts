@@ -9,7 +9,7 @@ import { LIMIT } from "../../facts/limit.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { EncryptionInput, EncryptionProblem, EncryptionReport } from "../../overlay/encryption/model.ts";
-import { changeMode, findUnsupportedCluster } from "./change.ts";
+import { changeMode, findUnsupportedCluster, requireSupportedCluster } from "./change.ts";
 import type { EncryptionContext } from "./context.ts";
 import { OwnKey } from "./own-key.ts";
 import { ROTATE_KEY, requestRotation, rotateOwnKey } from "./rotation.ts";
@@ -83,6 +83,12 @@ export class EncryptionController {
     const { setting, report } = this.#inputs;
     const inputs = { setting: setting(), report: report(), keys: this.#keys, problem: this.#findProblem() };
     return buildEncryptionStatus(this.#context.source, inputs);
+  }
+
+  /** Like `describe`, but throws a NetError on a node that cannot take part while encryption is off. */
+  inspect(): EncryptionStatus {
+    if (this.#isIdle()) requireSupportedCluster(this.#context, "use tunnel encryption");
+    return this.describe();
   }
 
   async setMode(request: ModeRequest): Promise<EncryptionStatus> {

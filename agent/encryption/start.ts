@@ -44,7 +44,7 @@ export class RunningEncryption implements RunningFeature {
       encryption: {
         status: () => this.#controller?.status(),
         observe: () => this.#controller?.observe(),
-        describe: async () => (await this.#load()).describe(),
+        describe: async () => (await this.#load()).inspect(),
         setMode: async (request) => (await this.#load()).setMode(request),
         rotate: async (request) => (await this.#load()).rotate(request),
       },

@@ -160,3 +160,17 @@ describeLab("tunnel encryption in a running cluster", function () {
     await expectRevoked();
   });
 });
+
+if (IS_FULL) {
+  describeLab("tunnel encryption in a static cluster", function () {
+    this.timeout(TEST_LIMIT_MS);
+    const lab = new EncryptionCluster();
+    after(() => lab.clear());
+
+    it("is refused with the reason", async () => {
+      await lab.cluster.up("--nodes", "1", "--static");
+      for (const command of ["set required", "set preferred", "rotate", "status"])
+        expect(await lab.refused(1, `encryption ${command}`)).to.include("static cluster have no identities");
+    });
+  });
+}

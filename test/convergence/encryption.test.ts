@@ -41,6 +41,11 @@ async function runUntilAccepted(host: Host, ...args: string[]): Promise<void> {
   if (code !== 0) throw new Error(stderr);
 }
 
+/** The agent removes its VXLAN filter when it stops, so the filter is observed with the traffic instead of the state. */
+function isVxlanFilter(line: string): boolean {
+  return line.startsWith("table inet dcos_tunnel");
+}
+
 const model: Model = {
   name: "tunnel encryption with a peer",
   settings: {
@@ -88,9 +93,8 @@ const model: Model = {
   },
   state: async (host) => [
     ...(await readNetwork(host)),
-    ...(await readNftables(host)),
+    ...(await readNftables(host, isVxlanFilter)),
     ...(await readFiles(host, "/etc/cni/net.d/* /var/lib/dcos-net/encryption.json")),
-    ...(await host.shell("tc filter show dev eth0 ingress | grep -c . | sed 's/^/uplink filter lines /' || true")),
   ],
   async traffic(host) {
     const lines = await host.shell(`ip netns exec peer nft '${COUNT_TUNNELS}'
@@ -100,7 +104,9 @@ const model: Model = {
     const counters = await host.shell("ip netns exec peer nft list table inet wire");
     const { nodes } = JSON.parse((await host.cli("encryption", "status", "--json")).stdout || '{"nodes":[]}');
     const reported = nodes.find(({ name }: { name: string }) => name === PEER.name)?.tunnel?.state;
-    return [...lines, `carried by ${parseUsedTunnels(counters.join("\n"))}, reported as ${reported}`];
+    // The sets of dropped sources record the past.
+    const filter = await readNftables(host, (line) => !isVxlanFilter(line) || /set dropped\d: element/.test(line));
+    return [...lines, ...filter, `carried by ${parseUsedTunnels(counters.join("\n"))}, reported as ${reported}`];
   },
   required: ({ mode }) => [
     /^reachable 9/,

@@ -1,4 +1,5 @@
 import { mkdirSync, readdirSync, symlinkSync } from "node:fs";
+import { release } from "node:os";
 import { expect } from "chai";
 import type { EncryptionStatus, PeerState } from "../../diagnosis/encryption.ts";
 import { WireguardDevice } from "../../host/wireguard/device.ts";
@@ -9,6 +10,8 @@ import { expectServed } from "./vip-load-assertions.ts";
 import { BACKEND_PORT } from "./vip-network.ts";
 import { PROBE_SECONDS, REPLY_MS, REPLY_SECONDS, retry, until } from "./wait.ts";
 import { COUNT_TUNNELS, MARKED_PING_BYTES, parseUsedTunnels } from "./wire-tunnels.ts";
+
+const HAS_TCX = Bun.semver.order(/^\d+\.\d+/.exec(release())?.[0].concat(".0") ?? "0.0.0", "6.6.0") >= 0;
 
 /** A lab with helpers that compare the reported encryption state with the packets on the underlay. */
 export class EncryptionCluster extends VipLab {
@@ -54,7 +57,10 @@ export class EncryptionCluster extends VipLab {
     });
     await until(async () => (await this.countsOf(server))[0] > before, "the first request");
     await change();
-    expectServed(await load.end(), []);
+    const report = await load.end();
+    if (HAS_TCX) return expectServed(report, []);
+    // A tc filter on an older kernel can drop a datagram when it is added or removed. Connections must survive that.
+    expect(report.connects.filter(({ failure }) => failure !== undefined)).to.deep.equal([]);
   }
 
   /** Pings `to`, and returns the tunnels through which the request and the reply crossed the underlay. */
@@ -72,9 +78,7 @@ export class EncryptionCluster extends VipLab {
 
   /** Reads the public keys of a host's peers from its WireGuard device. */
   async listPeers(host: number): Promise<string[]> {
-    const device = await new WireguardDevice(this.kernel(host), linuxFiles)
-      .open()
-      ?.read();
+    const device = await new WireguardDevice(this.kernel(host), linuxFiles).open()?.read();
     return (device?.peers ?? []).map(({ publicKey }) => Uint8Array.fromHex(publicKey).toBase64());
   }
 }
