@@ -22,7 +22,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
     return new RunningOverlay({
       ...context,
       serviceSets,
-      wireguard: context.get(wireguardFeature),
+      wireguard: context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),
     });

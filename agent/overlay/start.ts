@@ -59,7 +59,7 @@ export interface OverlayOptions
     | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
-  readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections">;
+  readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections"> | undefined;
   readonly serviceSets?: ServiceSets;
   /** Returns the same object until a request changes. */
   readonly guards?: () => readonly GuardRequest[];

@@ -51,12 +51,14 @@ export class PeerPaths {
 
   setMode(mode: Mode): void {
     if (mode === this.#mode) return;
+    const wasRequired = this.#mode === "required";
     this.#mode = mode;
     for (const path of this.#paths.values()) {
       // The device must not be removed because of an old answer.
       if (mode === "off") path.returnRoute = undefined;
       if (mode === "required") path.isEncrypted = true;
-      else if (path.isAnswering === false) path.isEncrypted = false;
+      // The peer may have recovered since the last probe, and may not accept VXLAN yet.
+      if (wasRequired && path.isAnswering === false) [path.isAnswering, path.misses] = [undefined, 0];
       path.probedAt = Number.NEGATIVE_INFINITY;
     }
   }

@@ -10,7 +10,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, Labs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { retry } from "../support/wait.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 const BLOCK_PORT = `nft 'add table inet blocker
   add chain inet blocker input { type filter hook input priority 0; }
@@ -51,7 +51,7 @@ function declareFaults(): void {
   it("keeps VXLAN without loss while the port is blocked, and switches when the port opens", async () => {
     await lab.in("n2", BLOCK_PORT);
     await lab.startTraffic({ lasting: true });
-    await lab.command("n1", "encryption set preferred --timeout 1s || true");
+    await lab.command("n1", `encryption set preferred --timeout ${PROBE_SECONDS}s || true`);
     await retry(async () => expect(await lab.command("n2", "status || true")).to.include("blocker"));
     await expectTunnel("plaintext");
     await lab.in("n2", "nft delete table inet blocker");
@@ -132,7 +132,7 @@ function declareFaults(): void {
     await lab.addForeignFilters();
     await lab.stopAgent("n2");
     await lab.startTraffic({ lasting: true });
-    await lab.command("n1", "encryption set off --timeout 30s || true");
+    await lab.command("n1", "encryption set off");
     await retry(() => lab.in("n1", "ip link show m-dcos | grep 'mtu 1450'"));
     await lab.stopAgent("n1");
     await lab.startAgent("n1");

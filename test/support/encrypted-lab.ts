@@ -145,7 +145,7 @@ export class EncryptedLab {
     return lines === "" ? [] : lines.split("\n");
   }
 
-  /** Sends datagrams from the outsider straight to the server, and returns those that have arrived since the last call. */
+  /** Sends datagrams from the outsider straight to the server, and returns the new arrivals. */
   async injectPlaintext(): Promise<string[]> {
     const [v4, v6] = this.addressesOf("server");
     const inject = `perl ${this.#file("traffic.pl")} inject /dev/null`;
@@ -199,7 +199,9 @@ export class EncryptedLab {
     await this.in(
       node,
       `
-      for link in $(ip -brief link | cut -d ' ' -f 1 | cut -d @ -f 1 | grep -vx -e lo -e eth0); do ip link delete $link; done
+      for link in $(ip -brief link | cut -d ' ' -f 1 | cut -d @ -f 1 | grep -vx -e lo -e eth0); do
+        ip link delete $link
+      done
       for family in -4 -6; do
         while ip $family rule delete table 42 2>/dev/null; do :; done
         ip $family route flush table all proto 171

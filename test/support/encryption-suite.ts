@@ -4,7 +4,7 @@ import type { WireguardImplementation } from "../../kernel/wireguard.ts";
 import type { EncryptedLab } from "./encrypted-lab.ts";
 import { printsLogsOfFailures } from "./failure-logs.ts";
 import { IS_FULL } from "./level.ts";
-import { retry } from "./wait.ts";
+import { PROBE_SECONDS, retry } from "./wait.ts";
 
 const NODES = ["n1", "n2"];
 /** Prints the PID of a node's wireguard-go. */
@@ -75,7 +75,7 @@ export function describeEncryptedTunnel(
     expect(await lab.in("client", "ip link show eth0")).to.include("mtu 1450");
     for (const address of lab.addressesOf("server")) {
       const size = address.includes(":") ? 1402 : 1422;
-      await retry(() => lab.in("client", `busybox ping -c 1 -W 1 -s ${size} ${address}`));
+      await retry(() => lab.in("client", `busybox ping -c 1 -W ${PROBE_SECONDS} -s ${size} ${address}`));
     }
     expect(await lab.in("n1", "ip link show dcos-wg")).to.include("mtu 1440");
   });

@@ -12,7 +12,7 @@ import { hasErrno } from "../../lib/error.ts";
 import { Namespaces } from "./namespaces.ts";
 import { retry } from "./wait.ts";
 
-// The contract of kernel/wireguard.ts. It uses no test framework, so that a small bundle can run it in a virtual machine.
+// The contract of kernel/wireguard.ts. It uses no test framework, so that a small bundle can run it in QEMU.
 
 /** The key pairs of RFC 7748 section 6.1, with the private keys clamped. */
 const ALICE = {

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { IS_FULL } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { retry } from "../support/wait.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import { AGENT_UNIT, expectHealthy, expectTraffic, formCluster, startContainers, usePair } from "./cluster.ts";
 
 const NEEDS = {
@@ -31,7 +31,7 @@ describePeer("required encryption under systemd", NEEDS, function () {
     const { worker } = getPair();
     const index = await worker.must(SHOW_LINK);
     await worker.must(`systemctl kill --signal=KILL ${AGENT_UNIT}; systemctl stop ${AGENT_UNIT}`);
-    await getPair().master.retry("docker exec web busybox ping -c 1 -W 1 9.0.1.10");
+    await getPair().master.retry(`docker exec web busybox ping -c 1 -W ${PROBE_SECONDS} 9.0.1.10`);
     await worker.must(`systemctl start ${AGENT_UNIT}`);
     await expectHealthy(getPair());
     expect(await worker.must(SHOW_LINK)).to.equal(index);

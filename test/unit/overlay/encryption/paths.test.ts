@@ -92,6 +92,15 @@ describe("the choice of the tunnel for a peer", () => {
     expect(a.paths?.states.get("peer")).to.include({ isEncrypted: true, isAnswering: false });
   });
 
+  it("probes a peer again before it falls back from required", () => {
+    const { a, run } = createPair("preferred", "required");
+    run(false);
+    a.setMode("preferred");
+    expect(a.route).to.equal("wireguard");
+    run(false);
+    expect(a.route).to.equal("vxlan");
+  });
+
   it("does not keep the device for a peer that is gone", () => {
     const { a, b } = createPair("preferred", "required");
     a.setMode("off");
