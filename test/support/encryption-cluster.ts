@@ -4,6 +4,7 @@ import { expect } from "chai";
 import type { EncryptionStatus, PeerState } from "../../diagnosis/encryption.ts";
 import { WireguardDevice } from "../../host/wireguard/device.ts";
 import { linuxFiles } from "../../kernel/file.ts";
+import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
 import { EXECUTABLE } from "./lab.ts";
 import { type VipContainer, VipLab } from "./vip-lab.ts";
 import { expectServed } from "./vip-load-assertions.ts";
@@ -11,7 +12,7 @@ import { BACKEND_PORT } from "./vip-network.ts";
 import { PROBE_SECONDS, REPLY_MS, REPLY_SECONDS, retry, until } from "./wait.ts";
 import { COUNT_TUNNELS, MARKED_PING_BYTES, parseUsedTunnels } from "./wire-tunnels.ts";
 
-const HAS_TCX = Bun.semver.order(/^\d+\.\d+/.exec(release())?.[0].concat(".0") ?? "0.0.0", "6.6.0") >= 0;
+const HAS_TCX = isReleaseAtLeast(release(), [6, 6]);
 
 /** A lab with helpers that compare the reported encryption state with the packets on the underlay. */
 export class EncryptionCluster extends VipLab {
