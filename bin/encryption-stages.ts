@@ -64,7 +64,8 @@ function describePending({ mode, nodes }: EncryptionStatus, target: EncryptionMo
     const isExcluded = node.tunnel?.reason === "removed" || (mode !== "off" && node.obstacle?.isLasting === true);
     return node.alive && node.mode !== undefined && !isExcluded;
   });
-  const switching = capable.filter((node) => node.mode !== mode);
+  // A node keeps its WireGuard device until all traffic has moved back to VXLAN.
+  const switching = capable.filter((node) => node.mode !== mode || (mode === "off" && node.implementation));
   const isEncrypting = mode !== "off" && target !== "off";
   const probing = capable.filter(
     ({ obstacle, tunnel }) => obstacle !== undefined || tunnel?.reason === "one-way" || tunnel?.reason === "switching",
