@@ -51,7 +51,7 @@ export class RunningEncryption implements RunningFeature {
     };
   }
 
-  /** Returns the input of the data path, or undefined if encryption is off. The object changes only with its content. */
+  /** Returns the data path's input, or undefined if encryption is off. The object changes only with its content. */
   input(): EncryptionInput | undefined {
     return this.#controller?.input();
   }

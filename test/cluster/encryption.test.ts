@@ -6,7 +6,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
-import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const HAS_MODULE = existsSync("/sys/module/wireguard");
 
@@ -108,10 +108,12 @@ describeLab("tunnel encryption in a running cluster", function () {
       const chain = "add table inet block; add chain inet block input { type filter hook input priority 0; }";
       const { private_ip: address = "" } = JSON.parse(await lab.run(1, "node show n1 --json"))[0];
       await cluster.onHost(3, "nft", `${chain}; ${rule.replace("HOST", address)}`);
-      const refusal = await lab.refused(1, "encryption set required --timeout 15s");
-      expect(refusal)
-        .to.include("the mode is now preferred")
-        .and.match(/n2 does not reach n3|n3 does not reach n2/);
+      await retry(async () => {
+        const refusal = await lab.refused(1, `encryption set required --timeout ${PROBE_SECONDS}s`);
+        expect(refusal)
+          .to.include("the mode is now preferred")
+          .and.match(/n2 does not reach n3|n3 does not reach n2/);
+      });
       await lab.expectFinding(2, "encryption-blocked", "n3");
       await lab.expectPeers(2, { n1: "encrypted", n3: "plaintext" });
       expect(await lab.findTunnels(client, backend)).to.deep.equal(["vxlan"]);

@@ -41,7 +41,7 @@ async function runUntilAccepted(host: Host, ...args: string[]): Promise<void> {
   if (code !== 0) throw new Error(stderr);
 }
 
-/** The agent removes its VXLAN filter when it stops, so the filter is observed with the traffic instead of the state. */
+/** The agent removes its VXLAN filter when it stops, so the filter is observed with the traffic. */
 function isVxlanFilter(line: string): boolean {
   return line.startsWith("table inet dcos_tunnel");
 }

@@ -174,6 +174,13 @@ export function sampleState(): SampleState {
       listeners: () => [],
       paths: () => [],
       findings: () => diagnose(observeState(sample.state), () => NOW, RULES),
+      encryption: {
+        status: () => undefined,
+        observe: () => undefined,
+        describe: async () => ({ mode: "off", port: 64_001, appliedMode: "off", nodes: [] }),
+        setMode: async ({ mode }) => ({ mode, port: 64_001, appliedMode: "off", nodes: [] }),
+        rotate: async ({ node }) => ({ node, publicKey: "", pendingOn: [] }),
+      },
       trust: {
         report: () => ({ generation: 0, newest: "0a7357ec", rotating: false, nodes: [] }),
         rejection: () => undefined,

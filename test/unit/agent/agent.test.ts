@@ -4,10 +4,12 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { type Agent, startAgent } from "../../../agent/agent.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { encryptionFeature } from "../../../agent/encryption/feature.ts";
 import { guardFeature } from "../../../agent/guard/feature.ts";
 import { isolationFeature } from "../../../agent/isolation/feature.ts";
 import { overlayFeature } from "../../../agent/overlay/feature.ts";
 import { statusFeature } from "../../../agent/status/feature.ts";
+import { wireguardFeature } from "../../../agent/wireguard/feature.ts";
 import { readConfig } from "../../../host/config.ts";
 import { RunningSettings } from "../../../host/running-settings.ts";
 import { type AgentStatus, readStatus } from "../../../host/status-file.ts";
@@ -62,7 +64,15 @@ describe("the agent", () => {
       retries,
       isStatic: true,
     };
-    return startAgent(environment, [clusterFeature, isolationFeature, guardFeature, overlayFeature, statusFeature]);
+    return startAgent(environment, [
+      clusterFeature,
+      encryptionFeature,
+      isolationFeature,
+      guardFeature,
+      wireguardFeature,
+      overlayFeature,
+      statusFeature,
+    ]);
   }
 
   const writeNodes = (nodes: readonly object[]) =>

@@ -135,6 +135,8 @@ describe("the HTTP API on a loopback port", () => {
         "/v1/nodes/remove": '{"node": "n9"}',
         "/v1/nodes/trust": JSON.stringify({ node: "m1", publicKey: "ab".repeat(32) }),
         "/v1/secrets/rotate": "{}",
+        "/v1/encryption": '{"mode": "off"}',
+        "/v1/encryption/rotate": '{"node": "m1"}',
         "/v1/drains": drain,
         "/v1/migration": '{"publishers": "off"}',
         "/v1/pools": web,
