@@ -11,6 +11,7 @@ import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
+import { encryptionFeature } from "./encryption/feature.ts";
 import type { Feature } from "./feature.ts";
 import { guardFeature } from "./guard/feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
@@ -26,6 +27,7 @@ import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
+import { wireguardFeature } from "./wireguard/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
@@ -35,6 +37,7 @@ export const FEATURES: readonly Feature[] = [
   settingsFeature,
   networkFeature,
   definitionFeature,
+  encryptionFeature,
   dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,
@@ -47,6 +50,7 @@ export const FEATURES: readonly Feature[] = [
   l4lbFeature,
   l7lbFeature,
   guardFeature,
+  wireguardFeature,
   policyFeature,
   overlayFeature,
   cniPluginsFeature,

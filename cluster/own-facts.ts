@@ -1,5 +1,13 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { Enforcement, NodeDcos, NodeKeys, NodeL7, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
+import type {
+  Enforcement,
+  NodeDcos,
+  NodeEncryption,
+  NodeKeys,
+  NodeL7,
+  NodeMetadata,
+  NodeReserved,
+} from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PassOutcome } from "./source.ts";
@@ -32,6 +40,7 @@ export class OwnFacts {
   #problems: readonly NodeProblem[] = [];
   #metadata: NodeMetadata = {};
   #enforcement: Enforcement | undefined;
+  #encryption: NodeEncryption | undefined;
   #reserved: NodeReserved | undefined;
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
@@ -46,6 +55,8 @@ export class OwnFacts {
     this.#overlayEpoch = previous?.speaks.overlayEpoch;
     // Without these addresses, the other nodes would accept refused labels while this agent starts.
     this.#reserved = previous?.reserved;
+    // Peers would remove this node's tunnel if a restart withdrew the key, however briefly.
+    this.#encryption = previous?.encryption;
     this.#publishNode();
   }
 
@@ -64,6 +75,12 @@ export class OwnFacts {
 
   publishKeys(keys: NodeKeys): void {
     this.#info = { ...this.#info, keys };
+    this.#publishNode();
+  }
+
+  publishEncryption(encryption: NodeEncryption | undefined): void {
+    if (Bun.deepEquals(this.#encryption, encryption)) return;
+    this.#encryption = encryption;
     this.#publishNode();
   }
 
@@ -158,10 +175,11 @@ export class OwnFacts {
     const reserved = this.#reserved === undefined ? {} : { reserved: this.#reserved };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
     const policy = this.#enforcement && { policy: this.#enforcement };
+    const encryption = this.#encryption && { encryption: this.#encryption };
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...this.#metadata, ...reserved, speaks: authority, ...problems, ...policy },
+      body: { ...this.#info, ...this.#metadata, ...encryption, ...reserved, speaks: authority, ...problems, ...policy },
     });
     this.#facts.publisher.flush();
   }

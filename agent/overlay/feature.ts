@@ -3,6 +3,7 @@ import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { guardFeature } from "../guard/feature.ts";
 import { isolationFeature } from "../isolation/feature.ts";
+import { wireguardFeature } from "../wireguard/feature.ts";
 import { releasePreviousCniDirs } from "./cni-dir.ts";
 import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
 import { overlayRoutes } from "./routes.ts";
@@ -21,6 +22,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
     return new RunningOverlay({
       ...context,
       serviceSets,
+      wireguard: context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),
     });

@@ -26,8 +26,6 @@ export interface Model {
   readonly invalidSettings: readonly Input[];
   /** Renders the resources. Return the same paths for every input. */
   documents(input: Input): Documents;
-  /** Passes the resources that need a command to the running agent. Called after each start and each change. */
-  submit?(host: Host, input: Input): Promise<void>;
   /** Shell commands that each damage the state of the enabled feature in a way that `state` shows. */
   interference(input: Input): readonly string[];
   /** Matches the commands that replace a managed route with an administrator's route, which the agent must keep.
@@ -35,6 +33,8 @@ export interface Model {
   readonly foreignReplacement?: RegExp;
   /** Starts peers, such as backends, before the agent first starts. They exit with the host. */
   setUp?(host: Host): Promise<void>;
+  /** Applies the resources that commands set. Runs after the first start and after each change of the input. */
+  runCommands?(host: Host, input: Input): Promise<void>;
   /** Reads the real state. Must work while the agent is paused or stopped. */
   state(host: Host): Promise<string[]>;
   /** Sends real traffic and describes the results. */

@@ -68,7 +68,13 @@ const KERNEL_USERS = new Set([
   "l4lb/probe.ts",
 ]);
 const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/", "dns/sandbox/"];
-const KERNEL_TYPES = new Set(["kernel/kernel.ts", "kernel/nft/nftables.ts", "kernel/conntrack.ts", "kernel/ipvs.ts"]);
+const KERNEL_TYPES = new Set([
+  "kernel/kernel.ts",
+  "kernel/nft/nftables.ts",
+  "kernel/conntrack.ts",
+  "kernel/ipvs.ts",
+  "kernel/wireguard.ts",
+]);
 
 /** Features may import the fact types, which define the data that nodes exchange. */
 const FACT_TYPES = new Set(["facts/fact.ts"]);
@@ -81,6 +87,7 @@ const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.
  */
 const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "api/client.ts": ["node:http"],
+  "cluster/encryption/tunnel-key.ts": ["node:crypto"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/mesos-sources.ts": ["node:dns/promises"],
   "cluster/policy-store.ts": ["node:zlib"],

@@ -1,0 +1,17 @@
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { WireguardDevice } from "../../host/wireguard/device.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import { listBarrierResources } from "./barrier.ts";
+import { markerPath } from "./marker.ts";
+
+/** Lists the managed resources of the encrypted tunnel. The overlay lists the routes. */
+export function wireguardResources({ config, kernel, files }: Host): ManagedResource[] {
+  const device = new WireguardDevice(kernel, files);
+  const marker = markerPath(config.run_dir);
+  return [
+    ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),
+    ...listBarrierResources(kernel),
+    ...(files.stat(marker) === undefined ? [] : [{ what: marker, remove: () => void files.remove(marker) }]),
+  ];
+}
