@@ -9,7 +9,6 @@ import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
 import { VERSION } from "../lib/version.ts";
 import type { Cluster } from "../overlay/cluster.ts";
-import { ISOLATION_FEATURE } from "../overlay/isolation.ts";
 import { explainAssignment } from "./assignment-problem.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
@@ -20,9 +19,7 @@ import { hasLeft } from "./definition/contacts.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
 import { contactKind } from "./definition/kinds/contact.ts";
 import { earlyHostKind } from "./definition/kinds/dcos.ts";
-import { POLICY_FEATURE } from "./definition/kinds/policy.ts";
 import { Replicator } from "./definition/replicator.ts";
-import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { Drains } from "./drains.ts";
 import { affectsOverlay, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
@@ -30,6 +27,7 @@ import { InitialSync } from "./initial-sync.ts";
 import { createJoinServer } from "./join/response.ts";
 import { Masters } from "./masters/masters.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
+import { listNodeFeatures } from "./node-features.ts";
 import { buildL7Field } from "./node-l7.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
@@ -52,6 +50,7 @@ import type {
   MasterReport,
   OwnNode,
   PassOutcome,
+  TunnelKeyAccess,
 } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
 import { validateStore } from "./store.ts";
@@ -132,6 +131,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       config,
       files,
       log,
+      definition,
       member: () => member,
       cluster: () => mode?.current(),
       currentSecret: () => peers.trust.commands.secretForJoin(),
@@ -200,6 +200,7 @@ export class ClusterMode implements ClusterSource {
   readonly rpc: Rpc;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
+  readonly tunnelKeys: TunnelKeyAccess;
   readonly #host: HostWatch;
   #sources: TaskSources;
   #restarted: Promise<void> = Promise.resolve();
@@ -241,7 +242,7 @@ export class ClusterMode implements ClusterSource {
       wish: allocationRequest,
       versions,
       bootId: options.bootId,
-      features: [DEFINITION_FEATURE, ISOLATION_FEATURE, ...(config.migration_mode === "dcos" ? [] : [POLICY_FEATURE])],
+      features: listNodeFeatures(config),
       ...buildL7Field(config),
     };
     this.#ownFacts = new OwnFacts(
@@ -249,6 +250,7 @@ export class ClusterMode implements ClusterSource {
       { ...info, keys: this.trust.advertisement() },
       new ContainerCounter(files, config.data_dir, config.migration_mode !== "none"),
     );
+    this.tunnelKeys = { identity: prepared.identityKey, identities: this.trust.identities, facts: this.#ownFacts };
     const times = { clock: this.#clock, random: Math.random };
     const { definition, rpc, masterList } = options;
     this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList, ownFacts: this.#ownFacts });

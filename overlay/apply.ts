@@ -6,12 +6,14 @@ import {
   removeTable,
 } from "../kernel/nft/protected-table.ts";
 import { createTableReader } from "../kernel/nft/table-reader.ts";
+import type { Prefix } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
+import { type EncryptedRouting, matchRoutingToLinks } from "./encryption/routing.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
 import { buildReadyCommands } from "./guard/ready.ts";
 import { computeGuards, type GuardRequest, listFencedOverlays, withGuards } from "./guard/request.ts";
@@ -38,6 +40,10 @@ export interface OverlayOptions {
   readonly narrow?: () => ReadonlyMap<string, number>;
   /** Returns the current scope. By default, no other program manages a part of the overlay. */
   readonly scope?: () => OverlayScope;
+  /** Returns the current choice of tunnels, or undefined if the node has only VXLAN. */
+  readonly encryption?: () => EncryptedRouting | undefined;
+  /** Called just before and just after the routes to `destinations` move between the two tunnels. */
+  readonly onTunnelSwitch?: (destinations: readonly Prefix[]) => void;
   /** The elements of the isolation table that change with the tasks. By default, no service is shared. */
   readonly serviceSets?: ServiceSets;
   /** Returns the guards that other features need. */
@@ -156,7 +162,7 @@ class Reconciler implements OverlayReconciler {
       throw foreignNetworkError(foreign);
     }
     const fullPlan = planOverlay(desired, observe(kernel, hostNetwork, desired, this.#isolationState(desired)));
-    const intended = removing ? fullPlan : withoutRemovals(fullPlan, desired.isolation.length > 0);
+    const intended = removing ? fullPlan : withoutRemovals(fullPlan, desired, hostNetwork);
     const failedSteps: FailedStep[] = [];
     const changes = attempt(failedSteps, "read CNI configuration", () => this.#planFileChanges(desired));
     const files = changes === undefined || removing ? changes : { ...changes, remove: [] };
@@ -185,10 +191,13 @@ class Reconciler implements OverlayReconciler {
     const input = collectDesiredStateInput(cluster, name, hostNetwork);
     const { nodes: narrow, text } = this.#readPathMtus();
     const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
+    const routing = this.#options.encryption?.();
+    const encryption = routing && matchRoutingToLinks(routing, hostNetwork.links);
+    const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
     const requests = this.#options.guards?.() ?? [];
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests]);
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      const desired = addGuards(computeDesiredState({ ...input, narrow, scope }), cluster, requests);
+      const desired = addGuards(computeDesiredState({ ...input, narrow, scope, encryption }), cluster, requests);
       this.#desiredCache = { key, narrow: text, cluster, desired };
     }
     return this.#desiredCache.desired;
@@ -252,7 +261,11 @@ class Reconciler implements OverlayReconciler {
     }
     failures.push(...applyOperations(kernel, plan.local));
     const isLocalReady = failures.length === 0;
+    const moving =
+      desired.wireguard && plan.peers.flatMap((step) => (step.do === "route.replace" ? step.route.dst : []));
+    if (moving?.length) this.#options.onTunnelSwitch?.(moving);
     failures.push(...applyOperations(kernel, plan.peers));
+    if (moving?.length) this.#options.onTunnelSwitch?.(moving);
     if (isLocalReady && files !== undefined && cni !== undefined) {
       attempt(failures, "write CNI configuration", () => writeCniFiles(disk, cni.dir, files));
       this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;
@@ -304,11 +317,13 @@ function addGuards(desired: DesiredState, { overlays }: Cluster, requests: reado
   return { ...desired, networks: withGuards(desired.networks, guards), isolation: [...desired.isolation, ...ready] };
 }
 
-/** Drops all deletions from a plan. `hasIsolation` is true if the isolation table is needed. */
-function withoutRemovals(plan: Plan, hasIsolation: boolean): Plan {
+/** Drops the deletions from a plan. Required encryption does not depend on the view, so it still removes VXLAN. */
+function withoutRemovals(plan: Plan, desired: DesiredState, { links }: HostNetworkState): Plan {
+  const isForbidden = (dev: string) =>
+    desired.encryption?.mode === "required" && links.some(({ name, kind }) => name === dev && kind === "vxlan");
   const retained = (operations: readonly Operation[]) =>
-    operations.filter((operation) => !operation.do.endsWith(".delete"));
-  const isolation = hasIsolation ? plan.isolation : [];
+    operations.filter((step) => (step.do === "link.delete" ? isForbidden(step.dev) : !step.do.endsWith(".delete")));
+  const isolation = desired.isolation.length > 0 ? plan.isolation : [];
   return { ...plan, isolation, links: retained(plan.links), local: retained(plan.local), peers: retained(plan.peers) };
 }
 

@@ -10,11 +10,13 @@ import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import type { GuardRequest } from "../../overlay/guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { ServiceSets } from "../../overlay/service-sets.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
+import type { RunningWireguard } from "../wireguard/feature.ts";
 import { followContainerServices } from "./container-services.ts";
 
 /**
@@ -57,6 +59,7 @@ export interface OverlayOptions
     | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
+  readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections"> | undefined;
   readonly serviceSets?: ServiceSets;
   /** Returns the same object until a request changes. */
   readonly guards?: () => readonly GuardRequest[];
@@ -87,6 +90,7 @@ export class RunningOverlay implements RunningFeature {
   #appliedCluster: KnownCluster | undefined;
   #lastSuccess: string | undefined;
   #lastSeenCluster: KnownCluster | undefined;
+  #lastSeenRouting: EncryptedRouting | undefined;
   #lastSeenGuards: readonly GuardRequest[] | undefined;
   #repaired: AgentStatus["repaired"] = [];
   readonly #repairedSysctls = new Map<string, string>();
@@ -105,6 +109,8 @@ export class RunningOverlay implements RunningFeature {
       services: followContainerServices(config),
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
+      encryption: () => dependencies.wireguard?.routing(),
+      onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
       guards: () => dependencies.guards?.() ?? [],
       protectsTable: () => config.protect_tables === "on",
@@ -137,6 +143,18 @@ export class RunningOverlay implements RunningFeature {
     else if (hasTunnelChanged || haveGuardsChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
     else if (known !== this.#lastSeenCluster) this.#loop?.request();
     this.#lastSeenCluster = known;
+    this.#followRouting(known?.cluster.nodes.length ?? 0);
+  }
+
+  /** Only the switch of single peers in a large cluster can wait, because their old routes still work. */
+  #followRouting(nodes: number): void {
+    const [next, previous] = [this.#dependencies.wireguard?.routing(), this.#lastSeenRouting];
+    if (next === previous) return;
+    this.#lastSeenRouting = next;
+    const canWait =
+      nodes > MAX_URGENT_NODES && next?.mode === previous?.mode && next?.linkIndex === previous?.linkIndex;
+    if (canWait) this.#loop?.request();
+    else this.#loop?.requestUrgently();
   }
 
   /** Returns true if the overlays, subnets or static addresses have changed. Containers may be waiting for them. */
@@ -237,7 +255,13 @@ export class RunningOverlay implements RunningFeature {
     this.#problem = undefined;
     this.#lastSuccess = this.#now();
     source.recordPass({ cluster, failure: undefined });
-    this.#dependencies.notifyOverlayApplied({ cluster, node: source.self.id, networks: report.desired.networks });
+    const { networks, encryption } = report.desired;
+    this.#dependencies.notifyOverlayApplied({
+      cluster,
+      node: source.self.id,
+      networks,
+      ...(encryption && { encryption }),
+    });
   }
 
   #reportDcosModeProblems({ cluster }: KnownCluster, { misplacedBridges }: OverlayReport): void {

@@ -47,7 +47,7 @@ async function startContainers(host: Host): Promise<void> {
   }
 }
 
-async function submit(host: Host, input: Input): Promise<void> {
+async function runCommands(host: Host, input: Input): Promise<void> {
   const before = applied.get(host);
   const wanted = JSON.stringify(listPolicies(input));
   if (before === undefined) await startContainers(host);
@@ -96,7 +96,7 @@ const model: Model = {
       tasks: [{ name: "server", addresses: [CONTAINERS.server], ports: [{ name: "second", container: 8002 }] }],
     },
   }),
-  submit,
+  runCommands,
   interference: () => [
     "nft flush ruleset",
     `nft delete table ${TABLE}`,

@@ -1,0 +1,101 @@
+import type { Kernel, Link } from "../../kernel/kernel.ts";
+import { createProtectedTable, hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
+import { createTableReader } from "../../kernel/nft/table-reader.ts";
+import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter/range-filter.ts";
+import { equalIp } from "../../lib/address.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import { buildBarrierTable, listPrivateRanges } from "../../overlay/encryption/barrier-table.ts";
+import { ENCRYPTION_TABLE, type EncryptionProblem } from "../../overlay/encryption/model.ts";
+import { listUnderlayAddresses } from "../../overlay/encryption/routing.ts";
+
+/** The kinds of links that lead to a physical network. A hardware link has no kind. */
+const PHYSICAL_KINDS: readonly (string | undefined)[] = [undefined, "bond", "team", "vlan", "macvlan", "ipvlan"];
+
+/**
+ * Keeps unencrypted container traffic off the uplinks while encryption is required. The traffic filters survive a
+ * ruleset flush. New containers wait for the nftables table.
+ */
+export class PlaintextBarrier {
+  problem: EncryptionProblem | undefined;
+  readonly #kernel: Kernel;
+  readonly #log: Log;
+  readonly #readTable: () => string | undefined;
+  #table: { readonly commands: string; readonly listing: string | undefined } | undefined;
+  #isRemoved = false;
+
+  constructor(kernel: Kernel, log: Log) {
+    this.#kernel = kernel;
+    this.#log = log;
+    this.#readTable = createTableReader(kernel, ENCRYPTION_TABLE);
+  }
+
+  /** Sets up or repairs the barrier. Call this only after the overlay has added the routes for the cluster. */
+  raise(cluster: Cluster, self: ClusterNode): void {
+    this.#isRemoved = false;
+    this.problem = undefined;
+    let uplinks: Link[] = [];
+    this.#attempt("use Linux 4.5 or later with sch_ingress and cls_bpf, and leave tc filter priority 42 free", () => {
+      uplinks = findUplinks(this.#kernel, self);
+      const changed = uplinks.filter((link) => setRangeFilter(this.#kernel, link, listPrivateRanges(cluster, self)));
+      if (changed.length > 0) this.#log.info("traffic filter set", { links: changed.map(({ name }) => name) });
+    });
+    this.#attempt("install libnftables and load nf_tables; no container can start until then", () => {
+      const commands = buildBarrierTable(
+        cluster,
+        self,
+        uplinks.map(({ name }) => name),
+      );
+      const text = commands.join("\n");
+      if (this.#table?.commands === text && this.#table.listing === this.#readTable()) return;
+      createProtectedTable(this.#kernel.nftables, ENCRYPTION_TABLE, () => false).replace(commands);
+      this.#table = { commands: text, listing: this.#readTable() };
+    });
+  }
+
+  remove(): void {
+    if (this.#isRemoved) return;
+    this.problem = undefined;
+    this.#table = undefined;
+    this.#attempt("check the agent's log; the agent retries automatically", () => {
+      for (const { remove } of listBarrierResources(this.#kernel)) remove();
+      this.#isRemoved = true;
+    });
+  }
+
+  #attempt(remedy: string, action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      this.problem = { cause: `the filter for unencrypted packets is not in sync: ${messageOf(error)}`, remedy };
+    }
+  }
+}
+
+/** Lists the table and the traffic filters, including the filters of former uplinks. */
+export function listBarrierResources(kernel: Kernel): { readonly what: string; readonly remove: () => void }[] {
+  const table = {
+    what: `table inet ${ENCRYPTION_TABLE}`,
+    remove: () => removeTable(kernel.nftables, ENCRYPTION_TABLE),
+  };
+  return [
+    ...(hasTableOrCopy(kernel.nftables, ENCRYPTION_TABLE) ? [table] : []),
+    ...findFilteredLinks(kernel, kernel.links()).map((link) => ({
+      what: `traffic filter of ${link.name}`,
+      remove: () => void setRangeFilter(kernel, link, []),
+    })),
+  ];
+}
+
+/** Returns the links that have one of the node's addresses, and the physical links that have any address. */
+function findUplinks(kernel: Kernel, self: ClusterNode): Link[] {
+  const own = listUnderlayAddresses(self);
+  const addresses = kernel.addresses().filter(({ scope }) => scope === "global");
+  const addressed = new Set(addresses.map(({ dev }) => dev));
+  const holders = addresses.flatMap(({ dev, address }) => (own.some(({ ip }) => equalIp(ip, address.ip)) ? dev : []));
+  return kernel
+    .links()
+    .filter(({ name, loopback }) => !loopback && addressed.has(name))
+    .filter(({ name, kind }) => holders.includes(name) || PHYSICAL_KINDS.includes(kind));
+}
