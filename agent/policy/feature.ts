@@ -1,6 +1,8 @@
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { POLICY_RULES, type PolicyObservations } from "../../diagnosis/rules/policy.ts";
 import { POLICY_LABEL_RULES, type PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { NetError } from "../../lib/error.ts";
 import { clusterFeature } from "../cluster/feature.ts";
@@ -28,7 +30,7 @@ export const policyFeature: Feature<PolicyLoader> = {
   start: startOnDemand,
   routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
   metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
-  resources: async (host) => listPolicyResources(host),
+  resources: async (host) => listResources(host),
   findings,
 };
 
@@ -48,7 +50,7 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
   const cancel = definition.subscribe(policyKind, () => void update());
   // Stored policies must be known before the overlay and the CNI plugins start.
   const canEnforce = !context.isStatic && !isDcosMode(context.config);
-  const leftovers = listPolicyResources(context);
+  const leftovers = listResources(context);
   const hasRecords = !context.isStatic && definition.records().some(({ kind }) => kind === policyKind.name);
   if (hasRecords || (canEnforce && leftovers.length > 0)) await update();
   if (!canEnforce) for (const { what, remove } of leftovers) await context.retries.attempt(`remove ${what}`, remove);
@@ -66,6 +68,11 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
       return running?.stop(reason);
     },
   };
+}
+
+/** In the DC/OS mode, even a query must not make the kernel load nf_tables. */
+function listResources(host: Host): ManagedResource[] {
+  return isDcosMode(host.config) ? [] : listPolicyResources(host);
 }
 
 function staticClusterError(): NetError {

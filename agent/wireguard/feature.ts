@@ -1,3 +1,4 @@
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { hasTable } from "../../kernel/nft/table-reader.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { ENCRYPTION_TABLE, WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
@@ -41,8 +42,9 @@ export const wireguardFeature: Feature<RunningWireguard> = {
     };
     control.useReport(() => tunnel?.report());
     const hasResources = files.stat(markerPath(config.run_dir)) ?? kernel.link(WIREGUARD_DEVICE);
-    if (control.input() !== undefined || hasResources !== undefined || hasTable(kernel, ENCRYPTION_TABLE))
-      startTunnel();
+    // In the DC/OS mode, even a query must not make the kernel load nf_tables.
+    const hasBarrier = !isDcosMode(config) && hasTable(kernel, ENCRYPTION_TABLE);
+    if (control.input() !== undefined || hasResources !== undefined || hasBarrier) startTunnel();
     return {
       routing: () => tunnel?.routing,
       preserveConnections: (destinations) => tunnel?.preserveConnections(destinations),
@@ -54,5 +56,5 @@ export const wireguardFeature: Feature<RunningWireguard> = {
       stop: () => tunnel?.stop(),
     };
   },
-  resources: async (host) => (await import("./resources.ts")).wireguardResources(host),
+  resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).wireguardResources(host)),
 };
