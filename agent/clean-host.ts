@@ -1,4 +1,4 @@
-import { containerResources, pluginResources } from "../host/cleanup/containers.ts";
+import { containerResources, hasOverlayContainers, pluginResources } from "../host/cleanup/containers.ts";
 import { stateResources } from "../host/cleanup/files.ts";
 import type { Host } from "../host/cleanup/host.ts";
 import {
@@ -29,7 +29,10 @@ export async function cleanHost(host: Host, { state, plugins, log, ...options }:
   const resources: ManagedResource[] = [];
   for (const feature of FEATURES.toReversed()) resources.push(...((await feature.resources?.(host, log)) ?? []));
   const listLostRoutes = trackUnmanagedRoutes(host.kernel);
-  const steps = await cleanUp(resources, options);
+  const steps = await cleanUp(
+    resources.filter(({ isProtection }) => !isProtection),
+    options,
+  );
   // The CNI plugins work without an agent, so their resources belong to no feature. List these resources after the
   // features' resources are removed, because removing a Docker network also deletes that network's stale entries from
   // the shared nftables tables.
@@ -37,7 +40,17 @@ export async function cleanHost(host: Host, { state, plugins, log, ...options }:
   const installed = pluginDirs.flatMap((dir) => pluginResources(host, dir));
   const isAllUnused = steps.every(({ reason }) => reason === undefined);
   const shared = [...containerResources(host), ...tableResources(host, isAllUnused), ...installed];
-  steps.push(...(await cleanUp(shared, options)), ...listLostRoutes());
+  steps.push(...(await cleanUp(shared, options)));
+  // Protections go last, so that no container is ever attached without them. In a dry run, the bridges still have the
+  // ports of dead containers, so a port counts only if another resource is kept as well.
+  const isNeeded = steps.some(({ reason }) => reason !== undefined) && hasOverlayContainers(host);
+  const protections = resources
+    .filter(({ isProtection }) => isProtection)
+    .map((resource) => ({
+      ...resource,
+      ...(isNeeded && { inUse: "protects the containers that are still attached" }),
+    }));
+  steps.push(...(await cleanUp(protections, options)), ...listLostRoutes());
   if (!state || !(options.dryRun || isClean(steps))) return steps;
   return [...steps, ...(await cleanUp(stateResources(host.config), options))];
 }

@@ -20,7 +20,9 @@ export const guardFeature: Feature<RunningGuard> = {
   start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
   async resources({ config, kernel: { nftables } }) {
     if (isDcosMode(config) || !hasTableOrCopy(nftables, TUNNEL_TABLE)) return [];
-    return [{ what: `table inet ${TUNNEL_TABLE}`, remove: () => removeTable(nftables, TUNNEL_TABLE) }];
+    return [
+      { what: `table inet ${TUNNEL_TABLE}`, isProtection: true, remove: () => removeTable(nftables, TUNNEL_TABLE) },
+    ];
   },
   findings: FINDINGS,
 };

@@ -10,13 +10,13 @@ import type { Link } from "../../kernel/kernel.ts";
 import { readPeerMac } from "../../kernel/link-netns.ts";
 import { truncateList } from "../../lib/log.ts";
 import type { NetworkGuard } from "../../lib/network-guard.ts";
+import { isOverlayBridge } from "../../overlay/guard/bridges.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 import type { FeatureContext } from "../feature.ts";
 
 const MAX_LISTED = 5;
 /** Exists only while the br_netfilter module is loaded. */
 export const BRIDGE_NETFILTER_SYSCTL = "net/bridge/bridge-nf-call-iptables";
-const OVERLAY_BRIDGE_ALIAS = /^dcos-net (overlay|docker) /;
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "retries">;
 
@@ -106,7 +106,7 @@ export class PortGuard {
 
   #reconcileBridges(guards: ReadonlyMap<string, NetworkGuard>): void {
     const { kernel, retries } = this.#dependencies;
-    const bridges = kernel.links().filter(({ alias = "" }) => OVERLAY_BRIDGE_ALIAS.test(alias));
+    const bridges = kernel.links().filter(isOverlayBridge);
     kernel.apply(bridges.flatMap((link) => planBridgeOptions(link, guards.get(link.name))));
     const isFiltering = guards.values().some(({ bridgeNetfilter }) => bridgeNetfilter);
     retries.note(

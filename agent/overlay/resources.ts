@@ -3,6 +3,7 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { describeOperation } from "../../kernel/encode.ts";
+import type { Operation } from "../../kernel/kernel.ts";
 import { removeTable } from "../../kernel/nft/protected-table.ts";
 import { recordDirectory } from "../../lib/container-records.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
@@ -31,13 +32,31 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
     ...operations.map(
       (operation): ManagedResource => ({
         what: describeOperation(operation).replace(/^delete /, ""),
+        isProtection: isBarrier(operation, operations),
         remove: () => kernel.apply([operation]),
       }),
     ),
     ...(isolation
-      ? [{ what: `table inet ${ISOLATION_TABLE}`, remove: () => removeTable(kernel.nftables, ISOLATION_TABLE) }]
+      ? [
+          {
+            what: `table inet ${ISOLATION_TABLE}`,
+            isProtection: true,
+            remove: () => removeTable(kernel.nftables, ISOLATION_TABLE),
+          },
+        ]
       : []),
   ];
+}
+
+/**
+ * Returns true if the operation removes an unreachable route, or a rule that leads to one. Without them, overlay
+ * traffic would follow the default route.
+ */
+function isBarrier(operation: Operation, all: readonly Operation[]): boolean {
+  if (operation.do === "route.delete") return operation.route.unreachable === true;
+  if (operation.do !== "rule.delete") return false;
+  const { table } = operation.rule;
+  return all.some((each) => each.do === "route.delete" && each.route.unreachable && each.route.table === table);
 }
 
 /** The records of Podman and nerdctl containers are stale once no container is attached. */

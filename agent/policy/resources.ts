@@ -6,5 +6,11 @@ import { POLICY_TABLE } from "../../policy/table/objects.ts";
 
 export function listPolicyResources({ kernel }: Pick<Host, "kernel">): ManagedResource[] {
   if (!hasTable(kernel, POLICY_TABLE)) return [];
-  return [{ what: `table inet ${POLICY_TABLE}`, remove: () => removeTable(kernel.nftables, POLICY_TABLE) }];
+  return [
+    {
+      what: `table inet ${POLICY_TABLE}`,
+      isProtection: true,
+      remove: () => removeTable(kernel.nftables, POLICY_TABLE),
+    },
+  ];
 }

@@ -11,7 +11,9 @@ export function wireguardResources({ config, kernel, files }: Host): ManagedReso
   const marker = markerPath(config.run_dir);
   return [
     ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),
-    ...listBarrierResources(kernel),
-    ...(files.stat(marker) === undefined ? [] : [{ what: marker, remove: () => void files.remove(marker) }]),
+    ...listBarrierResources(kernel).map((barrier) => ({ ...barrier, isProtection: true })),
+    ...(files.stat(marker) === undefined
+      ? []
+      : [{ what: marker, isProtection: true, remove: () => void files.remove(marker) }]),
   ];
 }

@@ -1,4 +1,5 @@
 import type { Link } from "../../kernel/kernel.ts";
+import { isOverlayBridge } from "../../overlay/guard/bridges.ts";
 import { isInstalled, uninstallPlugins } from "../cni-install.ts";
 import { formatCount } from "../output.ts";
 import type { Host } from "./host.ts";
@@ -7,6 +8,13 @@ import type { ManagedResource } from "./resource.ts";
 /** Returns the host-side veth links of all containers attached by the dcos-net CNI plugins. */
 export function listContainerLinks({ kernel }: Pick<Host, "kernel">): readonly Link[] {
   return kernel.links().filter(({ kind, alias }) => kind === "veth" && alias?.startsWith("dcos-net ") === true);
+}
+
+/** Returns true if a container is attached to the CNI bridge or the Docker bridge of an overlay. */
+export function hasOverlayContainers({ kernel }: Pick<Host, "kernel">): boolean {
+  const links = kernel.links();
+  const bridges = new Set(links.flatMap((link) => (isOverlayBridge(link) ? link.index : [])));
+  return links.some(({ master }) => master !== undefined && bridges.has(master));
 }
 
 /**

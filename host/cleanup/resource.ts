@@ -7,6 +7,8 @@ export interface ManagedResource {
   readonly what: string;
   /** The reason the resource is still needed. If set, only a forced cleanup removes the resource. */
   readonly inUse?: string;
+  /** Set if the resource restricts the traffic of overlay containers, so that it must outlive all of them. */
+  readonly isProtection?: boolean;
   /** Throws if the resource cannot be removed. */
   readonly remove: () => void | Promise<void>;
 }
