@@ -26,7 +26,7 @@ sub capture {
   print $log "ready\n";
   while (1) {
     defined recv $socket, my $frame, 65536, 0 or next;
-    print $log 'plaintext ', unpack('H108', $frame), "\n" if index($frame, $MARKER) >= 0;
+    print $log 'plaintext ', unpack('H128', $frame), "\n" if index($frame, $MARKER) >= 0;
   }
 }
 
