@@ -30,9 +30,18 @@ export function buildBarrierTable(cluster: Cluster, self: ClusterNode, uplinks: 
       `${ADDRESS_TYPE[family]}; flags interval`,
       prefixes.filter(({ ip }) => ip.family === family).map(formatPrefix),
     );
+  const addRules = (name: string, rules: readonly string[]) =>
+    rules.flatMap(perFamily).map((rule) => `add rule ${table} ${name} ${rule}`);
   const chain = (name: string, hook: string, rules: readonly string[]) => [
     `add chain ${table} ${name} { type ${hook}; }`,
-    ...rules.flatMap(perFamily).map((rule) => `add rule ${table} ${name} ${rule}`),
+    ...addRules(name, rules),
+  ];
+  // Every packet passes these hooks before and after encryption, so look up its link only once.
+  const uplinkChain = (name: string, hook: string, link: "iifname" | "oifname", rules: readonly string[]) => [
+    `add chain ${table} ${name}_uplink`,
+    ...addRules(`${name}_uplink`, rules),
+    ...chain(name, hook, []),
+    `add rule ${table} ${name} ${link} @uplinks goto ${name}_uplink`,
   ];
   const nodes = cluster.nodes.flatMap((node) => (node.name === self.name ? [] : listUnderlayAddresses(node)));
   const toNode = "IP saddr @private# IP daddr @nodes#";
@@ -46,11 +55,11 @@ export function buildBarrierTable(cluster: Cluster, self: ClusterNode, uplinks: 
       ...addressSet("private", family, listPrivateRanges(cluster, self)),
       ...addressSet("nodes", family, nodes),
     ]),
-    ...chain("inbound", "filter hook prerouting priority -300", ["iifname @uplinks IP daddr @private# drop"]),
+    ...uplinkChain("inbound", "filter hook prerouting priority -300", "iifname", ["IP daddr @private# drop"]),
     // This chain runs before masquerading hides the container's address.
-    ...chain("outbound", "filter hook postrouting priority 90", [
-      "oifname @uplinks IP daddr @private# drop",
-      `oifname @uplinks ${toNode} drop`,
+    ...uplinkChain("outbound", "filter hook postrouting priority 90", "oifname", [
+      "IP daddr @private# drop",
+      `${toNode} drop`,
     ]),
     // IPVS routes a container's packet without its source address, and so bypasses the policy rule. A changed mark
     // makes the kernel route the packet again.
