@@ -5,20 +5,29 @@ import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
 import { LOADS, measureRate } from "./tunnel.ts";
 
+/** The scheduler makes single runs vary widely, so many short runs give a steadier median than a few long ones. */
+const SECONDS = 1;
+
 /**
- * Adds a hand-configured WireGuard tunnel between the lab's hosts, with the same implementation and MTU as the managed
- * tunnel. Each container gets a second link that leads to this tunnel.
+ * Adds two hosts without dcos-net to the underlay, and a hand-configured WireGuard tunnel between them with the same
+ * implementation and MTU as the managed tunnel. Each container gets a second link that leads to one of these hosts. On
+ * the lab's own hosts, the baseline would also pay for the agent's tables, filters and connection tracking.
+ * Like the agent, the script gives each wireguard-go its own session, because Linux shares CPU time between sessions.
  */
 const PLAIN_WIREGUARD_SCRIPT = `
 umask 077
 for n in 1 2; do wg genkey >plain$n.key; done
 for n in 1 2; do
-  other=$((3 - n)) dev=plain$$-$n box=BOX$n
-  host="nsenter --net=n$n/netns"
-  $host ip link add $dev type wireguard 2>/dev/null || $host wireguard-go $dev 2>/dev/null
+  other=$((3 - n)) dev=plain$$-$n box=BOX$n host="nsenter --net=plain$n"
+  touch plain$n; unshare --net=plain$n true
+  nsenter --net=underlay ip link add plain$n up master underlay type veth peer name eth0 netns $PWD/plain$n
+  $host sysctl -q net.ipv4.ip_forward=1
+  $host ip link add $dev type wireguard 2>/dev/null || $host setsid wireguard-go $dev 2>/dev/null
   $host wg set $dev listen-port 51820 private-key plain$n.key \\
-    peer "$(wg pubkey <plain$other.key)" endpoint 10.77.0.$other:51820 allowed-ips 10.9.$other.0/24
+    peer "$(wg pubkey <plain$other.key)" endpoint 10.77.0.10$other:51820 allowed-ips 10.9.$other.0/24
   $host ip -batch - <<END
+link set eth0 up
+address add 10.77.0.10$n/24 dev eth0
 link set $dev up mtu 1440
 route add 10.9.$other.0/24 dev $dev
 link add boxes up mtu 1440 type bridge
@@ -35,7 +44,7 @@ done`;
 /** Measures throughput between two containers with required encryption, and through plain WireGuard. */
 export const ENCRYPTION: Benchmark = {
   name: "encryption",
-  runs: 7,
+  runs: 15,
   whyNot: () => (process.getuid?.() === 0 ? checkPrograms("iperf3", "wg", "wireguard-go") : "needs root"),
   async run(runs) {
     const lab = new ClusterLab();
@@ -52,8 +61,8 @@ export const ENCRYPTION: Benchmark = {
       for (const load of LOADS) {
         const { dcosNet, baseline } = await paired(
           runs,
-          () => measureRate({ netns, address: managed }, load),
-          () => measureRate({ netns, address: plain }, load),
+          () => measureRate({ netns, address: managed }, load, SECONDS),
+          () => measureRate({ netns, address: plain }, load, SECONDS),
         );
         const samples = { dcosNet: summarize(dcosNet), baseline: summarize(baseline) };
         lines.push({

@@ -6,7 +6,6 @@ import { checkPrograms } from "./dns-compare.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
 
-const SECONDS = "2";
 const IMAGE = "busybox:test";
 export const LOADS = [
   { name: "TCP throughput, one stream", unit: "Gbit/s", options: [], bits: 1e9 },
@@ -81,11 +80,12 @@ export const TUNNEL: Benchmark = {
 export async function measureRate(
   { netns, address }: TrafficPath,
   { options, bits }: (typeof LOADS)[number],
+  seconds = 2,
 ): Promise<number> {
   // The server needs a moment to listen.
   await Bun.sleep(200);
   const { end, error } =
-    await Bun.$`nsenter --net=${netns} iperf3 --json --connect-timeout 5000 -t ${SECONDS} -c ${address} ${options}`.json();
+    await Bun.$`nsenter --net=${netns} iperf3 --json --connect-timeout 5000 -t ${seconds} -c ${address} ${options}`.json();
   if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
   return end.sum_received.bits_per_second / bits;
 }
