@@ -169,7 +169,11 @@ export function describeEncryptedTunnel(
       await lab.stopAgent("n1");
       await lab.in("n1", `sed -i 's/"ipvs"/"nftables"/' ${lab.path("n1", "config.json")}`);
       await lab.startAgent("n1");
+      await lab.in("n2", `rm ${lab.path("n2", "tasks/on-host.json")}`);
+      // The earlier nftables table may still exist, so only the removal of IPVS shows that the switch is complete.
+      await retry(async () => expect(await lab.in("n1", "ipvsadm -Ln")).to.not.include("TCP"));
       await retry(() => lab.in("n1", `nft list table inet dcos_l4lb | grep -F ${lab.addressesOf("twin")[0]}`));
+      for (const node of NODES) await retry(() => lab.in(node, "! ip route show table all | grep -F 11.8.8.8"));
     });
   }
 
