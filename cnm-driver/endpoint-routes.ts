@@ -15,8 +15,9 @@ const NEXT_HOP = 0;
 
 /**
  * Returns the routes that an endpoint needs in addition to a default route. A container has one default route, so it
- * needs a route to the range of each of its other networks. Without closed overlays, any gateway reaches every overlay.
- * The route is then omitted, because Docker refuses to connect a container to a subnet that overlaps one of its routes.
+ * needs a route to the range of each of its other networks. Without closed overlays or address binding, any gateway
+ * reaches every overlay. The route is then omitted, because Docker refuses to connect a container to a subnet that
+ * overlaps one of its routes.
  * An internal network has no default route, so it also needs routes to `serviceRanges`.
  */
 export function listEndpointRoutes(
@@ -27,7 +28,8 @@ export function listEndpointRoutes(
 ): EndpointRoute[] {
   const overlay = overlays.find(({ name }) => name === network.overlay);
   if (overlay === undefined || network.isLocal === true) return [];
-  if (!network.internal && network.isBound !== true && !overlays.some(({ closed }) => closed === true)) return [];
+  const hasRestrictions = overlays.some(({ closed, guard }) => closed === true || guard?.bindAddresses === true);
+  if (!network.internal && network.isBound !== true && !hasRestrictions) return [];
   // A flat network's range is the container's own subnet.
   const ranges = [
     ...overlay.pools.flatMap(({ range, flat }) => (flat === undefined ? range : [])),

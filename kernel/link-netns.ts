@@ -1,7 +1,7 @@
 import { hasErrno } from "../lib/error.ts";
 import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
-import type { Mac, Netns } from "./kernel.ts";
-import { decodeLink, encodeLinkGet, type OpenNetns } from "./link.ts";
+import type { Link, Mac, Netns } from "./kernel.ts";
+import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
@@ -25,10 +25,34 @@ export function isPeerInNetns(index: number, netns: Netns): boolean {
       { message: encodeLinkGet(index), tried },
       createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID),
     );
+    return peerNsid !== undefined && peerNsid === readNetnsId(netns);
+  } finally {
+    socket.close();
+  }
+}
+
+/** Returns the ID by which the current namespace knows `netns`. */
+export function readNetnsId(netns: Netns): number | undefined {
+  const socket = Netlink.open(NETLINK_ROUTE);
+  const tried = () => "read the ID of a network namespace";
+  try {
     const request = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
     request.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
-    const expectedNsid = socket.get({ message: request.finish(), tried }, createU32Decoder(HEADER, NETNSA_NSID));
-    return peerNsid !== undefined && peerNsid === expectedNsid;
+    return socket.get({ message: request.finish(), tried }, createU32Decoder(HEADER, NETNSA_NSID));
+  } finally {
+    socket.close();
+  }
+}
+
+/** Lists all links of the current namespace. `netnsId` is set if the link's peer is in another namespace. */
+export function listPeerNetnsIds(): { readonly link: Link; readonly netnsId: number | undefined }[] {
+  const socket = Netlink.open(NETLINK_ROUTE);
+  const decodeId = createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID);
+  try {
+    return socket.dump({ message: encodeLinkDump(), tried: () => "list links" }, (message) => ({
+      link: decodeLink(message),
+      netnsId: decodeId(message),
+    }));
   } finally {
     socket.close();
   }

@@ -3,6 +3,7 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { computeGuards, type GuardRequest } from "../../overlay/guard/request.ts";
 import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
+import type { ContainerRouter } from "./container-router.ts";
 import { PortGuard } from "./ports.ts";
 import { TunnelGuard } from "./tunnel.ts";
 
@@ -22,6 +23,8 @@ export class RunningGuard implements RunningFeature {
   /** Both are undefined in the DC/OS mode, which uses neither nftables nor managed bridges. */
   readonly #ports: PortGuard | undefined;
   readonly #tunnel: TunnelGuard | undefined;
+  /** Loaded when a network first binds addresses. */
+  #router: ContainerRouter | undefined;
 
   constructor(dependencies: GuardDependencies) {
     this.#dependencies = dependencies;
@@ -55,7 +58,14 @@ export class RunningGuard implements RunningFeature {
   /** A pass follows every change of the host's links and addresses, so this hook also sees new containers. */
   overlayApplied({ cluster }: AppliedOverlay): void {
     this.#tunnel?.announceSources();
-    this.#ports?.reconcile(computeGuards(cluster.overlays, this.#requests));
+    if (this.#ports === undefined) return;
+    const guards = computeGuards(cluster.overlays, this.#requests);
+    this.#ports.reconcile(guards);
+    if (this.#router === undefined && guards.values().some(({ bindAddresses }) => bindAddresses)) {
+      const { ContainerRouter } = require("./container-router.ts") as typeof import("./container-router.ts");
+      this.#router = new ContainerRouter(this.#dependencies);
+    }
+    this.#router?.reconcile(cluster.overlays, guards);
   }
 
   async stop(): Promise<void> {

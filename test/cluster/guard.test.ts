@@ -33,6 +33,16 @@ describeLab("the guards of isolated networks", function () {
     for (const each of (await lab.status()).containers) addresses.set(each.name, each.addresses);
   }
 
+  /** Adds a second CNI attachment to a container on node 1, and returns its addresses. */
+  async function attach(name: string, overlay: string): Promise<string[]> {
+    const directory = lab.config(1)["cni_dir"];
+    const bin = lab.path(1, "../bin");
+    const variables = `CNI_COMMAND=ADD CNI_CONTAINERID=${name} CNI_IFNAME=eth1 CNI_NETNS=${await lab.netnsOf(name)}`;
+    const result = await shell(1, `${variables} CNI_PATH=${bin} ${bin}/dcos <${directory}/${overlay}.conf`);
+    const { ip4, ip6 } = JSON.parse(result) as Record<"ip4" | "ip6", { ip: string }>;
+    return [ip4, ip6].map(({ ip }) => ip.replace(/\/.*/, ""));
+  }
+
   async function reaches(from: string, target: string, ...options: string[]): Promise<boolean> {
     const ping = ["ping", "-c", "1", "-W", String(PROBE_SECONDS), ...options, target];
     return (await labs.run("lab", "exec", "--name", from, "--", ...ping)).status === 0;
@@ -72,6 +82,36 @@ describeLab("the guards of isolated networks", function () {
     expect(await bindings()).to.include(address("thief"));
     await labs.ok("lab", "stop", "--name", "thief");
     expect(await bindings()).not.to.include(address("thief"));
+  });
+
+  it("lets a container use both of its networks, whichever has the default route", async () => {
+    await Promise.all([run("outside", "open", 2), run("red-first", "red"), run("open-first", "open")]);
+    const openFirst = await attach("open-first", "red");
+    const redFirst = await attach("red-first", "open");
+    for (const family of [0, 1]) {
+      await Promise.all([
+        ...["open-first", "red-first"].flatMap((name) =>
+          ["far", "outside"].map((peer) => expectReach(name, address(peer, family))),
+        ),
+        expectReach("far", openFirst[family] ?? ""),
+        expectReach("outside", redFirst[family] ?? ""),
+        // The host is in neither overlay, so only the source address selects the interface for the reply.
+        ...[openFirst, redFirst].map((to) => retry(() => shell(2, `ping -c 1 -W ${PROBE_SECONDS} ${to[family]}`))),
+      ]);
+    }
+    for (const name of ["open-first", "red-first"]) {
+      expect(await lab.inContainer(name, "ip", "route", "get", "10.77.0.2", "fibmatch")).to.include(
+        "0.0.0.0/1 via 10.90.",
+      );
+      await expectReach(name, "10.77.0.2");
+    }
+    const gateway = address("red-first").replace(/\d+$/, "1");
+    await lab.inContainer("red-first", "ip", "route", "add", "10.77.0.2", "via", gateway);
+    const { stdout } = await lab.tryCommand(1, "trace", "--from", await lab.netnsOf("red-first"), "10.77.0.2");
+    expect(stdout).to.include(`bind the client to ${redFirst[0]}`);
+    await lab.inContainer("open-first", "ip", "link", "delete", "eth1");
+    await retry(async () => expect(await lab.inContainer("open-first", "ip", "rule")).not.to.include("32171"));
+    expect(await lab.inContainer("web", "ip", "rule")).not.to.include("32171");
   });
 
   it("stays isolated through a flush, and restores the bindings", async function () {
@@ -159,8 +199,21 @@ describeLab("the guards of isolated networks", function () {
     await expectIsolation();
   });
 
-  itAtFullLevel("leaves no table or route after a crash and cleanup", async () => {
+  it("keeps the protections of the containers that a cleanup keeps", async () => {
     await lab.signal(1, "SIGKILL");
+    const listProtections = () =>
+      shell(1, "nft list tables | grep -E 'dcos_(overlay|tunnel|bind)' | sort; ip route show type unreachable");
+    const before = await listProtections();
+    expect(before).to.match(/dcos_bind.*dcos_overlay.*dcos_tunnel.*unreachable 10\.91\./s);
+    const { status, stdout } = await lab.tryCommand(1, "cleanup");
+    expect(status).to.equal(1);
+    expect(stdout).to.include("left: table inet dcos_overlay (protects the containers that are still attached)");
+    expect(await listProtections()).to.equal(before);
+    await expectReach("web", address("db"));
+    expect(await reaches("waiting", address("db"))).to.equal(false);
+  });
+
+  it("leaves no table or route after a forced cleanup", async () => {
     await lab.command(1, "cleanup", "--force");
     expect(await shell(1, "nft list tables; ip route show proto 171; ip -6 route show proto 171")).to.equal("");
   });

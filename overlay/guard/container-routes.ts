@@ -1,0 +1,86 @@
+import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
+import { contains, formatIp, formatPrefix, hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
+import { ROUTE_PROTOCOL } from "../table.ts";
+
+/** One of a container's connections to a bridge of its host. */
+export interface ContainerPort {
+  /** The interface's index in the container. */
+  readonly index: number;
+  /** The bridge's addresses. */
+  readonly gateways: readonly Prefix[];
+  /** The destinations that the container must reach through this interface. Earlier ports take precedence. */
+  readonly destinations: readonly Prefix[];
+}
+
+/** An interface's routing table has this number plus the interface's index. */
+const FIRST_TABLE = 171_000_000;
+const RULE_PRIORITY = 32_171;
+/** Differs from the metrics of the runtimes' routes, which therefore never collide with these routes. */
+const METRIC = 4171;
+/** The container controls its addresses, so their number must be bounded. */
+const MAX_ADDRESSES = 16;
+const FAMILIES = [4, 6] as const;
+const EVERYWHERE = {
+  4: { ip: { family: 4, value: 0n }, length: 0 },
+  6: { ip: { family: 6, value: 0n }, length: 0 },
+} as const;
+
+/**
+ * Makes a container on several networks send each packet through the interface that has the packet's source address,
+ * because address binding drops it on any other interface. An empty `ports` removes the routes and rules.
+ */
+export function routeContainer(container: Kernel, ports: readonly ContainerPort[]): void {
+  const { routes, rules } = computeRouting(container, ports);
+  const ownRules = FAMILIES.flatMap((family) => container.rules(family)).filter(
+    ({ priority, table }) => priority === RULE_PRIORITY && table > FIRST_TABLE,
+  );
+  const tables = [...new Set(ownRules.map(({ table }) => table))];
+  const ownRoutes = [...container.routes(), ...tables.flatMap((table) => container.routes({ table }))].filter(
+    ({ protocol, priority }) => protocol === ROUTE_PROTOCOL && priority === METRIC,
+  );
+  const staleRoutes = subtract(ownRoutes, routes, formatRoute);
+  container.apply([
+    ...subtract(ownRules, rules, formatRule).map((rule): Operation => ({ do: "rule.delete", rule })),
+    ...staleRoutes.map((route): Operation => ({ do: "route.delete", route })),
+    ...subtract(routes, ownRoutes, formatRoute).map((route): Operation => ({ do: "route.replace", route })),
+    ...subtract(rules, ownRules, formatRule).map((rule): Operation => ({ do: "rule.add", rule })),
+  ]);
+}
+
+function computeRouting(container: Kernel, ports: readonly ContainerPort[]): { routes: Route[]; rules: Rule[] } {
+  const routes = new Map<string, Route>();
+  const rules: Rule[] = [];
+  const addRoute = (route: Route): void => {
+    const key = `${route.table} ${formatPrefix(route.dst)}`;
+    if (!routes.has(key)) routes.set(key, { ...route, priority: METRIC, protocol: ROUTE_PROTOCOL });
+  };
+  for (const { index, gateways, destinations } of ports) {
+    const link = container.linkAt(index);
+    if (link?.up !== true) continue;
+    const [dev, table] = [link.name, FIRST_TABLE + index];
+    const addresses = container.addresses(dev).filter(({ scope }) => scope === "global");
+    for (const { address } of addresses.slice(0, MAX_ADDRESSES)) {
+      const gateway = gateways.find(({ ip }) => contains(address, ip))?.ip;
+      if (gateway === undefined) continue;
+      const { family } = gateway;
+      addRoute({ dst: networkPrefix(address), dev, table });
+      addRoute({ dst: EVERYWHERE[family], gateway, dev, table });
+      for (const dst of destinations) if (dst.ip.family === family) addRoute({ dst, gateway, dev });
+      rules.push({ family, from: hostPrefix(address.ip), table, priority: RULE_PRIORITY });
+    }
+  }
+  return { routes: [...routes.values()], rules };
+}
+
+function subtract<T>(items: readonly T[], others: readonly T[], format: (item: T) => string): T[] {
+  const keys = new Set(others.map(format));
+  return items.filter((item) => !keys.has(format(item)));
+}
+
+function formatRoute({ dst, gateway, dev, table = 0 }: Route): string {
+  return `${formatPrefix(dst)} ${gateway && formatIp(gateway)} ${dev} ${table > FIRST_TABLE ? table : "main"}`;
+}
+
+function formatRule({ from, table }: Rule): string {
+  return `${from && formatPrefix(from)} ${table}`;
+}
