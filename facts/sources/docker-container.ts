@@ -8,6 +8,7 @@ export interface ContainerInspection {
   readonly Name: string;
   readonly State: {
     readonly Status: string;
+    readonly Pid?: number | undefined;
     readonly StartedAt?: string | undefined;
     readonly Health?: { readonly Status: string } | undefined;
   };
@@ -18,7 +19,11 @@ export interface ContainerInspection {
     /** A signal name or number. Podman reports a number as a JSON number. */
     readonly StopSignal?: string | number | undefined;
   };
-  readonly HostConfig: { readonly NetworkMode?: string | undefined };
+  readonly HostConfig: {
+    readonly NetworkMode?: string | undefined;
+    readonly PortBindings?: PortMap | null | undefined;
+    readonly PublishAllPorts?: boolean | undefined;
+  };
   readonly NetworkSettings: {
     readonly Ports?: PortMap | null;
     readonly Networks?: Readonly<Record<string, NetworkInspection | undefined>> | null;

@@ -103,6 +103,7 @@ class SocketEngine implements DockerEngine {
         const { Id, Name, State, Config, HostConfig, NetworkSettings } = await docker
           .getContainer(id)
           .inspect({ abortSignal });
+        const { NetworkMode, PortBindings, PublishAllPorts } = HostConfig;
         const { Ports, Networks } = NetworkSettings;
         // The source retains the result, so omit large and secret fields such as the environment.
         const { Hostname, Labels, ExposedPorts, StopSignal }: ContainerInspection["Config"] = Config;
@@ -111,11 +112,12 @@ class SocketEngine implements DockerEngine {
           Name,
           State: {
             Status: State.Status,
+            Pid: State.Pid,
             StartedAt: State.StartedAt,
             Health: State.Health && { Status: State.Health.Status },
           },
           Config: { Hostname, Labels, ExposedPorts, StopSignal },
-          HostConfig: { NetworkMode: HostConfig.NetworkMode },
+          HostConfig: { NetworkMode, PortBindings, PublishAllPorts },
           NetworkSettings: { Ports, Networks },
         };
       });

@@ -1,6 +1,6 @@
 import { extractIdentity } from "../identity.ts";
 import { extractL7Labels } from "../l7-labels.ts";
-import type { Health, NetworkMode, Task, TaskAddress, TaskState } from "../task.ts";
+import type { Health, NetworkMode, Task, TaskAddress, TaskPort, TaskState } from "../task.ts";
 import { taskShape } from "../task-shape.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
 import {
@@ -29,7 +29,8 @@ export function containerToTask(
   const state = containerState(container, stopping);
   if (state === undefined || isMesosContainer(container) || !shouldRegister(labels)) return undefined;
   const mode = containerNetworkMode(container);
-  const ports = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
+  const labeled = applyPortLabels(containerTaskPorts(container, mode, agent), labels);
+  const ports = mode === "container" ? labeled.map((port) => shareIfPublished(port, container, agent)) : labeled;
   const framework = labels["dcos.framework"] || "docker";
   const l7 = extractL7Labels(Object.entries({ ...defaultL7Labels(container, overlays), ...labels }));
   const identity = extractIdentity(Object.entries(labels));
@@ -103,6 +104,20 @@ function containerTaskPorts({ Config, NetworkSettings }: ContainerInspection, mo
   const exposed = Object.fromEntries(Object.keys(Config.ExposedPorts ?? {}).map((name) => [name, null]));
   const published = mode === "host" ? {} : (NetworkSettings.Ports ?? {});
   return containerPorts({ ...exposed, ...published }, (hostIp) => isReachable(hostIp, agent));
+}
+
+/**
+ * A published port is always shared. Docker does not report the host ports that a network plugin has published, so
+ * only the container's settings show them.
+ */
+function shareIfPublished(port: TaskPort, { Config, HostConfig }: ContainerInspection, agent: LocalAgent): TaskPort {
+  const name = `${port.container}/${port.protocol}`;
+  const bindings = HostConfig.PortBindings?.[name] ?? [];
+  const isPublished =
+    bindings.length > 0
+      ? bindings.some(({ HostIp = "" }) => isReachable(HostIp, agent))
+      : HostConfig.PublishAllPorts === true && Config.ExposedPorts?.[name] !== undefined;
+  return isPublished && port.vips.length > 0 ? { ...port, balance: { ...port.balance, shared: "true" } } : port;
 }
 
 /** Returns true if other nodes can reach a port bound to this address. */

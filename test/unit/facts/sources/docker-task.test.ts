@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import type { ContainerInspection } from "../../../../facts/sources/docker-container.ts";
 import { containerToTask } from "../../../../facts/sources/docker-task.ts";
+import { isSharedPort } from "../../../../facts/task.ts";
 import { ShapeError } from "../../../../lib/shape.ts";
 import { FakeOverlays } from "../../../support/endpoints.ts";
 
@@ -24,6 +25,24 @@ function inspection({ labels = { "dcos.task": "web" }, ...rest }: Changes = {}):
 const taskOf = (changes?: Changes, stopping = false) => containerToTask(inspection(changes), AGENT, stopping, OVERLAYS);
 
 describe("taskOfContainer", () => {
+  it("shares a published port that Docker does not report", () => {
+    const isShared = (published: ContainerInspection["HostConfig"]) => {
+      const base = inspection({ labels: { VIP_0: "/web:80" } });
+      const container = {
+        ...base,
+        Config: { ...base.Config, ExposedPorts: { "80/tcp": {} } },
+        HostConfig: { NetworkMode: "dcos", ...published },
+      };
+      return containerToTask(container, AGENT, false, OVERLAYS)?.ports.some(isSharedPort);
+    };
+    expect(isShared({ PortBindings: { "80/tcp": [{ HostIp: "", HostPort: "8083" }] } })).to.equal(true);
+    expect(isShared({ PortBindings: { "80/tcp": [{ HostIp: "", HostPort: "" }] } })).to.equal(true);
+    expect(isShared({ PublishAllPorts: true })).to.equal(true);
+    expect(isShared({ PortBindings: { "80/tcp": [{ HostIp: "127.0.0.1", HostPort: "8083" }] } })).to.equal(false);
+    expect(isShared({ PortBindings: { "81/tcp": [{ HostPort: "8083" }] } })).to.equal(false);
+    expect(isShared({})).to.equal(false);
+  });
+
   it("ignores unlabeled, Mesos and stopped containers", () => {
     expect(taskOf({ labels: {} })).to.equal(undefined);
     expect(taskOf({ labels: { "dcos.task": "web", MESOS_TASK_ID: "web.1" } })).to.equal(undefined);
