@@ -47,8 +47,9 @@ export function parseTaskVips(
     const endpoints = taskEndpoints(task, port, isOwn, bypassesDocker);
     for (const label of port.vips) {
       const parsed = parseVip(label, protocol, task.framework.name, check);
-      if ("problem" in parsed) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${parsed.problem}`);
-      else
+      const problem = "problem" in parsed ? parsed.problem : findMistypedAddress(label, parsed.host);
+      if (problem !== undefined) problems.push(`VIP label ${JSON.stringify(label.slice(0, 100))} ${problem}`);
+      if (!("problem" in parsed))
         mergeMembership(memberships, {
           id: formatVip(parsed),
           vip: parsed,
@@ -73,6 +74,13 @@ function parseVip(
   if ("problem" in parsed) return parsed;
   const refusal = check?.(parsed.host);
   return refusal === undefined ? { protocol, ...parsed } : { problem: `is refused: ${refusal}` };
+}
+
+/** As in DC/OS, a malformed address is a valid name, so the label stays in effect. */
+function findMistypedAddress(label: string, host: VipHost): string | undefined {
+  if (host.kind === "ip" || !/^(?:\d+(?:\.\d+){2,}|\[.*\]|[\da-f]*:[\da-f]*:[\da-f:]*):\d+$/i.test(label))
+    return undefined;
+  return `is not a valid address, so it declares the name ${host.name}`;
 }
 
 /** If two ports share a virtual IP, both become backends and the first port's options apply. */

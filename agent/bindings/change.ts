@@ -4,10 +4,13 @@ import { validateBody } from "../../api/body.ts";
 import { type ChangeSource, nodeName, requireSynced } from "../../cluster/change-support.ts";
 import { bindingKind, frameworkNames } from "../../cluster/definition/kinds/binding.ts";
 import { LIMIT } from "../../facts/limit.ts";
+import { ReservedAddresses } from "../../l4lb/reserved.ts";
+import { contains, formatIp, hostPrefix, tryParsePrefix } from "../../lib/address.ts";
 import { parseBindingTarget } from "../../lib/bindings.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { strictObject } from "../../lib/schema.ts";
+import { listOverlayRanges } from "./reserved.ts";
 
 /** Each literal virtual IP and each wildcard route is compared with the bindings one by one. */
 const MAX_BINDINGS = 4096;
@@ -27,6 +30,10 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
   const key = parseBindingTarget(request.target);
   const tried = `${request.action} the binding of ${key}`;
   requireSynced(source, tried);
+  if (request.action === "add") {
+    rejectReserved(source, key, tried);
+    rejectFrameworkList(source, request.frameworks, tried);
+  }
   const read = (): readonly string[] => definition.get(bindingKind, key)?.frameworks ?? [];
   const before = read();
   const frameworks = applyRequest(before, request, tried);
@@ -49,6 +56,30 @@ export async function changeBinding(source: ChangeSource, log: Log, body: unknow
     [...nodes.keys()].flatMap((id) => (id !== source.self.id && test(id) ? nodeName(source, id) : [])).sort();
   const pendingOn = listNames((id) => !stored.has(id) && !isOlder(id));
   return { target: key, frameworks, before, pendingOn, unsupportedOn: listNames(isOlder) };
+}
+
+/** Rejects an address that no label can use, because its binding would have no effect. */
+function rejectReserved(source: ChangeSource, target: string, tried: string): void {
+  const range = tryParsePrefix(target);
+  if (range === undefined) return;
+  const ranges = listOverlayRanges(source);
+  const isInOverlay = ranges.some(({ prefix }) => prefix.length <= range.length && contains(prefix, range.ip));
+  if (!isInOverlay && range.length !== hostPrefix(range.ip).length) return;
+  const nodes = [...source.facts.view.snapshot().nodes.values()].map(({ fact }) => fact);
+  const owner = new ReservedAddresses(nodes, ranges).findOwner(range.ip);
+  if (owner === undefined) return;
+  const said = `${formatIp(range.ip)} is ${owner}, so no label can use it`;
+  throw new NetError("invalid", { tried, said, remedy: "bind an unused address" });
+}
+
+/** A mistyped list would lock out all of its frameworks. A name with a comma is accepted if a task has it. */
+function rejectFrameworkList({ facts }: ChangeSource, names: readonly string[], tried: string): void {
+  const isUsed = (name: string) =>
+    [...facts.view.snapshot().tasks.values()].some(({ body }) => body.framework.name === name);
+  const list = names.find((name) => name.includes(",") && !isUsed(name));
+  if (list === undefined) return;
+  const said = `no task has the framework ${JSON.stringify(list)}`;
+  throw new NetError("invalid", { tried, said, remedy: "separate framework names with spaces, not commas" });
 }
 
 function applyRequest(before: readonly string[], request: BindingRequest, tried: string): string[] {

@@ -24,15 +24,20 @@ export const isolationFeature: Feature<RunningIsolation> = {
       hasVips: config.l4lb !== "off",
     });
     let isolated: readonly Overlay[] = [];
-    // The tasks are an argument only to invalidate the cache. A static cluster has no facts about other nodes.
+    // The claims are an argument only to invalidate the cache: they are a new list after every change of the rows.
+    // A static cluster has no facts about other nodes.
     const observe = memoLast(
-      (overlays: readonly Overlay[], nodes: Snapshot["nodes"], _tasks: object, vips: VipReport | undefined) =>
-        observeIsolation(overlays, isStatic ? [] : nodes.values(), vips?.rows() ?? []),
+      (
+        overlays: readonly Overlay[],
+        nodes: Snapshot["nodes"],
+        vips: VipReport | undefined,
+        _claims: object | undefined,
+      ) => observeIsolation(overlays, isStatic ? [] : nodes.values(), vips?.rows() ?? []),
     );
     const isolation = () => {
       if (isolated.length === 0) return undefined;
-      const { nodes, tasks } = source.facts.view.snapshot();
-      return observe(isolated, nodes, tasks, state.vips()?.current());
+      const vips = state.vips()?.current();
+      return observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.sharedClaims());
     };
     return {
       services,

@@ -24,7 +24,7 @@ export function observeIsolation(
   }
   const mixedVips = new Map<string, readonly string[]>();
   for (const row of rows) {
-    const audiences = row.members.length < 2 ? [] : listAudiences(isolated, row);
+    const audiences = row.service.backends.length < 2 ? [] : listAudiences(isolated, row);
     if (audiences.length > 1) mixedVips.set(formatVip(row.vip), audiences.flatMap((name) => name ?? []).sort());
     if (mixedVips.size === MAX_MIXED_VIPS) break;
   }

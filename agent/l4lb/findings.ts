@@ -18,10 +18,12 @@ export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
 function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
   const problem = vips.problem();
   const report = vips.current();
+  const labels = [...(report?.problems() ?? [])];
   return {
     ...(problem !== undefined && { problem }),
     ...(hasClosedOverlay && report?.dataplane.kind === "socket" && { isBlockedByClosedNetworks: true }),
-    labels: report === undefined ? [] : [...report.problems().take(MAX_LABEL_PROBLEMS)],
+    labels: labels.slice(0, MAX_LABEL_PROBLEMS),
+    ...(labels.length > MAX_LABEL_PROBLEMS && { omittedLabels: labels.length - MAX_LABEL_PROBLEMS }),
     idle: report?.isSettled === true ? [...findIdleVips(report.rows())].slice(0, MAX_IDLE_VIPS) : [],
   };
 }

@@ -9,6 +9,8 @@ export interface ObservedVips {
   readonly problem?: string;
   /** Messages about the first few invalid or conflicting labels. */
   readonly labels: readonly string[];
+  /** The number of further messages. */
+  readonly omittedLabels?: number;
   /** Virtual IPs with no available backend. */
   readonly idle: readonly IdleVip[];
   /** True if the node uses the socket data plane and has a closed network. */
@@ -80,6 +82,12 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
           remedy: "correct the label, then verify the result with `dcos-net vip ls`",
         };
       }
+      if (vips?.omittedLabels === undefined) return;
+      yield {
+        object: "virtual IPs",
+        cause: `and ${vips.omittedLabels} more ${vips.omittedLabels === 1 ? "problem" : "problems"} with labels`,
+        remedy: "correct the listed labels to see the others; `dcos-net status --json` lists up to 20",
+      };
     },
   },
 ];

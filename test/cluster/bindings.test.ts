@@ -52,6 +52,14 @@ describeLab("label claims in a running cluster", function () {
       expected,
     );
 
+  it("rejects a binding that no label could use, and a comma-separated list of frameworks", async () => {
+    const refusal = async (...args: string[]) => (await lab.tryCommand(1, "binding", "add", ...args)).stderr;
+    expect(await refusal("10.77.0.2", "blue")).to.include("is an address of node n2, so no label can use it");
+    expect(await refusal("9.1.0.0/16", "blue")).to.include("so no label can use it");
+    expect(await refusal("x.example.com", "red,blue")).to.include("separate framework names with spaces");
+    expect(await cli(1, "binding ls")).to.include("there are no bindings");
+  });
+
   it("refuses the addresses of nodes, containers and DNS on every node", async () => {
     const shop = addresses.get("shop");
     declare("blog", "blue", ["10.77.0.2:8080", "[fd77::1]:80", `${shop}:80`, "198.51.100.1:53", "192.0.2.9:80"]);

@@ -13,6 +13,15 @@ function declared(task: Partial<Task>, families: readonly (4 | 6)[] = [4, 6]) {
 }
 
 describe("task VIP labels", () => {
+  it("reports a mistyped address, which stays in effect as a name", () => {
+    const parse = (vip: string) => parseTaskVips(sampleTask({ ports: [port({ vips: [vip] })] }), false, new Set([4]));
+    for (const vip of ["10.200.1.999:80", "10.200.1:80", "[fd00::g]:80", "fd00:::1:80"]) {
+      expect(parse(vip).memberships, vip).to.have.length(1);
+      expect(parse(vip).problems.join(), vip).to.include("is not a valid address, so it declares the name");
+    }
+    for (const vip of ["/1.2.3:80", "v1.2.3:80", "10.200.1.9:80"]) expect(parse(vip).problems, vip).to.deep.equal([]);
+  });
+
   it("declare every port's virtual IPs, separately for TCP and UDP", () => {
     const ports = [
       port({ vips: ["/app:80", "11.0.0.1:81"] }),
