@@ -15,13 +15,13 @@ export function openContainerKernel(kernel: Kernel, container: string): Kernel {
     ? container
     : /^\d+$/.test(container)
       ? `/proc/${container}/ns/net`
-      : (findAttachedNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`);
+      : (findCniNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`);
   const netns = path === undefined ? undefined : kernel.openNetns(path);
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {
     tried: `find container ${JSON.stringify(container.slice(0, 100))}`,
     said: "no matching process, network namespace or overlay container exists on this node",
-    remedy: "specify the container's process ID, network namespace path or full CNI container ID",
+    remedy: "specify the container's Docker name, process ID, network namespace path or full CNI container ID",
   });
 }
 
@@ -29,7 +29,7 @@ export function openContainerKernel(kernel: Kernel, container: string): Kernel {
  * Finds the host end of the container's veth pair by its alias, `dcos-net <overlay> <container> <interface>`. Returns
  * the path of the network namespace that holds the other end.
  */
-function findAttachedNetns(kernel: Kernel, container: string): string | undefined {
+export function findCniNetns(kernel: Kernel, container: string): string | undefined {
   const link = kernel.links().find(({ alias }) => alias?.split(" ")[2] === container);
   if (link?.peer === undefined) return undefined;
   for (const { path } of listActiveNetns()) {

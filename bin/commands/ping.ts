@@ -8,6 +8,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { integerInRange } from "../checked.ts";
+import { resolveDockerName } from "../container-name.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { splitPort } from "./trace.ts";
 
@@ -37,14 +38,17 @@ export function addPing(program: Command, app: App): void {
     )
     .option(
       "--from <container>",
-      "connect from a container, specified by PID, network namespace path or CNI container ID",
+      "connect from a container, specified by Docker name, PID, network namespace path or CNI container ID",
     )
     .action((vip: string, options: Options) => ping(app, vip, options));
 }
 
 async function ping(app: App, destination: string, options: Options): Promise<void> {
   const services = await fetchServices(app, destination, options);
-  const kernel = options.from === undefined ? app.kernel : openContainerKernel(app.kernel, options.from);
+  const kernel =
+    options.from === undefined
+      ? app.kernel
+      : openContainerKernel(app.kernel, await resolveDockerName(app, options.from));
   const pings: Ping[] = [];
   for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
     if (round > 0) await Bun.sleep(INTERVAL_MS);

@@ -15,7 +15,7 @@ interface Options extends ApiOptions {
   readonly protocol?: "tcp" | "udp";
 }
 
-const FROM_HELP = "trace from a container, specified by PID, network namespace path or CNI container ID";
+const FROM_HELP = "trace from a container, specified by Docker name, PID, network namespace path or CNI container ID";
 
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
@@ -46,7 +46,7 @@ export function addTrace(program: Command, app: App): void {
 }
 
 async function withOrigin(app: App, { from }: Options, action: (origin: TraceOrigin) => Promise<void>): Promise<void> {
-  const origin = openOrigin(app, from);
+  const origin = await openOrigin(app, from);
   try {
     await action(origin);
   } finally {

@@ -4,6 +4,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
+import { resolveDockerName } from "../container-name.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
 export interface TraceOrigin {
@@ -18,11 +19,13 @@ export interface TraceOrigin {
 }
 
 /** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
-export function openOrigin({ kernel }: App, from: string | undefined): TraceOrigin {
+export async function openOrigin(app: App, from: string | undefined): Promise<TraceOrigin> {
+  const { kernel } = app;
   if (from === undefined) return { name: "this node", kernel, close: () => {} };
-  const inside = openContainerKernel(kernel, from);
+  const container = await resolveDockerName(app, from);
+  const inside = openContainerKernel(kernel, container);
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
-  const resolver = readContainerResolver(from);
+  const resolver = readContainerResolver(container);
   return {
     name: `container ${from}`,
     kernel: inside,

@@ -1,7 +1,7 @@
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { isNoRoute, type ProbeResult, probe } from "../../l4lb/probe.ts";
-import { parseIp } from "../../lib/address.ts";
+import { type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { App } from "../app.ts";
 import type { ApiOptions } from "../commands/api-option.ts";
@@ -50,7 +50,17 @@ export async function traceVipBackends(
   const served = new Set(
     results.flatMap(({ isConnected, isRefused, family }) => (isConnected || isRefused ? family : [])),
   );
+  // A container with one address family uses only that family of a dual-stack virtual IP.
+  const hasFamily = ({ family }: TracedService): boolean =>
+    origin.kernel === app.kernel ||
+    origin.kernel.addresses().some(({ scope, address }) => scope === "global" && address.ip.family === family);
   const traceService = async (service: TracedService): Promise<Hop[]> => {
+    if (!hasFamily(service) && services.some(hasFamily)) {
+      const name = `${service.protocol} ${formatEndpoint(service.ip, service.port)}`;
+      return [
+        { hop: "route", ok: true, text: `${name} is skipped: ${origin.name} has no IPv${service.family} address` },
+      ];
+    }
     // A probe can succeed by chance if a policy refuses only some of the backends.
     const refusal = await context.findPolicyRefusal(origin, service.ip, `${service.protocol}/${service.port}`);
     return refusal === undefined ? probeService(context, origin, service) : [refusal];
@@ -132,17 +142,24 @@ function describeProbe({ result, milliseconds }: ProbeResult, from: string): str
 async function probeService(context: TraceContext, origin: TraceOrigin, service: TracedService): Promise<Hop[]> {
   const { protocol, ip, port } = service;
   const name = `${protocol} ${formatEndpoint(ip, port)}`;
+  const findUnshared = (dialed?: Ip): Hop | undefined => {
+    const [reason] = service.backends
+      .filter(({ weight, shared }) => weight > 0 && shared !== true)
+      .slice(0, MAX_PROBED_BACKENDS)
+      .flatMap((backend) => diagnoseUnsharedBackend(context, origin, parseIp(backend.ip), dialed) ?? []);
+    return reason && { hop: "filter", ok: false, text: `${name}: ${reason.cause}`, remedy: reason.remedy };
+  };
   // This check needs no probe, which could succeed by chance if only some backends are blocked.
-  const [unshared] = service.backends
-    .filter(({ weight, shared }) => weight > 0 && shared !== true)
-    .slice(0, MAX_PROBED_BACKENDS)
-    .flatMap((backend) => diagnoseUnsharedBackend(context, origin, parseIp(backend.ip)) ?? []);
-  if (unshared !== undefined)
-    return [{ hop: "filter", ok: false, text: `${name}: ${unshared.cause}`, remedy: unshared.remedy }];
+  const unshared = findUnshared();
+  if (unshared !== undefined) return [unshared];
   if (protocol === "udp") return [];
   const probed = await probe({ kernel: origin.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
   const { result } = probed;
-  const block = result === "connected" ? undefined : diagnoseSocketDataplane(context, origin, service);
+  // A container on several networks can route the virtual IP through another network than the backend.
+  const block =
+    result === "connected"
+      ? undefined
+      : (diagnoseSocketDataplane(context, origin, service) ?? findUnshared(parseIp(ip)));
   if (block !== undefined) return [block];
   if (isNoRoute(result))
     return [{ hop: "route", ok: false, text: `${origin.name} has no route to ${name}: add a default route` }];
