@@ -62,6 +62,8 @@ export class ContainerRouter {
     const links = kernel.enter(listPeerNetnsIds);
     const names = new Map<number | undefined, string>(links.map(({ link }) => [link.index, link.name]));
     const overlayOf = ({ master }: Link) => byBridge.get(names.get(master) ?? "");
+    const global = kernel.addresses().filter(({ scope }) => scope === "global");
+    const addresses = Map.groupBy(global, ({ dev }): string | undefined => dev);
     // A runtime brings its end up after it has added the addresses.
     const ports = links.filter(({ link }) => link.kind === "veth" && link.master !== undefined && link.running);
     const describe = (link: Link, _at: number, siblings: readonly Link[]): Ports[number] => {
@@ -73,9 +75,7 @@ export class ContainerRouter {
       return {
         name: link.name,
         index: link.peer ?? link.index,
-        gateways: kernel
-          .addresses(names.get(link.master))
-          .flatMap((each) => (each.scope === "global" ? each.address : [])),
+        gateways: (addresses.get(names.get(link.master)) ?? []).map(({ address }) => address),
         destinations: [...listRanges(overlay === undefined ? [] : [overlay]), ...pools, ...(competes ? HALVES : [])],
       };
     };

@@ -88,7 +88,8 @@ export class PortGuard {
    */
   #bind({ name, index, alias }: Link): boolean {
     const { config, kernel, files, log } = this.#dependencies;
-    if (alias?.startsWith("dcos-net-docker ") === true) return true;
+    // The Docker driver binds its own containers, unless it is disabled.
+    if (alias?.startsWith("dcos-net-docker ") === true) return config.docker === "on";
     const owner = parseOwner(alias);
     if (owner === undefined) return false;
     // A plugin call is creating or deleting this port, which causes another pass.

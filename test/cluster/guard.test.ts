@@ -114,6 +114,29 @@ describeLab("the guards of isolated networks", function () {
     expect(await lab.inContainer("web", "ip", "rule")).not.to.include("32171");
   });
 
+  itAtFullLevel("traces a dual-stack virtual IP from a container without IPv6", async () => {
+    await labs.ok(..."lab run --node 2 --name dual --overlay open --vip dual:80 -- dcos-net lab serve".split(" "));
+    const from = await lab.netnsOf("other");
+    await retry(async () => {
+      const { status, stdout } = await lab.tryCommand(1, "trace", "--from", from, "dual.lab:80");
+      expect(stdout).to.include("has no IPv6 address");
+      expect(status, stdout).to.equal(0);
+    });
+  });
+
+  itAtFullLevel("reports one task with backends on two networks, until a binding refuses its label", async () => {
+    const ports = [{ container: 80, vips: ["192.0.2.9:80"] }];
+    lab.setTask(1, "mixed", { addresses: [address("db"), "10.90.0.77"], ports });
+    const status = async () => (await lab.tryCommand(1, "status")).stdout.replace(/\s+/g, " ");
+    await retry(async () => expect(await status()).to.include("red are not shared"));
+    await lab.command(1, "binding", "add", "192.0.2.0/24", "another");
+    await retry(async () => expect(await status()).not.to.include("red are not shared"));
+    const vips = [1, 2, 3, 4, 5, 6, 7].map((host) => `192.0.2.${host}:80`);
+    lab.setTask(1, "mixed", { addresses: [address("db")], ports: [{ container: 80, vips }] });
+    await retry(async () => expect(await status()).to.include("and 2 more problems with labels"));
+    lab.setTask(1, "mixed");
+  });
+
   it("stays isolated through a flush, and restores the bindings", async function () {
     if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
     await lab.signal(1, "SIGSTOP");
