@@ -56,7 +56,7 @@ export class RuleChains {
   }
 
   #compileRules(rules: readonly Rule[], direction: Direction): TableRule[] {
-    // A rule with port numbers costs other connections no lookup, so it comes first. The order does not affect verdicts.
+    // A rule with port numbers comes first, because it costs other connections no lookup. Order affects no verdict.
     const rank = ({ ports }: Rule) => (ports?.every(({ kind }) => kind !== "name") ? 0 : 1);
     return rules
       .toSorted((a, b) => rank(a) - rank(b))
