@@ -40,7 +40,12 @@ export function discardPreviousBootTasks(
     .filter((fact) => fact.kind === "task")
     .filter(({ body }) => body.observer === "node" || body.agent.addresses.some((each) => addresses.includes(each)));
   const names = new Set(
-    [...ended, ...decodeFacts(ownLog, "endpoint"), ...decodeFacts(ownLog, "attachment")].map(factName),
+    [
+      ...ended,
+      ...decodeFacts(ownLog, "endpoint"),
+      ...decodeFacts(ownLog, "attachment"),
+      ...decodeFacts(ownLog, "host-ports"),
+    ].map(factName),
   );
   const entries = ownLog.entries.filter(({ key }) => !names.has(key));
   const lastSeenAt = state.savedAt * 1000;

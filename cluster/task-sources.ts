@@ -156,7 +156,7 @@ export class TaskSources {
     member.publisher.tasks.dropRetired();
     member.publisher.flush();
     const mayKeepAttachments = now - this.#startedAt < ATTACHMENT_GRACE_MS;
-    member.withdrawStale(mayKeepAttachments ? ["task", "endpoint"] : ["task", "endpoint", "attachment"]);
+    member.withdrawStale(mayKeepAttachments ? ["task", "endpoint"] : ["task", "endpoint", "attachment", "host-ports"]);
   }
 
   /** A stopped Docker engine must not preserve the names of other runtimes' containers. */

@@ -27,6 +27,8 @@ export const LIMIT = {
   ports: 512,
   /** Host ports allocated to one task. */
   agentPorts: 1024,
+  /** Ranges of host ports that lead to one address. This many fit in one fact. */
+  hostPortRanges: 400,
   /** VIP labels of one port. */
   vips: 64,
   /**

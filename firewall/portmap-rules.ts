@@ -171,6 +171,25 @@ function buildMappingElements({ address, hairpin, only, excludes }: Target, mapp
   ];
 }
 
+/** A port mapping as it is stored in a table. The addresses are canonical. */
+export interface ForwardedPort {
+  readonly protocol: PortMapping["protocol"];
+  readonly host: number;
+  /** Undefined for a wildcard binding. */
+  readonly hostIp: string | undefined;
+  readonly address: string;
+  readonly container: number;
+}
+
+/** Returns undefined unless the element translates a host port. */
+export function readForwardedPort({ set, key, data }: FirewallElement): ForwardedPort | undefined {
+  if (set !== "ports" && set !== "bound") return undefined;
+  const [port, protocol, hostIp] = key.toReversed();
+  const [address, containerPort] = data;
+  if (address === undefined || (protocol !== "tcp" && protocol !== "udp" && protocol !== "sctp")) return undefined;
+  return { protocol, host: Number(port), hostIp, address, container: Number(containerPort) };
+}
+
 /** As with sockets, a wildcard binding conflicts with a specific binding of the same port. */
 function conflictingBinding(mapping: PortMapping): FirewallEntry["conflicts"][number] {
   return { set: boundAddress(mapping) === undefined ? "bound" : "ports", suffix: portKey(mapping) };

@@ -54,6 +54,12 @@ export class FirewallRecords {
     }
   }
 
+  /** Returns a value that changes with the record, or undefined if the record is missing. */
+  stamp(table: FirewallTable, owner: string): string | undefined {
+    const stat = this.#files.stat(this.#path(table, owner));
+    return stat && `${stat.inode} ${stat.size} ${stat.modifiedNs}`;
+  }
+
   write(table: FirewallTable, owner: string, { chains, elements, linkIndex }: FirewallRecord): void {
     this.#files.makeDirectory(RECORD_DIRECTORY, 0o700);
     this.#files.write(this.#path(table, owner), JSON.stringify({ chains, elements, linkIndex }));

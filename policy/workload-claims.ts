@@ -1,4 +1,4 @@
-import type { AttachmentFact, EndpointFact, TaskFact } from "../facts/fact.ts";
+import type { AttachmentFact, EndpointFact, HostPortRange, TaskFact } from "../facts/fact.ts";
 import { PODMAN_FRAMEWORK } from "../facts/sources/podman-files.ts";
 import { discoveryName, type Task, type TaskAddress, type TaskPort } from "../facts/task.ts";
 import { compareText } from "../lib/compare-text.ts";
@@ -42,6 +42,8 @@ export interface ClaimContext {
   overlayOf(address: string): string | undefined;
   /** Returns the ID of the node that has an underlay address. */
   nodeAt(address: string): string | undefined;
+  /** Returns the host ports that a node forwards to a container address. */
+  hostPortsAt(node: string, address: string): readonly HostPortRange[] | undefined;
 }
 
 const NONE: readonly never[] = [];
@@ -55,6 +57,11 @@ export function containerKey(fact: WorkloadFact): string {
   if (fact.kind !== "task" || !fact.body.framework.id.startsWith("docker.") || !DOCKER_ID.test(fact.body.id))
     return fact.key;
   return `${fact.owner}~${fact.body.id.slice(0, SHORT_ID_LENGTH)}`;
+}
+
+/** Returns the key from which {@link buildClaims} built the ID of a workload. */
+export function containerKeyOf({ id, network = "" }: IndexedWorkload): string {
+  return id.slice(0, -`@${network}`.length);
 }
 
 /** Returns one claim for each network in which a task or container has an address. */
@@ -166,6 +173,32 @@ export function mergePod(first: IndexedWorkload, claims: readonly Claim[]): Inde
     ports: [...new Map(tasks.flatMap(({ ports }) => ports).map((port) => [JSON.stringify(port), port])).values()],
     omittedLabels: Math.max(...tasks.map(({ omittedLabels }) => omittedLabels)),
   };
+}
+
+/** Adds the host ports that the workload's node forwards to it. A declared port keeps its name. */
+export function addHostPorts(workload: IndexedWorkload, { hostPortsAt }: ClaimContext): IndexedWorkload {
+  const ranges = workload.addresses.flatMap((address) => hostPortsAt(workload.node, address) ?? NONE);
+  if (ranges.length === 0) return workload;
+  const declared = new Map(workload.ports.map((port) => [`${port.protocol} ${port.container}`, port]));
+  const known = new Set(workload.ports.map(({ protocol, host }) => `${protocol} ${host}`));
+  const replaced = new Set<WorkloadPort>();
+  const added: WorkloadPort[] = [];
+  for (const { protocol, host, container } of ranges.flatMap(expandRange)) {
+    if (known.has(`${protocol} ${host}`)) continue;
+    known.add(`${protocol} ${host}`);
+    const own = declared.get(`${protocol} ${container}`);
+    if (own !== undefined && own.host === undefined) replaced.add(own);
+    added.push({ ...own, protocol, host, container });
+  }
+  return { ...workload, ports: [...workload.ports.filter((port) => !replaced.has(port)), ...added] };
+}
+
+function expandRange({ protocol, host, container, count }: HostPortRange): Omit<HostPortRange, "count">[] {
+  return Array.from({ length: count }, (_, offset) => ({
+    protocol,
+    host: host + offset,
+    container: container + offset,
+  }));
 }
 
 function compareIds(a: Claim, b: Claim): number {

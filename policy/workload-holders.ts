@@ -1,5 +1,6 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import {
+  addHostPorts,
   type Claim,
   type ClaimContext,
   chooseHolder,
@@ -87,7 +88,7 @@ export class AddressHolders {
     const { workload, pod } = claim;
     const held = addresses.length === workload.addresses.length ? workload : { ...workload, addresses };
     const siblings = pod === undefined ? [] : listPodClaims(pod, this.#claimsByAddress.at(addresses[0]));
-    return siblings.length > 1 ? mergePod(held, siblings) : held;
+    return addHostPorts(siblings.length > 1 ? mergePod(held, siblings) : held, this.#context);
   }
 
   #commit(changes: readonly WorkloadChange[]): WorkloadDelta["addresses"] {

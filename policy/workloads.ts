@@ -1,4 +1,5 @@
 import type { Changes } from "../facts/delta.ts";
+import type { HostPortRange, HostPortsFact } from "../facts/fact.ts";
 import type { FactView, ViewDelta } from "../facts/view.ts";
 import { contains, type Prefix, parseIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
@@ -7,6 +8,7 @@ import {
   type Claim,
   type ClaimContext,
   containerKey,
+  containerKeyOf,
   describeFact,
   type IndexedWorkload,
   type WorkloadFact,
@@ -51,6 +53,8 @@ export class WorkloadIndex extends AddressHolders {
   readonly #options: WorkloadIndexOptions;
   readonly #context: ClaimContext;
   readonly #entries = new Map<string, Entry>();
+  /** By node and container address. */
+  readonly #hostPorts = new Map<string, readonly HostPortRange[]>();
   readonly #dirty = new Set<string>();
   readonly #readers = new Set<(delta: WorkloadDelta) => void>();
   readonly #loading = Promise.withResolvers<void>();
@@ -64,8 +68,9 @@ export class WorkloadIndex extends AddressHolders {
   constructor(options: WorkloadIndexOptions) {
     const context: ClaimContext = {
       self: options.self,
-      overlayOf: (address) => this.#overlayOf(address),
+      overlayOf: (address) => this.overlayOf(address),
       nodeAt: (address) => this.#nodeByAddress.get(address),
+      hostPortsAt: (node, address) => this.#hostPorts.get(`${node} ${address}`),
     };
     super(context);
     this.#context = context;
@@ -74,6 +79,7 @@ export class WorkloadIndex extends AddressHolders {
     const snapshot = options.view.snapshot();
     this.#readNodes();
     for (const [table, isLost] of TABLES) for (const fact of snapshot[table].values()) this.#putFact(fact, isLost);
+    for (const fact of snapshot.hostPorts.values()) this.#setHostPorts(fact, fact.body.ranges);
     this.#unsubscribe = options.view.subscribe((delta) => this.#applyDelta(delta));
     this.#settle();
   }
@@ -124,7 +130,7 @@ export class WorkloadIndex extends AddressHolders {
     this.#loading.resolve();
   }
 
-  #overlayOf(address: string): string | undefined {
+  overlayOf(address: string): string | undefined {
     const ip = parseIp(address);
     return this.#overlays.find(({ prefix }) => contains(prefix, ip))?.name;
   }
@@ -141,12 +147,26 @@ export class WorkloadIndex extends AddressHolders {
       for (const { value } of added) this.#putFact(value, isLost);
       for (const { after } of changed) this.#putFact(after, isLost);
     }
+    this.#applyHostPorts(delta.hostPorts);
     const { added, removed, changed } = delta.nodes;
     const hasMoved = changed.some(
       ({ before, after }) => `${before.fact.body.addresses}` !== `${after.fact.body.addresses}`,
     );
     if (hasMoved || added.length + removed.length > 0) this.#readNodes();
     this.#settle();
+  }
+
+  #applyHostPorts({ added, changed, removed }: Changes<HostPortsFact>): void {
+    for (const { value } of removed) this.#setHostPorts(value, undefined);
+    for (const { value } of added) this.#setHostPorts(value, value.body.ranges);
+    for (const { after } of changed) this.#setHostPorts(after, after.body.ranges);
+  }
+
+  #setHostPorts({ owner, body: { address } }: HostPortsFact, ranges: readonly HostPortRange[] | undefined): void {
+    if (ranges === undefined) this.#hostPorts.delete(`${owner} ${address}`);
+    else this.#hostPorts.set(`${owner} ${address}`, ranges);
+    const holder = this.at(address);
+    if (holder !== undefined) this.#dirty.add(containerKeyOf(holder));
   }
 
   /** A Mesos master reports a task's host only by address. */

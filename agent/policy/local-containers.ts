@@ -3,6 +3,7 @@ import { leaseNetwork } from "../../cnm-driver/lease.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { type MesosContainer, readMesosContainers } from "../../facts/sources/mesos-containers.ts";
 import { callMesos, readBody, readHttpError } from "../../facts/sources/mesos-http.ts";
+import { RECORD_DIRECTORY } from "../../firewall/records.ts";
 import { NetworkDirectory } from "../../ipam/directory.ts";
 import { contains, formatIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -28,7 +29,9 @@ export class LocalContainers {
   list(overlays: readonly OverlayPrefix[]): LocalContainer[] {
     const dataDir = this.#context.config.data_dir;
     const names = [...new Set(overlays.map(({ name }) => name))];
-    this.#watch([dataDir, ...names.flatMap((name) => [`${dataDir}/${name}`, `${dataDir}/${leaseNetwork(name, 4)}`])]);
+    const directories = names.flatMap((name) => [`${dataDir}/${name}`, `${dataDir}/${leaseNetwork(name, 4)}`]);
+    // A container gets its host ports after its lease.
+    this.#watch([dataDir, ...directories, RECORD_DIRECTORY]);
     const leases = names
       .flatMap((name) => new NetworkDirectory(this.#context.files, `${dataDir}/${name}`).scan().held)
       .filter(({ ip }) => overlays.some(({ prefix }) => contains(prefix, ip)));

@@ -1,4 +1,5 @@
 import type { ClusterSource } from "../../cluster/source.ts";
+import { FirewallRecords } from "../../firewall/records.ts";
 import type { ViewReadiness } from "../../l4lb/view-readiness.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
@@ -6,6 +7,7 @@ import { type OverlayPrefix, WorkloadIndex } from "../../policy/workloads.ts";
 import type { FeatureContext } from "../feature.ts";
 import { createViewReadiness } from "../view-readiness.ts";
 import { Attachments } from "./attachments.ts";
+import { HostPortPublisher } from "./host-ports.ts";
 import { createMesosContainerQuery, LocalContainers } from "./local-containers.ts";
 
 export interface WorkloadLease {
@@ -25,7 +27,9 @@ export class SharedWorkloads {
   /** The users of the index. Policies also need the attachments. */
   readonly #users = new Set<{ readonly isPolicy: boolean }>();
   #index: WorkloadIndex | undefined;
-  #attachments: { readonly publisher: Attachments; readonly containers: LocalContainers } | undefined;
+  #attachments:
+    | { readonly publisher: Attachments; readonly containers: LocalContainers; readonly hostPorts: HostPortPublisher }
+    | undefined;
   #cancelPoll: Cancel | undefined;
 
   constructor(context: FeatureContext, source: ClusterSource) {
@@ -93,8 +97,16 @@ export class SharedWorkloads {
     if (!this.#source.hasReadTasks || !this.#readiness.isComplete() || !index.isCurrent) return;
     this.#stopAttachments(false);
     const containers = new LocalContainers(context, () => publisher.request());
+    const { facts } = this.#source;
+    const hostPorts = new HostPortPublisher({
+      facts,
+      records: new FirewallRecords(context.kernel, context.files),
+      listNodeAddresses: () => facts.view.snapshot().nodes.get(facts.id)?.fact.body.addresses ?? [],
+      isOverlayAddress: (address) => index.overlayOf(address) !== undefined,
+      log: context.log,
+    });
     const publisher: Attachments = new Attachments({
-      facts: this.#source.facts,
+      facts,
       index,
       listContainers: () => containers.list(this.#listOverlays()),
       listMesosContainers: createMesosContainerQuery(context),
@@ -102,15 +114,19 @@ export class SharedWorkloads {
       clock: context.clock,
       random: context.random,
       log: context.log,
-      onPass: () => index.markViewComplete(),
+      onPass: () => {
+        hostPorts.update();
+        index.markViewComplete();
+      },
     });
-    this.#attachments = { publisher, containers };
+    this.#attachments = { publisher, containers, hostPorts };
   }
 
   #stopAttachments(withdraws: boolean): void {
     this.#cancelPoll?.();
     this.#cancelPoll = undefined;
     this.#attachments?.publisher.stop(withdraws);
+    this.#attachments?.hostPorts.stop(withdraws);
     this.#attachments?.containers.stop();
     this.#attachments = undefined;
   }

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { DenialsBody } from "../../api/policy-audit.ts";
+import type { HostPortsFact } from "../../facts/fact.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { sweepLabs } from "../support/lab.ts";
@@ -58,10 +59,12 @@ if (IS_FULL)
         );
       }
 
-      async function connects(client: string): Promise<boolean> {
-        const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | busybox nc -w ${PROBE_SECONDS} ${server} 80 || true`;
-        return (await docker(1, "exec", client, "sh", "-c", script)).includes("db");
+      function fetchFrom(client: string, address: string, port: number): Promise<string> {
+        const script = `printf 'GET / HTTP/1.0\\r\\n\\r\\n' | busybox nc -w ${PROBE_SECONDS} ${address} ${port} || true`;
+        return docker(1, "exec", client, "sh", "-c", script);
       }
+
+      const connects = async (client: string) => (await fetchFrom(client, server, 80)).includes("db");
 
       async function apply(policy: object): Promise<void> {
         writeFileSync(
@@ -96,6 +99,38 @@ if (IS_FULL)
         await run(1, "shop-web-2", COMPOSE);
         await retry(async () => expect(await connects("shop-web-2")).to.equal(true));
         expect(await connects("bare")).to.equal(false);
+      });
+
+      it("include the ports that the driver publishes", async () => {
+        const start = (name: string, ...options: string[]) =>
+          docker(2, "run", "--detach", "--name", name, "--network=dcos", ...options, IMAGE, ...nameServer(name));
+        const restrict = (rule: object) => apply({ tasks: { name: "bare" }, egress: [rule] });
+        await start("fixed", "--label=dcos.task=fixed", "--publish=8090:80");
+        await restrict({ to: [{ name: ["fixed", "range", "chosen"] }], ports: ["tcp/80"] });
+        await start("range", "--publish=8100-8102:79-81");
+        await start("chosen", "--publish=80");
+        const { address } = await lab.node(2);
+        const chosen = await retry(async () => {
+          const { facts }: { facts: HostPortsFact[] } = JSON.parse(
+            await lab.command(1, "facts", "--kind", "host-ports", "--json"),
+          );
+          const ranges = facts.flatMap(({ body }) => body.ranges);
+          return ranges.find(({ host }) => host !== 8090 && host !== 8100)?.host ?? expect.fail("no chosen port");
+        });
+        const ports = Object.entries({ fixed: 8090, range: 8101, chosen });
+        const request = (port: number) => fetchFrom("bare", address, port);
+        const check = async (port: number) =>
+          (await lab.tryCommand(1, "policy", "check", "bare", "n2", `${port}`)).stdout;
+        for (const [name, port] of ports) {
+          await retry(async () => expect(await request(port)).to.contain(name));
+          expect(await check(port)).to.match(new RegExp(`^allowed .*-> ${name}.* tcp/80\\n`));
+        }
+        await restrict({ to: ["nodes"] });
+        for (const [name, port] of ports) expect(await request(port)).not.to.contain(name);
+        expect(await check(8090)).to.match(/^refused /);
+        const { denials }: DenialsBody = JSON.parse(await lab.command(1, "policy", "denied", "--json"));
+        const servers = denials.map(({ server, port }) => `${"name" in server ? server.name : ""} ${port}`);
+        expect(servers).to.include.members(["fixed 80", "range 80", "chosen 80"]);
       });
     },
   );
