@@ -8,6 +8,7 @@ import { NO_POLICIES, type Policy, type PolicySet } from "../policy/model.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import { policyKind, type StoredPolicies } from "./definition/kinds/policy.ts";
 import { hashText, MAX_RECORD_BYTES } from "./definition/record.ts";
+import type { DefinitionReader } from "./definition/record-set.ts";
 
 // Records replicate one by one, so one record per policy would expose half of a change: for example, a default deny
 // without the policies that allow the traffic. One record for all policies would lose one of two concurrent changes.
@@ -148,6 +149,16 @@ export class PolicyStore {
     if (revision === this.#set.revision) return;
     this.#set = { revision, policies: [...parsed.values()].flatMap(({ policy }) => policy ?? []) };
   }
+}
+
+/** Returns the names of the policies in `saved` that `current` has changed or removed. */
+export function listSupersededPolicies(saved: DefinitionReader, current: DefinitionReader): string[] {
+  const read = (definition: DefinitionReader) =>
+    mergeEntries([...definition.list(policyKind)].flatMap(([key, value]) => decodeRecord(key, value).entries));
+  const latest = read(current);
+  return [...read(saved).values()].flatMap(({ name, document }) =>
+    document === latest.get(name)?.document || document === undefined ? [] : name,
+  );
 }
 
 /** If a record becomes unreadable, its previous entries stay in effect, because losing them would open tasks. */

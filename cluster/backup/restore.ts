@@ -8,13 +8,17 @@ import { buildRegistry, createDraft, type Draft, type NodeRecord } from "../../o
 import { serializeRecord } from "../../overlay/leader/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { overlayKind, VTEP_KEY, vtepKind } from "../definition/kinds/overlay.ts";
+import { policyKind } from "../definition/kinds/policy.ts";
 import { settingKind } from "../definition/kinds/setting.ts";
 import { anonymousRecord, type DefinitionRecord, encodeRecord } from "../definition/record.ts";
 import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
 import { resolveNetwork, toSpecs } from "../desired-network.ts";
+import { listSupersededPolicies } from "../policy-store.ts";
 import { belongsInBackup, currentAllocations } from "./create.ts";
 import { omitWeakerEncryption } from "./encryption.ts";
 import type { ClusterBackup } from "./format.ts";
+
+const SUPERSEDED = "the cluster has a later change";
 
 export interface RestoreSummary {
   /** Number of nodes in the backup whose allocations are in effect after the restore. */
@@ -54,8 +58,12 @@ export function planRestore(backup: ClusterBackup, definition: DefinitionReader,
     const stored = merged.find(record.kind, record.key)?.record;
     if (stored !== undefined && Bun.deepEquals(stored.value, record.value)) continue;
     if (merged.add(encodeRecord(record))) records.push(record);
-    else skipped.push({ object: `${record.kind} ${record.key}`, reason: "the cluster has a later change" });
+    else if (record.kind !== policyKind.name)
+      skipped.push({ object: `${record.kind} ${record.key}`, reason: SUPERSEDED });
   }
+  // A policy record holds all policies as one node last wrote them, and another node's record can override them.
+  const policies = listSupersededPolicies(RecordSet.from(kept), merged);
+  skipped.push(...policies.map((name) => ({ object: `policy ${name}`, reason: SUPERSEDED })));
   const restoredRecords = records.length;
   const draft = current
     ? applyOverlays(current, definition, merged)

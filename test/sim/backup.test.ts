@@ -6,8 +6,10 @@ import { contactKind } from "../../cluster/definition/kinds/contact.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { heldAllocations } from "../../cluster/masters/records.ts";
+import { PolicyStore } from "../../cluster/policy-store.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { serializeBackup } from "../../overlay/leader/backup.ts";
+import { parsePolicy } from "../../policy/document.ts";
 import { SEED } from "../support/seed.ts";
 import { type Agent, SECRET_FILE, startAgent } from "./operations/agent.ts";
 import { Network } from "./operations/network.ts";
@@ -78,6 +80,22 @@ describe("restoring a backup into a running cluster", () => {
     expect(skipped.map(({ object }) => object)).to.deep.equal(["setting overlay_mtu"]);
     expect(rebuilt.definition.get(settingKind, "overlay_mtu")).to.deep.equal({ value: 1280 });
   });
+
+  for (const writer of ["n1", "n2"]) {
+    it(`names the policies that ${writer} has changed or removed since the backup`, () => {
+      const policy = (name: string, mode = "enforce") => parsePolicy({ name, mode, tasks: { name }, ingress: [] });
+      const put = ["changed", "kept", "removed"].map((name) => policy(name));
+      new PolicyStore(original.definition, () => 1000).write({ put, remove: [] });
+      const backup = createBackup(original.definition, original.member.view.snapshot()) ?? expect.fail("no backup");
+      const agent = scenario.agent(writer);
+      agent.definition.merge(original.definition.records());
+      const store = new PolicyStore(agent.definition, () => 2000);
+      store.write({ put: [policy("changed", "audit"), policy("new")], remove: ["removed"] });
+      const { skipped } = restore(agent, formatClusterBackup(backup));
+      expect(skipped.map(({ object }) => object)).to.deep.equal(["policy changed", "policy removed"]);
+      expect(store.names()).to.deep.equal(["changed", "kept", "new"]);
+    });
+  }
 
   it("keeps and lists the changes made after the backup", async () => {
     await original.pools.write("web", "new");
