@@ -127,7 +127,7 @@ if (IS_FULL)
         }
         await restrict({ to: ["nodes"] });
         for (const [name, port] of ports) expect(await request(port)).not.to.contain(name);
-        expect(await check(8090)).to.match(/^refused /);
+        expect(await check(8090)).to.match(/^REFUSED /);
         const { denials }: DenialsBody = JSON.parse(await lab.command(1, "policy", "denied", "--json"));
         const servers = denials.map(({ server, port }) => `${"name" in server ? server.name : ""} ${port}`);
         expect(servers).to.include.members(["fixed 80", "range 80", "chosen 80"]);

@@ -23,6 +23,13 @@ function receive(key: string, text: string) {
 }
 
 describe("the envelope of a newer fact kind", () => {
+  it("carries the host ports of an IPv6 address", () => {
+    const body = { address: "fd01:b::6", ranges: [{ protocol: "tcp", host: 8090, container: 80, count: 1 }] } as const;
+    const fact = { ...FACT, kind: "host-ports", key: "n1~fd01-b--6", body } as const;
+    expect(decodeFact(encodeFact(fact))).to.deep.equal(fact);
+    expect(receive(factName(fact), new TextDecoder().decode(encodeFact(fact)))).to.deep.include({ errors: [] });
+  });
+
   it("decodes to the original fact", () => {
     expect(decodeFact(encodeFact(FACT))).to.deep.equal(FACT);
     expect(factName(FACT)).to.equal("task/dcos-net%2Fendpoint/n1~db_1");

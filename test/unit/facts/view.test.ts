@@ -366,7 +366,7 @@ describe("FactView with random updates", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(factChange, verdict), { maxLength: 40 }), (changes) => {
         const view = viewOf(...changes, ...OWNERS.map((name) => judge(name, "forgotten")));
-        expect(contentOf(view.snapshot())).to.deep.equal(Array(12).fill([]));
+        expect(contentOf(view.snapshot())).to.deep.equal(Array(13).fill([]));
         view.apply([put(FROM_MASTER), put(assignmentFact("master-1", "node-a", 1))]);
         expect([view.snapshot().tasks.size, view.snapshot().assignments.size]).to.deep.equal([1, 1]);
       }),
