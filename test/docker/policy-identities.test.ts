@@ -111,9 +111,7 @@ if (IS_FULL)
         await start("chosen", "--publish=80");
         const { address } = await lab.node(2);
         const chosen = await retry(async () => {
-          const { facts }: { facts: HostPortsFact[] } = JSON.parse(
-            await lab.command(1, "facts", "--kind", "host-ports", "--json"),
-          );
+          const facts: HostPortsFact[] = JSON.parse(await lab.command(1, "facts", "--kind", "host-ports", "--json"));
           const ranges = facts.flatMap(({ body }) => body.ranges);
           return ranges.find(({ host }) => host !== 8090 && host !== 8100)?.host ?? expect.fail("no chosen port");
         });
