@@ -27,6 +27,7 @@ import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
+import { bootBarrierFeature } from "./wireguard/boot-barrier.ts";
 import { wireguardFeature } from "./wireguard/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
@@ -34,10 +35,12 @@ export const FEATURES: readonly Feature[] = [
   // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
   clusterFeature,
+  // Host processes can send plaintext until these two features have started.
+  encryptionFeature,
+  bootBarrierFeature,
   settingsFeature,
   networkFeature,
   definitionFeature,
-  encryptionFeature,
   dcosClusterFeature,
   containerFirewallFeature,
   hostFirewallFeature,

@@ -38,8 +38,7 @@ export class PlaintextBarrier {
     let uplinks: Link[] = [];
     this.#attempt("use Linux 4.5 or later with sch_ingress and cls_bpf, and leave tc filter priority 42 free", () => {
       uplinks = findUplinks(this.#kernel, self);
-      const changed = uplinks.filter((link) => setRangeFilter(this.#kernel, link, listPrivateRanges(cluster, self)));
-      if (changed.length > 0) this.#log.info("traffic filter set", { links: changed.map(({ name }) => name) });
+      filterUplinks(this.#kernel, this.#log, cluster, self, uplinks);
     });
     this.#attempt("install libnftables and load nf_tables; no container can start until then", () => {
       const commands = buildBarrierTable(
@@ -71,6 +70,18 @@ export class PlaintextBarrier {
       this.problem = { cause: `the filter for unencrypted packets is not in sync: ${messageOf(error)}`, remedy };
     }
   }
+}
+
+/** Makes the uplinks drop every packet from or to an overlay address or a tunnel address. */
+export function filterUplinks(
+  kernel: Kernel,
+  log: Log,
+  cluster: Cluster,
+  self: ClusterNode,
+  uplinks: readonly Link[] = findUplinks(kernel, self),
+): void {
+  const changed = uplinks.filter((link) => setRangeFilter(kernel, link, listPrivateRanges(cluster, self)));
+  if (changed.length > 0) log.info("traffic filter set", { links: changed.map(({ name }) => name) });
 }
 
 /** Lists the table and the traffic filters, including the filters of former uplinks. */

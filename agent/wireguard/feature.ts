@@ -8,6 +8,7 @@ import { encryptionFeature } from "../encryption/feature.ts";
 import type { Feature, RunningFeature } from "../feature.ts";
 import { guardFeature } from "../guard/feature.ts";
 import { hostFirewallFeature } from "../host-firewall/feature.ts";
+import { bootBarrierFeature } from "./boot-barrier.ts";
 import { markerPath } from "./marker.ts";
 import type { EncryptedTunnel } from "./tunnel.ts";
 
@@ -32,6 +33,7 @@ export const wireguardFeature: Feature<RunningWireguard> = {
         ...context,
         source: context.get(clusterFeature).source,
         input: () => control.input(),
+        hasBootBarrier: () => context.get(bootBarrierFeature).isRaised(),
         requestGuard: (request) => context.get(guardFeature).request("wireguard", request),
         whenFirewallOpen: async () => context.find(hostFirewallFeature)?.whenOpen(),
         onRemoved: () => {

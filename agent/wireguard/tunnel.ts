@@ -41,6 +41,8 @@ export interface TunnelOptions
   extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "random" | "notifyStateChanged"> {
   readonly source: Pick<ClusterSource, "current" | "self">;
   readonly input: () => EncryptionInput | undefined;
+  /** Returns true if plaintext is blocked although the overlay has not completed a pass yet. */
+  readonly hasBootBarrier: () => boolean;
   readonly requestGuard: (request: GuardRequest | undefined) => void;
   /** Resolves when the host firewall allows the traffic of the last overlay pass. */
   readonly whenFirewallOpen: () => Promise<void>;
@@ -86,6 +88,7 @@ export class EncryptedTunnel {
     this.#paths = new PeerPaths(this.#mode);
     this.#linkIndex = kernel.link(WIREGUARD_DEVICE)?.index;
     this.#routing = this.#buildRouting();
+    this.#report = this.#buildReport();
     this.#loop = startLoop({
       run: () => this.#reconcile(),
       clock,
@@ -300,12 +303,13 @@ export class EncryptedTunnel {
   #buildReport(): EncryptionReport | undefined {
     const applied = this.#applied;
     const problem = this.#deviceProblem ?? this.#barrier.problem;
-    if (applied === undefined && problem === undefined) return undefined;
+    const mode = applied?.mode ?? (this.#options.hasBootBarrier() ? "required" : undefined);
+    if (mode === undefined && problem === undefined) return undefined;
     const { keys } = this.#indexPeers(this.#configuration?.peers ?? NO_PEERS);
     const describePeer = (node: string): PeerReport => {
       const [path, key] = [this.#paths.states.get(node), keys.get(node)];
       return {
-        route: findRoute(applied, node, key !== undefined),
+        route: applied === undefined && mode === "required" ? "none" : findRoute(applied, node, key !== undefined),
         isAnswering: path?.isAnswering === true,
         returnRoute: path?.returnRoute,
         lastHandshake: key === undefined ? undefined : this.#configuration?.handshakes.get(key),
@@ -313,7 +317,7 @@ export class EncryptedTunnel {
     };
     const others = (this.#known?.cluster.nodes ?? []).filter(({ name }) => name !== this.#options.source.self.id);
     return {
-      mode: applied?.mode ?? "off",
+      mode: mode ?? "off",
       implementation: this.#implementation,
       problem,
       peers: new Map(others.map(({ name }) => [name, describePeer(name)])),
