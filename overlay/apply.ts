@@ -57,6 +57,8 @@ export interface OverlayReport {
   readonly desired: DesiredState;
   /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
+  /** The links before the pass. */
+  readonly links: HostNetworkState["links"];
   /** Paths of the CNI configuration files that were written or removed. */
   readonly filesWritten: readonly string[];
   readonly filesRemoved: readonly string[];
@@ -180,6 +182,7 @@ class Reconciler implements OverlayReconciler {
     return {
       desired,
       plan,
+      links: hostNetwork.links,
       filesWritten,
       filesRemoved: [...(files?.remove ?? []), ...(files?.superseded ?? [])],
       conflicts,

@@ -1,5 +1,6 @@
 import type { Link, Operation } from "../kernel/kernel.ts";
 import type { LocalNetwork } from "./cni-config.ts";
+import { isOverlayBridge } from "./guard/bridges.ts";
 
 /**
  * Reattaches containers to their overlay bridge, for example after the bridge was deleted and recreated. Finds
@@ -26,4 +27,20 @@ function planAttachment(dev: string, bridge: string): Operation[] {
     { do: "link.set", dev, set: { master: bridge } },
     { do: "port.set", dev, set: { hairpin: true } },
   ];
+}
+
+export interface NarrowPort {
+  readonly port: Link;
+  /** The MTU of the port's bridge. */
+  readonly mtu: number;
+}
+
+/** Returns the containers' veths whose MTU is below the MTU of their managed bridge. */
+export function findNarrowPorts(links: readonly Link[]): NarrowPort[] {
+  const bridges = links.filter((link) => link.kind === "bridge" && isOverlayBridge(link));
+  const mtus = new Map<number | undefined, number>(bridges.map(({ index, mtu }) => [index, mtu]));
+  return links.flatMap((port) => {
+    const mtu = mtus.get(port.master) ?? 0;
+    return port.kind === "veth" && port.mtu < mtu ? { port, mtu } : [];
+  });
 }

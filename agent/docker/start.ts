@@ -17,6 +17,7 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
+import { ContainerMtus } from "../overlay/container-mtu.ts";
 import { createEngineRootFinder } from "./engine-root.ts";
 import { listHostListeners } from "./host-listeners.ts";
 import { buildDockerOverlays } from "./overlays.ts";
@@ -121,6 +122,7 @@ class Service implements DockerService {
     this.#forgetNeighbors = (overlay, addresses) =>
       forgetNeighbors({ kernel, log, store: driver.store }, overlay, addresses);
     const repairer = new Repairer({ kernel, files, log, driver });
+    const containerMtus = new ContainerMtus(kernel, log);
     const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
     this.#reconciler = reconciler;
     const isInstalled = createDockerDetector(config.docker_socket);
@@ -132,6 +134,7 @@ class Service implements DockerService {
         // The overlays may change during a write, so each call uses the current list.
         for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
         repairer.pass(driver.overlays.current() ?? overlays);
+        if (driver.store.endpoints().length > 0) containerMtus.raise(kernel.links());
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {

@@ -17,6 +17,7 @@ import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { ServiceSets } from "../../overlay/service-sets.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import type { RunningWireguard } from "../wireguard/feature.ts";
+import { ContainerMtus } from "./container-mtu.ts";
 import { followContainerServices } from "./container-services.ts";
 
 /**
@@ -76,6 +77,7 @@ export class RunningOverlay implements RunningFeature {
   readonly #dependencies: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
   readonly #reconciler: OverlayReconciler;
+  readonly #containerMtus: ContainerMtus;
   /**
    * The reconciliation loop. It starts only once the cluster is known, because an earlier, empty pass would delay the
    * first real pass by {@link MIN_GAP_MS}.
@@ -100,6 +102,7 @@ export class RunningOverlay implements RunningFeature {
   constructor(dependencies: OverlayOptions) {
     const { config, kernel, files, clock } = dependencies;
     this.#dependencies = dependencies;
+    this.#containerMtus = new ContainerMtus(kernel, dependencies.log);
     const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir };
     this.#reconciler = createOverlayReconciler({
       kernel,
@@ -229,11 +232,12 @@ export class RunningOverlay implements RunningFeature {
   }
 
   #reconcile(): void {
-    const { source, log } = this.#dependencies;
+    const { source, kernel, log } = this.#dependencies;
     const known = source.current();
     if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
     const { cluster, isComplete } = known;
     const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);
+    this.#containerMtus.raise(report.plan.links.length === 0 ? report.links : kernel.links());
     const objects = describeChanges(report);
     if (objects.length > 0)
       log.info("overlay changed", { count: objects.length, objects: truncateList(objects, MAX_LISTED_OBJECTS) });

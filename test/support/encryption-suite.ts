@@ -186,5 +186,6 @@ export function describeEncryptedTunnel(
     await retry(async () => expect(await listState("n2")).to.equal(plainState));
     await expectPlaintext();
     await lab.expectNoLoss();
+    expect(await lab.in(IS_FULL ? "client2" : "client", "ip link show eth0")).to.include("mtu 1450");
   });
 }
