@@ -3,10 +3,11 @@ import type { KeyRotation } from "../../api/encryption.ts";
 import { ENCRYPTION_MODES, type EncryptionMode } from "../../cluster/definition/kinds/encryption.ts";
 import { type EncryptionStatus, formatPeerState, summarizeEncryption } from "../../diagnosis/encryption.ts";
 import { show, table } from "../../host/output.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { App } from "../app.ts";
 import { integerInRange, UsageError } from "../checked.ts";
-import { changeEncryption } from "../encryption-stages.ts";
+import { changeEncryption, describeExceptions } from "../encryption-stages.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { resolveNodeId } from "./node.ts";
 import { parseDuration } from "./token.ts";
@@ -63,13 +64,10 @@ async function setMode(app: App, mode: EncryptionMode, options: SetOptions): Pro
   const status = await changeEncryption(mode, options.port, {
     request: async (body) => (await queryAgent(app, options, "/v1/encryption", body)) as EncryptionStatus,
     note: (text) => (options.json === true ? undefined : app.out.note(text)),
+    clock: systemClock,
     timeoutMs: options.timeout ?? DEFAULT_TIMEOUT_MS,
   });
-  const absent = status.nodes.flatMap((node) => (node.alive || (node.mode ?? mode) === mode ? [] : node.name));
-  show(app.out, options.json === true, status, () => [
-    ...formatEncryption(status),
-    ...(absent.length === 0 ? [] : [`These nodes keep their previous mode until they return: ${absent.join(", ")}.`]),
-  ]);
+  show(app.out, options.json === true, status, () => [...formatEncryption(status), ...describeExceptions(status)]);
 }
 
 async function rotate(app: App, selector: string | undefined, options: RotateOptions): Promise<void> {
@@ -110,7 +108,11 @@ export function formatEncryption(status: EncryptionStatus): string[] {
     self ? "(this node)" : tunnel === undefined ? "-" : formatPeerState(tunnel.state),
     node.publicKey ?? "-",
   ]);
-  const problems = problem ? [problem] : nodes.flatMap(({ tunnel }) => (tunnel?.cause === undefined ? [] : tunnel));
+  // Plaintext is the intended state in the mode `off`.
+  const tunnels = nodes.flatMap(({ tunnel }) =>
+    mode === "off" && tunnel?.state === "plaintext" ? [] : (tunnel ?? []),
+  );
+  const problems = problem ? [problem] : tunnels.filter(({ cause }) => cause !== undefined);
   return [
     `${summary}; UDP port ${port}`,
     ...table(["NODE", "STATUS", "MODE", "IMPLEMENTATION", "TUNNEL", "PUBLIC KEY"], rows),
