@@ -28,14 +28,19 @@ function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
   };
 }
 
+/** Reports each virtual IP once, although it has a row for each address family and protocol. */
 function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
+  const reported = new Set<string>();
   for (const { vip, service, members, lost } of rows) {
     if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
     const { host, port } = vip;
+    const name = host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port });
+    if (reported.has(name)) continue;
+    reported.add(name);
     const count = (predicate: (member: VipRow["members"][number]) => boolean): number =>
       members.filter(predicate).length;
     yield {
-      vip: host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port }),
+      vip: name,
       tasks: members.length,
       unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
       drained: count(({ drain }) => drain?.cause === "drained"),

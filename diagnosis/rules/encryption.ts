@@ -16,11 +16,13 @@ export const ENCRYPTION_RULES: readonly DiagnosisRule<EncryptionObservations>[] 
   {
     kind: "encryption-unavailable",
     severity: "degraded",
+    suppresses: CONSEQUENCES,
     *find({ encryption }) {
       if (encryption?.problem === undefined) return;
       const { cause, remedy } = encryption.problem;
       const found = { object: "tunnel encryption", cause: `this node cannot encrypt: ${cause}`, remedy };
-      if (encryption.mode !== "required") yield found;
+      // VXLAN still carries the traffic under `preferred`, so the scope keeps the findings about peers visible.
+      if (encryption.mode !== "required") yield { ...found, scope: found.object };
       else yield { ...found, severity: "failing", impact: "local containers cannot reach other nodes" };
     },
   },

@@ -1,7 +1,8 @@
 import { formatAge } from "../../lib/age.ts";
-import type { BlockingRule, MisroutedSubnet, PathObservation, UnreachableNode } from "../observations.ts";
+import type { BlockingRule, MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+import type { EncryptionObservations } from "./encryption.ts";
 import { buildAllowCommand } from "./firewall.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
@@ -11,7 +12,7 @@ const MIN_PROBES = 20;
 const RECENT_PROBE_MS = 15_000;
 
 /** Rules for connectivity to other nodes. */
-export const PATH_RULES: readonly DiagnosisRule[] = [
+export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObservations>[] = [
   {
     kind: "cut-off",
     severity: "failing",
@@ -67,7 +68,9 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
     kind: "tunnel-silent",
     severity: "failing",
     suppresses: ["tunnel-lossy", "tunnel-narrow"],
-    *find({ paths = [], cluster }) {
+    *find({ paths = [], cluster, encryption }) {
+      const port =
+        encryption?.mode === "required" ? "WireGuard port (UDP 64001 by default)" : "VXLAN port (UDP 64000 by default)";
       const explanation = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
       for (const path of paths) {
         if (path.silentMs === undefined || path.dropsPings) continue;
@@ -77,7 +80,7 @@ export const PATH_RULES: readonly DiagnosisRule[] = [
           cause: inboundWorks
             ? `packets from ${path.name} arrive, but probes sent to it get no reply`
             : `${explanation} tunnel traffic is blocked in both directions`,
-          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the VXLAN port (UDP 64000 by default) in the firewalls between the nodes`,
+          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the ${port} in the firewalls between the nodes`,
           impact: `local containers cannot reach containers on ${path.name}`,
           owner: path.node,
           scope: path.node,
