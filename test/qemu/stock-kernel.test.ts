@@ -8,7 +8,7 @@ import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { PROBE_SECONDS, REPLY_SECONDS } from "../support/wait.ts";
+import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const NODE = "192.168.7.11";
 const NEIGHBOR = "192.168.7.12";
@@ -59,6 +59,20 @@ describePeer("Debian's stock kernel", NEEDS, function () {
       CNI_COMMAND=ADD CNI_CONTAINERID=${name} CNI_NETNS=/run/netns/${name} CNI_IFNAME=eth0 CNI_PATH=/opt/cni/bin \
         ${onHost(`/opt/cni/bin/${plugins[0].type}`)} </run/cni.json`);
     return ips[0].address.replace(/\/.*/, "");
+  }
+
+  /** Starts a server on port 8080 that answers with its name. */
+  function serveGreeting(name: string, enter = `ip netns exec ${name}`): Promise<string> {
+    return vm.must(`mkdir /srv/${name}; echo ${name} >/srv/${name}/index.html
+      ${enter} busybox httpd -p 0.0.0.0:8080 -h /srv/${name}`);
+  }
+
+  /** Returns the server's greeting or the client's error. */
+  async function fetchGreeting(client: string, endpoint: string): Promise<string> {
+    const { stdout, stderr } = await vm.run(
+      `ip netns exec ${client} timeout ${REPLY_SECONDS} busybox wget -qO- http://${endpoint}/`,
+    );
+    return (stdout + stderr).trim().replace(/.*: /, "");
   }
 
   before("boot and start the agent", async () => {
@@ -174,11 +188,7 @@ describePeer("Debian's stock kernel", NEEDS, function () {
       const results: Record<string, string> = {};
       for (const client of CLIENTS) {
         for (const server of servers.keys()) {
-          const url = `http://${endpointOf(server)}/`;
-          const { stdout, stderr } = await vm.run(
-            `ip netns exec ${client} timeout ${REPLY_SECONDS} busybox wget -qO- ${url}`,
-          );
-          results[`${client} to ${server}`] = (stdout + stderr).trim().replace(/.*: /, "");
+          results[`${client} to ${server}`] = await fetchGreeting(client, endpointOf(server));
         }
       }
       return results;
@@ -198,11 +208,13 @@ describePeer("Debian's stock kernel", NEEDS, function () {
         servers.set(`${overlay}-local`, await addContainer(`${overlay}-local`, overlay));
         servers.set(`${overlay}-remote`, await addContainer(`${overlay}-remote`, overlay, onNeighbor));
       }
+      // A container on an internal network has no default route. With one, only the node's rules can stop it.
+      await vm.must(`gateway=$(ip -4 -brief address show m-inner | awk '{ print $3 }')
+        ip -n inner-client route add default via \${gateway%/*}`);
       servers.set("host-local", NODE).set("host-remote", NEIGHBOR);
       for (const name of servers.keys()) {
         const enter = name === "host-local" ? "" : `ip netns exec ${name === "host-remote" ? "neighbor" : name}`;
-        await vm.must(`mkdir /srv/${name}; echo ${name} >/srv/${name}/index.html
-          ${enter} busybox httpd -p 0.0.0.0:8080 -h /srv/${name}`);
+        await serveGreeting(name, enter);
       }
       const tasks = [...servers].map(([name, address]) => ({
         name,
@@ -231,5 +243,63 @@ describePeer("Debian's stock kernel", NEEDS, function () {
         });
       });
     }
+  });
+
+  // Before Linux 6.9, the agent cannot own its tables, and restores them after a flush instead.
+  describe("an isolated network", () => {
+    const addresses = new Map<string, string>();
+    const CONNECTIONS = [
+      ["vault-client", "vault-local", "vault-local"],
+      ["vault-client", "vault-remote", "vault-remote"],
+      ["vault-client", "outside", "Connection refused"],
+      ["outside", "vault-local", "Connection refused"],
+      ["outside", "vault-remote", "Connection refused"],
+    ] as const;
+
+    async function expectIsolation(): Promise<void> {
+      for (const [client, server, result] of CONNECTIONS) {
+        expect(await fetchGreeting(client, `${addresses.get(server)}:8080`), `${client} to ${server}`).to.equal(result);
+      }
+    }
+
+    /** Returns true if a container's ping from another address of its subnet arrives at a neighbor. */
+    async function canForge(client: string, server: string): Promise<boolean> {
+      const address = addresses.get(server) ?? "";
+      const forged = address.replace(/\d+$/, (last) => String(Number(last) + 20));
+      const countPings = () =>
+        vm.json<number>(`ip netns exec ${server} nstat -asz IcmpInEchos | awk '/IcmpInEchos/ { print $2 }'`);
+      const before = await countPings();
+      // The genuine ping follows the forged one on the same link.
+      await vm.must(`
+        ip -n ${client} address replace ${forged}/32 dev eth0
+        ip netns exec ${client} busybox ping -c 1 -W ${REPLY_SECONDS} ${address}
+        ip netns exec ${client} busybox ping -c 1 -W ${PROBE_SECONDS} -I ${forged} ${address} || true
+        ip netns exec ${client} busybox ping -c 1 -W ${REPLY_SECONDS} ${address}`);
+      const arrived = (await countPings()) - before;
+      expect(arrived).to.be.oneOf([2, 3]);
+      return arrived === 3;
+    }
+
+    before(async () => {
+      await vm.must("dcos-net network create vault --isolated");
+      for (const name of ["vault-client", "vault-local"]) addresses.set(name, await addContainer(name, "vault"));
+      addresses.set("vault-remote", await addContainer("vault-remote", "vault", onNeighbor));
+      addresses.set("outside", await addContainer("outside"));
+      await addContainer("outside-client");
+      for (const name of addresses.keys()) await serveGreeting(name);
+    });
+
+    it("connects only its own containers", () => retry(expectIsolation));
+
+    it("binds addresses to ports, unlike an open network", async () => {
+      expect(await canForge("outside-client", "outside")).to.equal(true);
+      expect(await canForge("vault-client", "vault-local")).to.equal(false);
+    });
+
+    it("is restored after a ruleset flush on both nodes", async () => {
+      await vm.must("nft flush ruleset; ip netns exec neighbor nft flush ruleset");
+      await retry(expectIsolation);
+      await retry(async () => expect(await canForge("vault-client", "vault-local")).to.equal(false));
+    });
   });
 });
