@@ -1,5 +1,6 @@
 import { beginConnect } from "../kernel/connect.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { lookUpRoutes } from "../kernel/route-lookup.ts";
 import type { Ip } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 
@@ -31,6 +32,9 @@ export async function probe({ kernel, clock }: Prober, ip: Ip, port: number, lim
   try {
     for (;;) {
       const outcome = connecting.outcome();
+      // An overlay's `unreachable` route gives the same error as a missing neighbor, but means that no route exists.
+      if (outcome === "EHOSTUNREACH" && kernel.enter(() => lookUpRoutes([{ to: ip }]))[0] === undefined)
+        return { result: "ENETUNREACH", milliseconds: elapsedMs() };
       if (outcome !== undefined) return { result: outcome, milliseconds: elapsedMs() };
       // Callers compare this value and it appears in JSON output, so it must not be reworded.
       if (elapsedMs() > limitMs) return { result: "no answer", milliseconds: elapsedMs() };
