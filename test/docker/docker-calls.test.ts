@@ -1,7 +1,7 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { type DockerEngine, describeDockers } from "../support/docker-engines.ts";
-import { ENDPOINT, lifecycleCalls, NETWORK, RECORDED, SANDBOX } from "../support/docker-lifecycle.ts";
+import { ENDPOINT, FIRST_NODE, lifecycleCalls, NETWORK, RECORDED, SANDBOX } from "../support/docker-lifecycle.ts";
 import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
 
 const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
@@ -17,8 +17,7 @@ describeDockers("the recording of Docker's driver calls", ["curl"], (engine) => 
   }
 
   it("matches the engine", async () => {
-    // Node n1's half of the overlay.
-    const expected = lifecycleCalls({ v4: "9.0.0", v6: "fd01:b::8000:0" }, release);
+    const expected = lifecycleCalls(FIRST_NODE, release);
     const calls = await record(engine);
     expect(calls).to.deep.equal(expected.map(([method, body, reply]) => [method, body ?? null, reply]));
   });

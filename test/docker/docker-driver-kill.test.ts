@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-lifecycle.ts";
+import { FIRST_NODE, type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-lifecycle.ts";
 import { DockerNode, lines } from "../support/docker-node.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
@@ -7,7 +7,6 @@ import { SEED } from "../support/seed.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 
 /** Node n1's half of the overlay. */
-const PREFIXES = { v4: "9.0.0", v6: "fd01:b::8000:0" };
 const KILLS_WITHIN = 40;
 /** Approximate duration of one call. */
 const CALL_SECONDS = 0.03;
@@ -74,7 +73,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
     const early = release >= 28;
     // Allocation is round-robin. Reset it so that each replay gets the first address.
     await node.machine.script("rm -rf /var/lib/leases-n1/dcos.docker*");
-    for (const [index, calls] of lifecycleCalls(PREFIXES, release).entries()) {
+    for (const [index, calls] of lifecycleCalls(FIRST_NODE, release).entries()) {
       const [method, , expected] = calls;
       if (method === "NetworkDriver.RevokeExternalConnectivity") seen = await container();
       if (method === "NetworkDriver.Join" && early) await node.machine.script(MAKE_NAMESPACE);
@@ -94,7 +93,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 
   for (const release of RECORDED) {
     it(`recovers from SIGKILL between any two calls from Docker ${release}`, async () => {
-      const calls = lifecycleCalls(PREFIXES, release).length;
+      const calls = lifecycleCalls(FIRST_NODE, release).length;
       // Each release covers half of the kill points.
       for (let kill = release === 20 ? 0 : 1; kill < calls; kill += 2) {
         const seen = await live(release, async (index, call) => {
@@ -111,7 +110,7 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
 
   it(`leaks nothing after ${KILLS_WITHIN} kills during calls that Docker retries`, async () => {
     let within = 0;
-    const methods = lifecycleCalls(PREFIXES, 28).map(([method]) => method);
+    const methods = lifecycleCalls(FIRST_NODE, 28).map(([method]) => method);
     for (let kills = 0; kills < KILLS_WITHIN; ) {
       const seen = await live(28, async (index, call) => {
         // If the response is lost, the allocated address can only be reclaimed by age.

@@ -27,7 +27,16 @@ export const RECORDED: readonly Release[] = [20, 28];
 export interface SubnetPrefixes {
   readonly v4: string;
   readonly v6: string;
+  /** The overlay's ranges. Set them if the cluster has an isolated overlay, because Join then returns routes. */
+  readonly ranges?: { readonly v4: string; readonly v6: string };
 }
+
+/** Node n1 of a `DockerNode`, whose cluster has an isolated overlay. */
+export const FIRST_NODE: SubnetPrefixes = {
+  v4: "9.0.0",
+  v6: "fd01:b::8000:0",
+  ranges: { v4: "9.0.0.0/8", v6: "fd01:b::/64" },
+};
 
 /** Returns the address pools in CreateNetwork format. */
 export function poolData({ v4, v6 }: SubnetPrefixes) {
@@ -106,7 +115,7 @@ function creation(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
 }
 
 function start(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
-  const { v4, v6 } = prefixes;
+  const { v4, v6, ranges } = prefixes;
   const { pool4, pool6 } = poolIds(prefixes);
   const bytes = [...v4.split(".").map(Number), 254];
   const mac = `02:42:${bytes.map((byte) => byte.toString(16).padStart(2, "0")).join(":")}`;
@@ -115,6 +124,12 @@ function start(prefixes: SubnetPrefixes, release: Release): LifecycleCall[] {
     Gateway: `${v4}.129`,
     GatewayIPv6: `${v6}:1`,
     DisableGatewayService: true,
+    ...(ranges && {
+      StaticRoutes: [
+        { Destination: ranges.v4, RouteType: 0, NextHop: `${v4}.129` },
+        { Destination: ranges.v6, RouteType: 0, NextHop: `${v6}:1` },
+      ],
+    }),
   };
   const info = {
     "dcos.overlay": "dcos",
