@@ -6,7 +6,7 @@ import {
   removeTable,
 } from "../kernel/nft/protected-table.ts";
 import { createTableReader } from "../kernel/nft/table-reader.ts";
-import type { Prefix } from "../lib/address.ts";
+import { type Prefix, parseIp } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
@@ -38,6 +38,8 @@ export interface OverlayOptions {
   readonly services?: () => ContainerServices;
   /** Returns the current reduced path MTUs. See {@link DesiredStateInput.narrow}. */
   readonly narrow?: () => ReadonlyMap<string, number>;
+  /** Returns the addresses of the current upstream DNS servers. */
+  readonly upstreams?: () => readonly string[];
   /** Returns the current scope. By default, no other program manages a part of the overlay. */
   readonly scope?: () => OverlayScope;
   /** Returns the current choice of tunnels, or undefined if the node has only VXLAN. */
@@ -101,7 +103,13 @@ class Reconciler implements OverlayReconciler {
    * pass.
    */
   #desiredCache:
-    | { readonly key: string; readonly narrow: string; readonly cluster: Cluster; readonly desired: DesiredState }
+    | {
+        readonly key: string;
+        readonly narrow: string;
+        readonly upstreams: string;
+        readonly cluster: Cluster;
+        readonly desired: DesiredState;
+      }
     | undefined;
   /**
    * The last commands applied to the isolation table, and the table's listing immediately afterward. nft formats rules
@@ -148,6 +156,7 @@ class Reconciler implements OverlayReconciler {
     if (desired === undefined) return false;
     const { kernel } = this.#options;
     if (this.#desiredCache?.narrow !== this.#readPathMtus().text) return true;
+    if (this.#desiredCache.upstreams !== (this.#options.upstreams?.() ?? []).join()) return true;
     if (desired.sysctls.some(({ path, value }) => kernel.sysctl(path) !== value)) return true;
     if (this.#isolationState(desired) !== (desired.isolation.length > 0 ? "fits" : "absent")) return true;
     const files = this.#planFileChanges(desired);
@@ -198,10 +207,12 @@ class Reconciler implements OverlayReconciler {
     const encryption = routing && matchRoutingToLinks(routing, hostNetwork.links);
     const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
     const requests = this.#options.guards?.() ?? [];
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels]);
+    const upstreams = this.#options.upstreams?.() ?? [];
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, upstreams]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      const desired = addGuards(computeDesiredState({ ...input, narrow, scope, encryption }), cluster, requests);
-      this.#desiredCache = { key, narrow: text, cluster, desired };
+      const state = computeDesiredState({ ...input, narrow, scope, encryption, upstreams: upstreams.map(parseIp) });
+      const desired = addGuards(state, cluster, requests);
+      this.#desiredCache = { key, narrow: text, upstreams: upstreams.join(), cluster, desired };
     }
     return this.#desiredCache.desired;
   }

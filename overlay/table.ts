@@ -25,7 +25,8 @@ import { listStaticAddresses } from "./flat.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
-import { createExclusionLister, listRanges, listRuleSources } from "./ranges.ts";
+import { createExclusionLister, listRuleSources } from "./ranges.ts";
+import { listRejectedRanges } from "./rejected-ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
 import type { Underlay } from "./underlay.ts";
@@ -91,6 +92,8 @@ export interface DesiredStateInput {
   readonly scope?: OverlayScope;
   /** Undefined if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup | undefined;
+  /** The addresses of this node's upstream DNS servers. */
+  readonly upstreams?: readonly Ip[];
 }
 
 /** Mutable maps used to build the desired state. */
@@ -147,7 +150,7 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   const devices = overlays.length > 0 ? listTunnelDevices(dev, encryption) : [];
   if (overlays.length > 0) addTunnels(draft, { ...input, scope }, overlays, devices, v6);
-  rejectUnassignedSubnets(draft, overlays, scope);
+  if (!isTunnelOnly) rejectUnassignedSubnets(draft, overlays, input);
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
   const bridged = isTunnelOnly ? [] : own.filter((overlay) => !isDockerOnly(overlay));
@@ -421,8 +424,9 @@ function reserveFlatRanges(draft: StateMaps, overlays: readonly Overlay[], dev: 
  * Keeps packets for a subnet that no node holds from leaving by the default route. These routes have no link, so they
  * also apply while the tunnel device is missing. The DC/OS mode adds only the objects that DC/OS itself creates.
  */
-function rejectUnassignedSubnets(draft: StateMaps, overlays: readonly Overlay[], { isTunnelOnly }: OverlayScope): void {
-  for (const dst of isTunnelOnly ? [] : listRanges(overlays))
+function rejectUnassignedSubnets(draft: StateMaps, overlays: readonly Overlay[], input: DesiredStateInput): void {
+  const { cluster, encryption, upstreams = [] } = input;
+  for (const dst of listRejectedRanges(overlays, cluster.nodes, encryption?.mode === "required" ? [] : upstreams))
     addRoute(draft, { dst, unreachable: true, priority: UNREACHABLE_METRIC, protocol: ROUTE_PROTOCOL });
 }
 

@@ -45,13 +45,17 @@ export function selectReserved({ addresses, advertised, overlayRanges, dns }: Ho
       .map(({ address }) => formatPrefix(address))
       .sort();
   const overlayAddresses = new Set(own.filter(isInOverlay).map(({ address }) => formatIp(address.ip)));
-  const upstreams = dns?.forwarding.zones.flatMap((zone) => zone.upstreams.map(({ upstream }) => upstream)) ?? [];
   return {
     // The uplink comes first, so that the limit can only cut local bridges.
     interfaces: [...new Set([...format(true), ...format(false)])].slice(0, LIMIT.interfaceAddresses),
     dns: listen.filter((address) => !overlayAddresses.has(address)).slice(0, LIMIT.addresses),
-    upstreams: listEndpointAddresses(upstreams).slice(0, LIMIT.addresses),
+    upstreams: listUpstreamAddresses(dns),
   };
+}
+
+export function listUpstreamAddresses(dns: HostAddresses["dns"]): string[] {
+  const upstreams = dns?.forwarding.zones.flatMap((zone) => zone.upstreams.map(({ upstream }) => upstream)) ?? [];
+  return listEndpointAddresses(upstreams).slice(0, LIMIT.addresses);
 }
 
 function listEndpointAddresses(endpoints: readonly string[]): string[] {

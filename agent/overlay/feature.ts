@@ -1,4 +1,5 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { listUpstreamAddresses } from "../bindings/reserved.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { guardFeature } from "../guard/feature.ts";
@@ -25,6 +26,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
       wireguard: context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),
+      upstreams: () => listUpstreamAddresses(context.state.dns()?.report()),
     });
   },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),

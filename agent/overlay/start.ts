@@ -64,6 +64,7 @@ export interface OverlayOptions
   readonly serviceSets?: ServiceSets;
   /** Returns the same object until a request changes. */
   readonly guards?: () => readonly GuardRequest[];
+  readonly upstreams?: () => readonly string[];
 }
 
 type OverlayStatus = Pick<
@@ -116,6 +117,7 @@ export class RunningOverlay implements RunningFeature {
       onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
       guards: () => dependencies.guards?.() ?? [],
+      upstreams: () => dependencies.upstreams?.() ?? [],
       protectsTable: () => config.protect_tables === "on",
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
