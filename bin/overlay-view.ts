@@ -8,6 +8,7 @@ import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { fdbKey, neighborKey, prefixKey, routeKey } from "../overlay/key.ts";
 import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
+import { inferUpstreams } from "../overlay/rejected-ranges.ts";
 import type { OverlayScope } from "../overlay/scope.ts";
 import { computeDesiredState, type DesiredState } from "../overlay/table.ts";
 import { collectDesiredStateInput } from "../overlay/table-input.ts";
@@ -31,7 +32,10 @@ export function buildOverlayView(
 ): OverlayView {
   const hostNetwork = readHostNetwork(kernel);
   const input = collectDesiredStateInput(cluster, node, hostNetwork);
-  const desired = computeDesiredState({ ...input, scope, encryption: inferEncryption(cluster, mode, hostNetwork) });
+  const encryption = inferEncryption(cluster, mode, hostNetwork);
+  const rejected = kernel.routes({ unreachable: true }).map(({ dst }) => dst);
+  const upstreams = inferUpstreams(cluster.overlays, rejected);
+  const desired = computeDesiredState({ ...input, scope, encryption, upstreams });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }
