@@ -29,6 +29,7 @@ import { createExclusionLister, listRuleSources } from "./ranges.ts";
 import { listRejectedRanges } from "./rejected-ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
+import { listTunnelDevices, vtepName } from "./tunnel-devices.ts";
 import type { Underlay } from "./underlay.ts";
 
 /**
@@ -116,11 +117,6 @@ const RESERVATION_METRIC = 1_000_000;
 export const UNREACHABLE_METRIC = 4_000_000_000;
 const ANY_IPV6 = parseIp("::");
 
-/** Returns the tunnel device name, such as `vtep1024`, as in DC/OS. */
-function vtepName(cluster: Cluster): string {
-  return `vtep${cluster.vni}`;
-}
-
 /** Returns the containers' gateway address on the bridge: the first host address in the lower half of the subnet. */
 export function subnetGateway(subnet: Prefix): Prefix {
   const [lower] = halves(subnet);
@@ -146,9 +142,9 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     neighbors: new Map(),
     fdb: new Map(),
   };
-  const dev = vtepName(cluster);
+  const dev = vtepName(cluster.vni);
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
-  const devices = overlays.length > 0 ? listTunnelDevices(dev, encryption) : [];
+  const devices = overlays.length > 0 ? listRoutingDevices(dev, encryption) : [];
   if (overlays.length > 0) addTunnels(draft, { ...input, scope }, overlays, devices, v6);
   if (!isTunnelOnly) rejectUnassignedSubnets(draft, overlays, input);
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
@@ -165,7 +161,7 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
     sysctls: overlays.length > 0 ? buildSysctls(devices, bridged, v6) : [],
-    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, [dev, WIREGUARD_DEVICE], cluster.nodes),
+    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, listTunnelDevices(cluster.vni), cluster.nodes),
     networks: own
       .filter(({ enabled }) => enabled)
       .map((overlay) => buildLocalNetwork(overlay, listExclusions(overlay), self, mtu.mtu)),
@@ -194,7 +190,7 @@ function chooseMtus({ cluster, self, underlay, encryption }: DesiredStateInput, 
 }
 
 /** Returns the names of the tunnel devices that can carry routes, VXLAN first. */
-function listTunnelDevices(vtep: string, encryption: EncryptionSetup | undefined): string[] {
+function listRoutingDevices(vtep: string, encryption: EncryptionSetup | undefined): string[] {
   return [...(encryption?.mode === "required" ? [] : [vtep]), ...(encryption?.hasDevice ? [WIREGUARD_DEVICE] : [])];
 }
 
@@ -275,7 +271,7 @@ function restrictToSupportedFamilies(overlay: Overlay, ipv6: boolean): Overlay[]
 function buildVtepLink(cluster: Cluster, self: ClusterNode, mtu: number): VxlanSpec {
   return {
     kind: "vxlan",
-    name: vtepName(cluster),
+    name: vtepName(cluster.vni),
     vni: cluster.vni,
     port: cluster.port,
     // All endpoints are configured statically, so addresses in received packets need not be trusted.

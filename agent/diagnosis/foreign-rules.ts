@@ -10,6 +10,7 @@ import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
 
 /** A port in the kernel's default ephemeral range. */
 const SAMPLE_CLIENT_PORT = 40_000;
@@ -76,7 +77,7 @@ export class ForeignRules {
         ip: sampleAddress(subnet, half),
       }));
     });
-    const existingLinks = [...containers.map(({ bridge }) => bridge), `vtep${cluster.vni}`];
+    const existingLinks = [...containers.map(({ bridge }) => bridge), vtepName(cluster.vni)];
     const found = new Map<string, DnsBlockingRule>();
     for (const flow of containers.flatMap(({ bridge, ip }) => listDnsFlows(bridge, ip, dns))) {
       const { dropper } = evaluateRuleset(this.#ruleset, flow);
@@ -134,7 +135,7 @@ interface Tunnel {
 
 function listTunnels({ vni, port }: Cluster, encryption: EncryptedRouting | undefined): Tunnel[] {
   return [
-    ...(encryption?.mode === "required" ? [] : [{ link: `vtep${vni}`, port }]),
+    ...(encryption?.mode === "required" ? [] : [{ link: vtepName(vni), port }]),
     ...(encryption?.port === undefined ? [] : [{ link: WIREGUARD_DEVICE, port: encryption.port }]),
   ];
 }

@@ -3,8 +3,8 @@ import type { Kernel, Route } from "../../kernel/kernel.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
-import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
+import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
 
 /** Number of nodes checked per poll. */
 const NODES_PER_POLL = 32;
@@ -36,7 +36,7 @@ export function findMisroutedSubnets(
   nameOf: (node: string) => string,
   { pollCount, previouslyMisrouted }: MisroutePoll,
 ): MisroutedSubnet[] {
-  const tunnels = [`vtep${cluster.vni}`, WIREGUARD_DEVICE].flatMap((name) => kernel.link(name)?.index ?? []);
+  const tunnels = listTunnelDevices(cluster.vni).flatMap((name) => kernel.link(name)?.index ?? []);
   if (tunnels.length === 0) return [];
   const isTunneled = (route: RouteLookupResult | undefined) => route !== undefined && tunnels.includes(route.link);
   const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);

@@ -28,6 +28,7 @@ import { memoLast } from "../../lib/memo.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 import { findContainerProblems } from "./container-problems.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -253,7 +254,7 @@ export class RunningDiagnosis {
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     this.#pathMtus.retain(cluster.nodes);
     // WireGuard has the smaller MTU.
-    const link = kernel.link(WIREGUARD_DEVICE) ?? kernel.link(`vtep${cluster.vni}`);
+    const link = kernel.link(WIREGUARD_DEVICE) ?? kernel.link(vtepName(cluster.vni));
     if (own === undefined || link === undefined) return;
     this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
   }

@@ -14,8 +14,8 @@ import { startLoop } from "../../lib/loop.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
-import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
+import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
 
 const OPERATION = "allow overlay traffic through the host firewall";
 const MIN_GAP_MS = 500;
@@ -144,7 +144,7 @@ function buildOpening(
   const bridges = replaceWithWildcards([...new Set([...cni, ...docker, ...otherBridges])].sort(), existing);
   const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
   const isStaticCluster = config.cluster_secret_file === "";
-  const tunnels = [`vtep${cluster.vni}`, ...(wireguardPort === undefined ? [] : [WIREGUARD_DEVICE])];
+  const tunnels = listTunnelDevices(cluster.vni, wireguardPort !== undefined);
   return {
     links: networks.length === 0 ? bridges : [...bridges, ...tunnels],
     ports: [

@@ -3,9 +3,9 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
-import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { listRanges } from "../../overlay/ranges.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
+import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
 import type { NodeAddresses, Site } from "../../policy/table/site.ts";
 
 /** The cluster as the policy compiler needs it. */
@@ -29,7 +29,7 @@ export function describeTopology(
       bridges: [bridgeName("m", overlay.name), bridgeName("d", overlay.name)],
       ranges: listRanges([overlay]),
     })),
-    tunnels: [`vtep${cluster.vni}`, WIREGUARD_DEVICE],
+    tunnels: listTunnelDevices(cluster.vni),
     hasIpvs,
     dns: splitWords(config.dns_addresses).map(parseIp),
   };

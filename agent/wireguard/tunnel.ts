@@ -21,6 +21,7 @@ import { PeerPaths, PROBE_TICK_MS } from "../../overlay/encryption/paths.ts";
 import type { DesiredPeer } from "../../overlay/encryption/peers.ts";
 import { type EncryptedRouting, type EncryptionSetup, findEncryptedPeers } from "../../overlay/encryption/routing.ts";
 import type { GuardRequest } from "../../overlay/guard/request.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
 import type { AppliedOverlay, FeatureContext } from "../feature.ts";
 import { PlaintextBarrier } from "./barrier.ts";
 import { type Configuration, DeviceConfigurator } from "./configurator.ts";
@@ -243,7 +244,7 @@ export class EncryptedTunnel {
       const self = this.#self;
       if (self === undefined || this.#configuration === undefined) return;
       this.#probes.attach("wireguard", link, self.vtep.ip.ip);
-      this.#probes.attach("vxlan", kernel.link(`vtep${this.#known?.cluster.vni}`), self.vtep.ip.ip);
+      this.#probes.attach("vxlan", this.#known && kernel.link(vtepName(this.#known.cluster.vni)), self.vtep.ip.ip);
       this.#probe(this.#configuration.peers);
       this.#publish();
     } catch (error) {

@@ -17,6 +17,7 @@ import { overlayScopeOf } from "../../overlay/scope.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 import { subnetGateway } from "../../overlay/table.ts";
 import { traceAddress } from "../../overlay/trace.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
 import { type App, EXIT } from "../app.ts";
 import { withUsageErrors } from "../checked.ts";
 import { buildOverlayView, buildPeerViews, type OverlayView } from "../overlay-view.ts";
@@ -101,7 +102,7 @@ async function showOverlay(app: App, options: Options): Promise<void> {
 function describeTunnel({ self, cluster }: OverlayView) {
   const { ip, ip6, mac } = self.vtep;
   return {
-    link: `vtep${cluster.vni}`,
+    link: vtepName(cluster.vni),
     vni: cluster.vni,
     port: cluster.port,
     mac,

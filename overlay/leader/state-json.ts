@@ -1,6 +1,7 @@
 import { formatIp, formatPrefix, halves, type Prefix } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../cluster.ts";
 import { bridgeName } from "../subnet.ts";
+import { vtepName } from "../tunnel-devices.ts";
 import { buildAssignment } from "./assignment.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { type PoolUsage, summarizeUsage } from "./pool.ts";
@@ -102,7 +103,7 @@ function vxlanJson({ ip, ip6, mac }: NonNullable<Assignment["vtep"]>, network: O
     vtep_ip6: ip6 && formatPrefix(ip6),
     vtep_mac: mac,
     vtep_mtu: network.vtepMtu,
-    vtep_name: `vtep${vni}`,
+    vtep_name: vtepName(vni),
   });
 }
 

@@ -1,0 +1,14 @@
+import { WIREGUARD_DEVICE } from "./encryption/model.ts";
+
+/** Returns the VXLAN device name, such as `vtep1024`, as in DC/OS. */
+export function vtepName(vni: number): string {
+  return `vtep${vni}`;
+}
+
+/**
+ * Returns the names of the devices that carry traffic between nodes. By default the list includes the WireGuard device,
+ * which exists only if encryption is enabled.
+ */
+export function listTunnelDevices(vni: number, includesWireguard = true): string[] {
+  return [vtepName(vni), ...(includesWireguard ? [WIREGUARD_DEVICE] : [])];
+}
