@@ -58,14 +58,9 @@ describeLab("Prometheus alerts on a real cluster", function () {
   };
   const scrape = async (): Promise<Scrape> =>
     Object.fromEntries(await Promise.all(HOSTS.map(async (host) => [`n${host}`, await scrapeOne(host)] as const)));
-  /** Waits until one host's metrics show the fault, then records the metrics of all agents. */
+  /** Records the first scrape of all agents in which one host shows the fault. A later scrape could miss it. */
   const sees = async (host: number, alerts: readonly string[], matches: (page: string | undefined) => boolean) => {
-    await eventually(
-      HANG_MS,
-      async () => matches(await scrapeOne(host)),
-      (is) => is,
-    );
-    const fault = await scrape();
+    const fault = await eventually(HANG_MS, scrape, (pages) => matches(pages[`n${host}`]));
     for (const alert of alerts) plays.push({ alert, healthy, fault });
   };
   const write = (host: number, name: string, content: object): void => {
@@ -202,7 +197,8 @@ describeLab("Prometheus alerts on a real cluster", function () {
     await lab.signal(3, "SIGKILL");
     await sees(3, ["DcosNetAgentDown"], (page) => page === undefined);
     await sees(1, ["DcosNetNodeUnreachable", "DcosNetVipUnreachable"], (page) => {
-      return value(page, "dcos_net_l4lb_unreachable_vips") > 0;
+      const nodes = value(page, 'dcos_net_gossip_members{status="unreachable"}');
+      return nodes > 0 && value(page, "dcos_net_l4lb_unreachable_vips") > 0;
     });
     const secret = lab.path(3, "secret");
     writeFileSync(secret, Buffer.alloc(32, 7).toString("base64"), { mode: 0o600 });
@@ -233,6 +229,8 @@ describeLab("Prometheus alerts on a real cluster", function () {
       return { alert, healthy: pages, fault: pages };
     });
     expect(await firing(healthyScenarios)).to.deep.equal([]);
-    expect((await firing(plays)).sort()).to.deep.equal(alerts);
+    const fired = await firing(plays);
+    const silent = alerts.filter((alert) => !fired.includes(alert));
+    expect(fired.sort(), `silent alerts: ${silent.join(", ")}`).to.deep.equal(alerts);
   });
 });
