@@ -1,5 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import { formatIp, formatPrefix } from "../lib/address.ts";
+import { formatIp, formatPrefix, type Ip } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../overlay/encryption/model.ts";
 import { createPrefixLister } from "../overlay/encryption/peers.ts";
@@ -8,7 +8,6 @@ import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { fdbKey, neighborKey, prefixKey, routeKey } from "../overlay/key.ts";
 import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
-import { inferUpstreams } from "../overlay/rejected-ranges.ts";
 import type { OverlayScope } from "../overlay/scope.ts";
 import { computeDesiredState, type DesiredState } from "../overlay/table.ts";
 import { collectDesiredStateInput } from "../overlay/table-input.ts";
@@ -28,13 +27,12 @@ export function buildOverlayView(
   cluster: Cluster,
   node: string,
   scope: OverlayScope,
+  upstreams: readonly Ip[],
   mode: EncryptedRouting["mode"] = "off",
 ): OverlayView {
   const hostNetwork = readHostNetwork(kernel);
   const input = collectDesiredStateInput(cluster, node, hostNetwork);
   const encryption = inferEncryption(cluster, mode, hostNetwork);
-  const rejected = kernel.routes({ unreachable: true }).map(({ dst }) => dst);
-  const upstreams = inferUpstreams(cluster.overlays, rejected);
   const desired = computeDesiredState({ ...input, scope, encryption, upstreams });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };

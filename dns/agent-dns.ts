@@ -1,6 +1,6 @@
 import type { FactView, Snapshot } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { equalIp, type Prefix, parseIp } from "../lib/address.ts";
+import { equalIp, formatIp, type Prefix, parseIp } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
@@ -87,6 +87,7 @@ export class AgentDns {
   #settings: DnsSettings;
   #vipRanges: readonly Prefix[];
   #overlayRanges: readonly Prefix[] = [];
+  #upstreams: readonly string[] = [];
   readonly #reconciler: DnsReconciler;
   readonly #log: Log;
   readonly #view: FactView;
@@ -179,6 +180,7 @@ export class AgentDns {
       },
       explain: (name, type) => this.forwarder.explain(name, type),
       report: () => this.#buildReport(),
+      upstreams: () => this.#upstreams,
       isDeferring: () => !this.#isAnswering,
       zoneCounts: () => zones.counts(),
       times: () => this.forwarder.times(),
@@ -376,6 +378,7 @@ export class AgentDns {
     const zones = this.#buildForwardZones();
     rejectSelfForwarding(zones, this.#interfaceEndpoints.all);
     this.forwarder.setZones(zones);
+    this.#upstreams = [...new Set(zones.flatMap(({ upstreams }) => upstreams.map(({ ip }) => formatIp(ip))))].sort();
   }
 
   /**

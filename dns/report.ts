@@ -17,6 +17,8 @@ export interface DnsState {
   /** Describes how an external name is forwarded. Returns undefined if it has no upstreams. */
   readonly explain: (name: Name, type: number) => ForwardExplanation | undefined;
   readonly report: () => DnsReport;
+  /** Returns the addresses of the upstreams of all forward zones. */
+  readonly upstreams: () => readonly string[];
   /** Returns true while the server leaves its addresses to the standby responder or to `dcos-net migrate`. */
   readonly isDeferring?: () => boolean;
   /** Returns name and record counts by zone. */

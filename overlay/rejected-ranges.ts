@@ -1,10 +1,7 @@
-import { compareIp, contains, type Ip, lastAddress, type Prefix, prefixesBetween } from "../lib/address.ts";
+import { contains, type Ip, type Prefix, prefixesBetween } from "../lib/address.ts";
 import { splitAround } from "../lib/address-runs.ts";
 import type { ClusterNode, Overlay } from "./cluster.ts";
 import { listRanges } from "./ranges.ts";
-
-/** A longer gap between rejected ranges is a missing route, not a run of consecutive upstreams. */
-const MAX_GAP = 4n;
 
 /**
  * Returns the overlay ranges without the DNS upstreams that are outside the cluster. For example, the default range
@@ -25,18 +22,5 @@ export function listRejectedRanges(
     const external = upstreams.filter((ip) => contains(range, ip) && !isAssigned(ip));
     if (external.length === 0) return range;
     return splitAround(range, external).flatMap(({ first, last }) => prefixesBetween(first, last));
-  });
-}
-
-/** Recovers the excluded upstreams from the kernel's rejected ranges, for a process that is not the agent. */
-export function inferUpstreams(overlays: readonly Overlay[], rejected: readonly Prefix[]): Ip[] {
-  return listRanges(overlays).flatMap((range) => {
-    const parts = rejected.filter(({ ip }) => contains(range, ip)).sort((a, b) => compareIp(a.ip, b.ip));
-    const starts = [range.ip.value, ...parts.map((part) => lastAddress(part).value + 1n)];
-    return starts.flatMap((start, index) => {
-      const gap = (parts[index]?.ip.value ?? lastAddress(range).value + 1n) - start;
-      const length = gap > 0n && gap <= MAX_GAP ? Number(gap) : 0;
-      return Array.from({ length }, (_, offset): Ip => ({ family: range.ip.family, value: start + BigInt(offset) }));
-    });
   });
 }

@@ -53,7 +53,7 @@ export function selectReserved({ addresses, advertised, overlayRanges, dns }: Ho
   };
 }
 
-export function listUpstreamAddresses(dns: HostAddresses["dns"]): string[] {
+function listUpstreamAddresses(dns: HostAddresses["dns"]): string[] {
   const upstreams = dns?.forwarding.zones.flatMap((zone) => zone.upstreams.map(({ upstream }) => upstream)) ?? [];
   return listEndpointAddresses(upstreams).slice(0, LIMIT.addresses);
 }

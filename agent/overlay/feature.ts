@@ -1,5 +1,4 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
-import { listUpstreamAddresses } from "../bindings/reserved.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { guardFeature } from "../guard/feature.ts";
@@ -26,7 +25,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
       wireguard: context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),
-      upstreams: () => listUpstreamAddresses(context.state.dns()?.report()),
+      upstreams: () => context.state.dns()?.upstreams() ?? [],
     });
   },
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),

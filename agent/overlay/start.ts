@@ -69,7 +69,7 @@ export interface OverlayOptions
 
 type OverlayStatus = Pick<
   AgentStatus,
-  "lastSuccess" | "failure" | "failuresInARow" | "warnings" | "mtu" | "overlays" | "counts" | "repaired"
+  "lastSuccess" | "failure" | "failuresInARow" | "warnings" | "mtu" | "overlays" | "counts" | "repaired" | "upstreams"
 >;
 
 /** Reconciles the kernel and the CNI configuration files with the cluster's overlays. */
@@ -196,6 +196,7 @@ export class RunningOverlay implements RunningFeature {
       overlays: (this.#dependencies.source.current()?.cluster.overlays ?? []).map(({ name }) => name),
       counts: { peers, passes, changes: changes + files, repairs: this.#repairs },
       repaired,
+      upstreams: this.#dependencies.upstreams?.() ?? [],
     };
   }
 
