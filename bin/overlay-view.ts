@@ -31,9 +31,9 @@ export function buildOverlayView(
   mode: EncryptedRouting["mode"] = "off",
 ): OverlayView {
   const hostNetwork = readHostNetwork(kernel);
-  const input = collectDesiredStateInput(cluster, node, hostNetwork);
+  const input = collectDesiredStateInput(cluster, node, hostNetwork, upstreams);
   const encryption = inferEncryption(cluster, mode, hostNetwork);
-  const desired = computeDesiredState({ ...input, scope, encryption, upstreams });
+  const desired = computeDesiredState({ ...input, scope, encryption });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }

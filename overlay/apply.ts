@@ -6,7 +6,7 @@ import {
   removeTable,
 } from "../kernel/nft/protected-table.ts";
 import { createTableReader } from "../kernel/nft/table-reader.ts";
-import { type Prefix, parseIp } from "../lib/address.ts";
+import { formatIp, type Prefix, parseIp } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast } from "../lib/memo.ts";
@@ -200,17 +200,18 @@ class Reconciler implements OverlayReconciler {
   }
 
   #getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): DesiredState {
-    const input = collectDesiredStateInput(cluster, name, hostNetwork);
+    const upstreams = this.#options.upstreams?.() ?? [];
+    const input = collectDesiredStateInput(cluster, name, hostNetwork, upstreams.map(parseIp));
     const { nodes: narrow, text } = this.#readPathMtus();
     const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
     const routing = this.#options.encryption?.();
     const encryption = routing && matchRoutingToLinks(routing, hostNetwork.links);
     const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
     const requests = this.#options.guards?.() ?? [];
-    const upstreams = this.#options.upstreams?.() ?? [];
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, upstreams]);
+    const gaps = input.upstreams?.map(formatIp);
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, upstreams, gaps]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      const state = computeDesiredState({ ...input, narrow, scope, encryption, upstreams: upstreams.map(parseIp) });
+      const state = computeDesiredState({ ...input, narrow, scope, encryption });
       const desired = addGuards(state, cluster, requests);
       this.#desiredCache = { key, narrow: text, upstreams: upstreams.join(), cluster, desired };
     }

@@ -1,3 +1,4 @@
+import type { Route } from "../kernel/kernel.ts";
 import { contains, type Ip, type Prefix, prefixesBetween } from "../lib/address.ts";
 import { splitAround } from "../lib/address-runs.ts";
 import type { ClusterNode, Overlay } from "./cluster.ts";
@@ -22,5 +23,23 @@ export function listRejectedRanges(
     const external = upstreams.filter((ip) => contains(range, ip) && !isAssigned(ip));
     if (external.length === 0) return range;
     return splitAround(range, external).flatMap(({ first, last }) => prefixesBetween(first, last));
+  });
+}
+
+/**
+ * Returns the upstreams that need a gap in the rejected ranges. If an unmanaged route inside an overlay range leads to
+ * an upstream, that route already takes precedence over the rejection of the whole range, and the longer prefixes
+ * around a gap would override it. Those prefixes cannot override any other route, because every prefix that is wider
+ * than one of them contains the upstream.
+ */
+export function selectUnroutedUpstreams(
+  overlays: readonly Overlay[],
+  upstreams: readonly Ip[],
+  unmanagedRoutes: readonly Route[],
+): Ip[] {
+  const ranges = listRanges(overlays);
+  return upstreams.filter((ip) => {
+    const range = ranges.find((each) => contains(each, ip));
+    return range !== undefined && !unmanagedRoutes.some(({ dst }) => dst.length >= range.length && contains(dst, ip));
   });
 }

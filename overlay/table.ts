@@ -93,7 +93,7 @@ export interface DesiredStateInput {
   readonly scope?: OverlayScope;
   /** Undefined if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup | undefined;
-  /** The addresses of this node's upstream DNS servers. */
+  /** The upstream DNS servers that the rejected ranges must exclude. */
   readonly upstreams?: readonly Ip[];
 }
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
-import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
+import { contains, formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { createOverlayReconciler, type OverlayReconciler } from "../../overlay/apply.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
@@ -93,6 +93,30 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     reconcile({ ...cluster, overlays: [] });
     expect(ranges()).to.deep.equal([]);
   });
+
+  for (const [upstream, range, wider, other] of [
+    ["9.9.9.9", "9.0.0.0/8", "9.9.0.0/16", "9.8.0.0/16"],
+    ["fd01:b::9:9:9:9", "fd01:b::/64", "fd01:b:0:0:9::/80", "fd01:b:0:0:8::/80"],
+  ] as const) {
+    it(`leaves a gap for the DNS upstream ${upstream} without overriding an unmanaged route`, () => {
+      const cluster = testCluster(3);
+      const { reconciler } = newReconciler(host.kernel, directory, [upstream]);
+      const rejected = () => {
+        reconciler.reconcile(cluster, "n1");
+        return listUnreachableRoutes(host.kernel).flatMap(({ dst }) =>
+          contains(parsePrefix(range), dst.ip) ? dst : [],
+        );
+      };
+      const hasGap = () => !rejected().some((dst) => contains(dst, parseIp(upstream)));
+      const route = (dst: string) => ({ dst: parsePrefix(dst), dev: "eth0" });
+      host.kernel.apply([{ do: "route.add", route: route(other) }]);
+      expect(hasGap(), "with a route to other addresses").to.equal(true);
+      host.kernel.apply([{ do: "route.add", route: route(wider) }]);
+      expect(rejected().map(formatPrefix)).to.deep.equal([range]);
+      host.kernel.apply([{ do: "route.delete", route: route(wider) }]);
+      expect(hasGap(), "after the route is deleted").to.equal(true);
+    });
+  }
 
   it("changes nothing after a restart", () => {
     const cluster = testCluster(3);
@@ -413,10 +437,13 @@ function prepare(kernel: Kernel): void {
   ]);
 }
 
-function newReconciler(kernel: Kernel, directory: string) {
+function newReconciler(kernel: Kernel, directory: string, upstreams: readonly string[] = []) {
   const metrics = newOverlayMetrics();
   const cni = { dir: join(directory, "net.d"), dataDir: undefined };
-  return { metrics, reconciler: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }) };
+  return {
+    metrics,
+    reconciler: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni, upstreams: () => upstreams }),
+  };
 }
 
 /** For each kind of object, one destructive operation per object in the desired state. */
