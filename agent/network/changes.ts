@@ -6,7 +6,7 @@ import { changeNetwork, desiredNetwork, storeNetworkChange, toSpecs } from "../.
 import { ignoresOverlay, publishedContainers } from "../../cluster/published-containers.ts";
 import { parseNetworkPool } from "../../host/settings/overlay.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
-import { type Family, formatPrefix, hostPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { type Family, formatPrefix, hostPrefix, parseIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
@@ -169,6 +169,7 @@ export class NetworkChanges {
       network: base,
       hostRanges,
       reserved: this.#listReservedRanges(registry),
+      upstreams: this.#listUpstreams(),
       pool: parseNetworkPool(config.network_pool) ?? [],
       nodes,
       tried,
@@ -334,6 +335,13 @@ export class NetworkChanges {
     return [...(await queryLiveNodes(source, LIST_USED_RANGES, {}))].flatMap(([id, ranges]) =>
       ranges.map(({ prefix, by }) => ({ prefix: parsePrefix(prefix), by: `${by} (node ${nodeName(source, id)})` })),
     );
+  }
+
+  /** Includes the upstreams of unreachable nodes, which need them when they return. */
+  #listUpstreams(): UsedRange[] {
+    const { nodes } = this.#options.source.facts.view.snapshot();
+    const addresses = new Set(nodes.values().flatMap(({ fact }) => fact.body.reserved?.upstreams ?? []));
+    return [...addresses].map((text) => ({ prefix: hostPrefix(parseIp(text)), by: `the DNS upstream ${text}` }));
   }
 
   #listReservedRanges({ records }: Registry): UsedRange[] {

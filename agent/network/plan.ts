@@ -39,6 +39,8 @@ export interface PlanInput {
   readonly reserved: readonly UsedRange[];
   /** The addresses and routes of the hosts, which a forced request may overlap. */
   readonly hostRanges: readonly UsedRange[];
+  /** The DNS upstreams of the nodes, which automatically chosen ranges avoid. */
+  readonly upstreams: readonly UsedRange[];
   /** The `network_pool` setting, which confines automatically chosen ranges. */
   readonly pool: readonly Prefix[];
   /** The number of nodes that need a subnet. */
@@ -181,13 +183,14 @@ function parseSubnet(text: string, family: Family, tried: string): Prefix {
 }
 
 function chooseSubnet(
-  { network, reserved, hostRanges, pool, tried }: PlanInput,
+  { network, reserved, hostRanges, upstreams, pool, tried }: PlanInput,
   family: Family,
   nodeLength: number,
   nodeBits: readonly number[],
 ): Prefix {
   const lengths = nodeBits.map((bits) => Math.min(nodeLength, addressBits(family)) - bits);
-  const subnet = findFreeRange(lengths, [...listNetworkRanges(network), ...reserved, ...hostRanges], family, pool);
+  const used = [...listNetworkRanges(network), ...reserved, ...hostRanges, ...upstreams];
+  const subnet = findFreeRange(lengths, used, family, pool);
   if (subnet !== undefined) return subnet;
   if (pool.some(({ ip }) => ip.family === family)) {
     throw new NetError("exhausted", {

@@ -8,7 +8,7 @@ import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support
 import { IS_FULL } from "../support/level.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
-import { HANG_MS, REPLY_MS, TEST_LIMIT_MS, until } from "../support/wait.ts";
+import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 describeLab("settings and networks in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -105,6 +105,25 @@ describeLab("settings and networks in a running cluster", function () {
     expect(connects).not.to.deep.equal([]);
     expect(connects.filter(({ failure }) => failure !== undefined)).to.deep.equal([]);
     expect(await json(1, "config get vxlan_port")).to.include({ value: 4789, origin: "cluster" });
+  });
+
+  it("keeps the DNS upstreams of a node routable and out of automatic ranges", async () => {
+    const original = cluster.config(2);
+    const rejected = () => cluster.onHost(2, "ip", "route", "show", "type", "unreachable");
+    const automatic = async () => (await json(3, "network create red --open --dry-run")).network.subnet;
+    // Five consecutive addresses leave a gap that looks like a missing route.
+    const inOverlay = [1, 2, 3, 4, 5].map((last) => `9.200.0.${last}`);
+    edit(2, { dns_upstreams: [...inOverlay, "10.255.0.53"].join(" ") });
+    await cluster.signal(2, "SIGHUP");
+    await eventuallyEquals(HANG_MS, automatic, "10.254.0.0/16");
+    await ok(3, "network create red --subnet 10.255.0.0/16 --dry-run");
+    await eventually(HANG_MS, rejected, (routes) => routes.includes("9.200.0.6/31"));
+    await retry(() => ok(2, "overlay show"));
+
+    cluster.configure(2, original);
+    await cluster.signal(2, "SIGHUP");
+    await eventuallyEquals(HANG_MS, automatic, "10.255.0.0/16");
+    await eventually(HANG_MS, rejected, (routes) => routes.includes("9.0.0.0/8"));
   });
 
   it("gives concurrently created networks separate ranges", async () => {

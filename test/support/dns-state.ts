@@ -54,6 +54,7 @@ export function dnsState(count = 1): { readonly dns: DnsState; readonly names: N
     explain: (name) => (name.endsWith(".example") ? { zone: "", upstreams: [], kept: undefined } : undefined),
     report: () => REPORT,
     zoneCounts: () => zones.counts(),
+    upstreams: () => [],
     times: () => new Map(),
   };
   return { dns, names };

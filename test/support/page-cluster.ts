@@ -274,6 +274,7 @@ function dnsOf(names: Names, view: FactView): DnsState {
     explain: () => undefined,
     report: () => ({ ...REPORT, fastNames: [...zones.counts().values()].reduce((sum, { names }) => sum + names, 0) }),
     zoneCounts: () => zones.counts(),
+    upstreams: () => [],
     times: () => new Map(),
   };
 }

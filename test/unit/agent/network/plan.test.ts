@@ -15,6 +15,7 @@ function plan(options: Partial<WriteRequest>, routes: readonly string[] = [], no
     network: NETWORK,
     pool: pool.map(parsePrefix),
     reserved: [],
+    upstreams: [],
     hostRanges,
     nodes,
     tried: "plan",
