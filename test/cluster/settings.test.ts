@@ -18,6 +18,8 @@ describeLab("settings and networks in a running cluster", function () {
   before(async () => {
     await sweepLabs();
     await lab.up(3);
+    // The hosts inherit the test machine's name servers, which may be in any of the default ranges.
+    await ok(1, "config set network_pool 198.18.0.0/15");
   });
   printsLogsOfFailures(() => cluster.labs.logs());
   after(() => lab.clear());
@@ -113,16 +115,16 @@ describeLab("settings and networks in a running cluster", function () {
     const automatic = async () => (await json(3, "network create red --open --dry-run")).network.subnet;
     // Five consecutive addresses leave a gap that looks like a missing route.
     const inOverlay = [1, 2, 3, 4, 5].map((last) => `9.200.0.${last}`);
-    edit(2, { dns_upstreams: [...inOverlay, "10.255.0.53"].join(" ") });
+    edit(2, { dns_upstreams: [...inOverlay, "198.19.0.53"].join(" ") });
     await cluster.signal(2, "SIGHUP");
-    await eventuallyEquals(HANG_MS, automatic, "10.254.0.0/16");
-    await ok(3, "network create red --subnet 10.255.0.0/16 --dry-run");
+    await eventuallyEquals(HANG_MS, automatic, "198.18.0.0/16");
+    await ok(3, "network create red --subnet 198.19.0.0/16 --dry-run");
     await eventually(HANG_MS, rejected, (routes) => routes.includes("9.200.0.6/31"));
     await retry(() => ok(2, "overlay show"));
 
     cluster.configure(2, original);
     await cluster.signal(2, "SIGHUP");
-    await eventuallyEquals(HANG_MS, automatic, "10.255.0.0/16");
+    await eventuallyEquals(HANG_MS, automatic, "198.19.0.0/16");
     await eventually(HANG_MS, rejected, (routes) => routes.includes("9.0.0.0/8"));
   });
 
@@ -131,7 +133,7 @@ describeLab("settings and networks in a running cluster", function () {
       json(2, "network create red --isolated --ipv6"),
       json(3, "network create blue --open"),
     ]);
-    expect(created.map(({ network }) => network.subnet)).to.have.members(["10.255.0.0/16", "10.254.0.0/16"]);
+    expect(created.map(({ network }) => network.subnet)).to.have.members(["198.19.0.0/16", "198.18.0.0/16"]);
     expect(await fails(1, "network create red")).to.include("already exists");
     for (const host of lab.hosts) {
       await until(() => readdirSync(cluster.path(host, "cni")).includes("red-net.conflist"), "the CNI file");
