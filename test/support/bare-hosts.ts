@@ -69,6 +69,8 @@ export async function bareHosts(first: readonly string[] = []): Promise<BareHost
       ip link delete up0; ip netns delete internet
       rm -rf /etc/dcos-net /var/lib/dcos-net /var/log/dcos-net
       mkdir -p /run/ours; ln -s ${EXECUTABLE} /run/ours/dcos-net
+      # Automatic ranges avoid the name servers, so those of the test machine would change the results.
+      rm -f /etc/resolv.conf; echo "nameserver 192.0.2.53" >/etc/resolv.conf
     `);
     return new BareHost(name, address, machine);
   };
