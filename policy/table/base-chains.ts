@@ -1,5 +1,6 @@
 import { type Family, parsePrefix } from "../../lib/address.ts";
 import type { Direction, PolicyProtocol } from "../model.ts";
+import type { BroadChains } from "./broad-chains.ts";
 import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
 import type { Chain, Hook, Statement, TableRule } from "./objects.ts";
 import {
@@ -37,6 +38,7 @@ import {
   isProtocol,
   isRouted,
   isSyn,
+  jump,
   keepSource,
   notInSet,
   OUTPUT_LINK,
@@ -74,11 +76,15 @@ const ACCEPT_DISCOVERY: readonly TableRule[] = [
 ];
 
 /** The hooks also see the host's own packets and the tunnel's, so the first rules of each chain are cheap. */
-export function buildBaseChains(site: Site, verdicts: Readonly<Record<Direction, VerdictChains>>): Chain[] {
+export function buildBaseChains(
+  site: Site,
+  verdicts: Readonly<Record<Direction, VerdictChains>>,
+  broad: BroadChains,
+): Chain[] {
   const egress = buildDispatchChain(site, "egress", verdicts.egress);
   const ingress = buildDispatchChain(site, "ingress", verdicts.ingress);
   const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), [goto(egress)]] };
-  const masqueraded = buildMasqueradedChain();
+  const masqueraded = buildMasqueradedChain(broad);
   // The end to which a packet travels through the tunnel is on another node.
   const acceptToTunnel = (direction: "original" | "reply") =>
     site.tunnels.map((tunnel) => [hasDirection(direction), isLink(OUTPUT_LINK, tunnel), accept]);
@@ -197,12 +203,14 @@ function buildServerRules(protocol: PolicyProtocol, port: number, servers: Famil
 }
 
 /** The server's node sees a masqueraded client as this node, so this node applies the server's ingress rules. */
-function buildMasqueradedChain(): Chain {
+function buildMasqueradedChain({ before, after }: BroadChains): Chain {
   const rules = [
     [hasState("related"), accept],
     // NAT also changes the port of an overlay container if another connection has the same addresses and ports.
     ...FAMILIES.map((family) => [inSet([TRANSLATED_CLIENT[family]], KNOWN[family]), accept]),
+    [jump(before)],
     ...FAMILIES.map((family) => [dispatch([SERVER[family]], REMOTE[family])]),
+    [jump(after)],
     ...FAMILIES.flatMap((family) => buildServiceRules(family, (key) => [dispatch(key, REMOTE_HOST_PORTS[family])])),
   ];
   return { name: "masqueraded", rules };

@@ -5,6 +5,7 @@ import { memoByItems, memoWeak } from "../../lib/memo.ts";
 import { DIRECTIONS, type Direction, type Policy, type Workload } from "../model.ts";
 import { couldSelectOn, selects } from "../selector.ts";
 import { buildBaseChains } from "./base-chains.ts";
+import { buildBroadChains, isBroad } from "./broad-chains.ts";
 import { TableContents } from "./contents.ts";
 import { addressKey, FAMILIES, linkKey } from "./keys.ts";
 import { hasOtherNetwork, type Member, resolveMember } from "./member.ts";
@@ -50,13 +51,16 @@ export class TableCompiler {
   readonly #share = memoByItems(MAX_SHARED_LISTS, (policies: readonly Policy[]) => policies);
   #site: Site;
   #fixedChains: readonly Chain[] = [];
+  /** The broad policies that affect other nodes, sorted by name. */
+  #broad: readonly Policy[] = [];
   /** The elements that depend only on the site and the policies. */
   #siteEntries: readonly Entry[] = [];
 
   constructor(site: Site) {
     this.#site = site;
-    const verdicts = this.#updateFixedChains();
+    const verdicts = buildVerdicts(site);
     this.#entries = { 4: new WorkloadEntries(4, verdicts), 6: new WorkloadEntries(6, verdicts) };
+    this.#updateFixedChains();
     this.#updateSiteEntries();
   }
 
@@ -66,7 +70,9 @@ export class TableCompiler {
     const isNewSite = site !== this.#site;
     this.#input = input;
     this.#site = site;
-    if (isNewSite) this.#updateFixedChains();
+    const broadBefore = this.#broad;
+    if (input.policies !== before.policies) this.#broad = this.#share(listBroad(input.policies));
+    if (isNewSite || this.#broad !== broadBefore) this.#updateFixedChains();
     if (isNewSite || input.policies !== before.policies) this.#updateSiteEntries();
     const movedNodes = input.nodes === before.nodes ? new Set<string>() : this.#updateNodes(before.nodes, input.nodes);
     const hasWorkloadChanges = input.workloads !== before.workloads || movedNodes.size > 0 || isNewSite;
@@ -93,15 +99,17 @@ export class TableCompiler {
     return unenforced;
   }
 
-  #updateFixedChains(): Record<Direction, VerdictChains> {
+  #updateFixedChains(): void {
     const site = this.#site;
-    const verdicts = { ingress: buildVerdictChains(site, "ingress"), egress: buildVerdictChains(site, "egress") };
+    const verdicts = buildVerdicts(site);
+    const broad = buildBroadChains(this.#broad, verdicts.ingress, (policy, family) =>
+      this.#entries[family].rules.masqueradedIngress(policy),
+    );
     // The denial sets keep their counts even while no workload's rules refer to them.
     const counting = Object.values(verdicts).flatMap(({ refuse, discard, audit }) => [refuse, discard, audit]);
-    const chains = [...buildBaseChains(site, verdicts), ...counting];
+    const chains = [...buildBaseChains(site, verdicts, broad), ...counting, ...broad.steps];
     this.#contents.replaceFixedChains(this.#fixedChains, chains);
     this.#fixedChains = chains;
-    return verdicts;
   }
 
   #updateSiteEntries(): void {
@@ -173,11 +181,14 @@ export class TableCompiler {
     return { policies, hasSameRemoteChains };
   }
 
-  #listSelected({ tasks }: Policy, isLocalOnly: boolean): CompiledWorkload[] {
+  #listSelected(policy: Policy, isLocalOnly: boolean): CompiledWorkload[] {
+    const { tasks } = policy;
+    const needsHostPort = isBroad(policy);
     const selected: CompiledWorkload[] = [];
     for (const term of listSelectorTerms(tasks)) {
-      for (const { isLocal, workload } of this.#contents.listMembers(term)) {
-        const compiled = (isLocal || !isLocalOnly) && selects(tasks, workload) && this.#workloads.get(workload);
+      for (const { isLocal, workload, hostPorts } of this.#contents.listMembers(term)) {
+        if (!isLocal && (isLocalOnly || (needsHostPort && hostPorts.length === 0))) continue;
+        const compiled = selects(tasks, workload) && this.#workloads.get(workload);
         if (compiled) selected.push(compiled);
       }
     }
@@ -204,8 +215,18 @@ function sortByName(policies: readonly Policy[]): Policy[] {
   return policies.toSorted((a, b) => compareText(a.name, b.name));
 }
 
-function affects(policy: Policy, { isLocal, workload }: Member): boolean {
-  return selects(policy.tasks, workload) && (isLocal || affectsOtherNodes(policy));
+function listBroad(policies: readonly Policy[]): Policy[] {
+  return sortByName(policies.filter((policy) => isBroad(policy) && affectsOtherNodes(policy)));
+}
+
+/** Returns true if the policy contributes to the member's own elements. */
+function affects(policy: Policy, { isLocal, workload, hostPorts }: Member): boolean {
+  if (!selects(policy.tasks, workload)) return false;
+  return isLocal || (affectsOtherNodes(policy) && (hostPorts.length > 0 || !isBroad(policy)));
+}
+
+function buildVerdicts(site: Site): Record<Direction, VerdictChains> {
+  return { ingress: buildVerdictChains(site, "ingress"), egress: buildVerdictChains(site, "egress") };
 }
 
 function buildSiteEntries({ networks, dns }: Site): Entry[] {

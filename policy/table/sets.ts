@@ -51,6 +51,10 @@ export const DNS = defineSets("dns", "set", "ADDRESS");
 export const SELF = defineSets("self", "set", "ADDRESS . ADDRESS");
 /** The addresses of all workloads. */
 export const KNOWN = defineSets("known", "set", "ADDRESS", ({ keys }, family) => keys[family]);
+/** The addresses of the workloads that are local or not on an overlay. */
+export const NOT_REMOTE = defineSets("not_remote", "set", "ADDRESS", ({ isLocal, network, keys }, family) =>
+  isLocal || network === undefined ? keys[family] : NO_KEYS,
+);
 /** The host ports of all workloads on other nodes. */
 export const HOST_PORTS = defineHostPortSets("host_ports", () => true);
 
@@ -61,6 +65,7 @@ export const REMOTE = defineSets("remote_ingress", "map", "ADDRESS");
 export const REMOTE_HOST_PORTS = defineSets("remote_host_ports", "map", SERVICE);
 
 export function defineSelectorSets(selector: Selector): FamilySets {
+  if (Object.keys(selector).length === 0) return KNOWN;
   const name = `${nameByContent("tasks", JSON.stringify(selector))}_`;
   const sets = defineSets(name, "set", "ADDRESS", ({ keys, workload }, family) =>
     selects(selector, workload) ? keys[family] : NO_KEYS,

@@ -3,23 +3,16 @@ import { memoByItems, memoWeak } from "../../lib/memo.ts";
 import { listDeciding } from "../evaluate.ts";
 import { DIRECTIONS, type Direction, type Policy } from "../model.ts";
 import { buildServiceRules } from "./base-chains.ts";
+import { admitsAddresses, isBroad, jumpToBroad } from "./broad-chains.ts";
 import { linkKey } from "./keys.ts";
 import type { Member } from "./member.ts";
-import { type Chain, type Entry, sharedChain, type TableRule } from "./objects.ts";
+import { type Chain, type Entry, formatRules, type Statement, sharedChain, type TableRule } from "./objects.ts";
 import { listMasqueradedRules, RuleChains } from "./rule-chains.ts";
 import { HOST_PORTS, LOCAL, NODES, REMOTE, REMOTE_HOST_PORTS, RESTRICTED, SELF } from "./sets.ts";
-import { goto, inSet, jump, SERVER } from "./statements.ts";
+import { accept, goto, inSet, jump, SERVER } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
 
 const MAX_CACHED_CHAINS = 8192;
-
-/** The ingress rules that this node applies for a workload of another node. */
-interface RemoteRules {
-  readonly deciding: readonly Policy[];
-  readonly otherwise: Chain;
-  /** Undefined if this node applies no rules. */
-  readonly chain: Chain | undefined;
-}
 
 /**
  * Returns true if a policy affects the table of a node that does not run the selected workload. That is the case if an
@@ -40,34 +33,30 @@ export function areEqualForOtherNodes(one: Policy, other: Policy): boolean {
   return Bun.deepEquals(project(one), project(other));
 }
 
-function admitsAddresses({ ingress = [] }: Policy): boolean {
-  return ingress.some(({ peers = [] }) => peers.some(({ kind }) => kind !== "tasks"));
-}
-
 /** Compiles the elements that lead from a workload's addresses of one family to the rules that apply to it. */
 export class WorkloadEntries {
-  readonly #rules: RuleChains;
+  readonly rules: RuleChains;
   // Many workloads have the same policies, and a policy for all tasks changes the lists of thousands at once.
   readonly #local = {
     ingress: memoByItems(MAX_CACHED_CHAINS, (policies: readonly Policy[]) => this.#buildLocal("ingress", policies)),
     egress: memoByItems(MAX_CACHED_CHAINS, (policies: readonly Policy[]) => this.#buildLocal("egress", policies)),
   };
-  readonly #remote = memoWeak((policies: readonly Policy[]) => this.#buildRemote(policies));
-  /** Caches the chains of remote workloads by the names of the chains that they combine. */
+  readonly #remote = memoWeak((policies: readonly Policy[]) => ({ chain: this.#buildRemote(policies) }));
+  /** Caches the chains of remote workloads by their rules, which saves a digest for each workload. */
   readonly #remoteChains = new Map<string, Chain>();
 
   constructor(
     private readonly family: Family,
     private readonly verdicts: Readonly<Record<Direction, VerdictChains>>,
   ) {
-    this.#rules = new RuleChains(family);
+    this.rules = new RuleChains(family);
   }
 
   /** `policies` select the workload, and are sorted by name. Equal lists should be the same object. */
   compile(member: Member, policies: readonly Policy[]): Entry[] {
     const keys = member.keys[this.family];
     if (member.network === undefined || keys.length === 0) return [];
-    if (!member.isLocal) return this.#compileRemote(member, this.#remote(policies));
+    if (!member.isLocal) return this.#compileRemote(member, policies);
     return [
       ...keys.map((key) => ({ set: SELF[this.family], key: key + key })),
       ...DIRECTIONS.flatMap((direction) => this.#compileLocal(member, direction, listDeciding(policies, direction))),
@@ -95,47 +84,65 @@ export class WorkloadEntries {
     const hostPorts = direction === "egress" ? [this.#buildHostPortRule(policies, otherwise)] : [];
     return sharedChain(`task_${direction}`, [
       ...hostPorts,
-      ...buildJumps(policies.map(this.#rules[direction]), otherwise),
+      ...buildJumps(policies.map(this.rules[direction]), otherwise),
     ]);
   }
 
   /** A connection to a host port of another node is judged as a connection to the workload behind that port. */
   #buildHostPortRule(policies: readonly Policy[], otherwise: Chain): TableRule {
     const { family } = this;
-    const judge = goto(sharedChain("task_host_ports", buildJumps(policies.map(this.#rules.hostPortEgress), otherwise)));
+    const judge = goto(sharedChain("task_host_ports", buildJumps(policies.map(this.rules.hostPortEgress), otherwise)));
     const rules = buildServiceRules(family, (key) => [inSet(key, HOST_PORTS[family]), judge]);
     return [inSet([SERVER[family]], NODES[family]), jump(sharedChain("task_to_node", rules))];
   }
 
-  /** If no rule admits nodes or addresses, the server's node reaches the right verdict for a masqueraded client. */
-  #buildRemote(policies: readonly Policy[]): RemoteRules {
-    const deciding = listDeciding(policies, "ingress");
-    const otherwise = this.verdicts.ingress[deciding[0]?.mode === "enforce" ? "discard" : "audit"];
-    if (!deciding.some(admitsAddresses)) return { deciding, otherwise, chain: undefined };
-    return { deciding, otherwise, chain: this.#combineRemote(deciding.map(this.#rules.masqueradedIngress), otherwise) };
+  /** Returns undefined if only broad policies apply, which need no element. */
+  #buildRemote(policies: readonly Policy[]): Chain | undefined {
+    const narrow = policies.filter((policy) => !isBroad(policy));
+    const deciding = listDeciding(narrow, "ingress");
+    const mode = deciding[0]?.mode;
+    if (mode === undefined) return undefined;
+    // A packet that an enforced broad policy allows does not reach this chain.
+    const overriding = mode === "audit" ? [jumpToBroad("decide", "enforce"), jumpToBroad("allow", "audit")] : [];
+    // If no rule admits nodes or addresses, the server's node reaches the right verdict.
+    const last = deciding.some(admitsAddresses) ? [this.#deny(mode)] : [jumpToBroad("decide", mode), accept];
+    return this.#combineRemote([...overriding, ...listJumps(deciding.map(this.rules.masqueradedIngress)), ...last]);
   }
 
-  #compileRemote(member: Member, { deciding, otherwise, chain }: RemoteRules): Entry[] {
-    if (chain === undefined) return [];
+  #compileRemote(member: Member, policies: readonly Policy[]): Entry[] {
     const { family } = this;
-    const entries: Entry[] = member.keys[family].map((key) => ({ set: REMOTE[family], key, chain }));
+    const { chain } = this.#remote(policies);
+    const entries: Entry[] = chain ? member.keys[family].map((key) => ({ set: REMOTE[family], key, chain })) : [];
+    const deciding = member.hostPorts.length > 0 ? listDeciding(policies, "ingress") : [];
+    const mode = deciding.find(admitsAddresses)?.mode;
+    if (mode === undefined) return entries;
     for (const port of member.hostPorts) {
       if (port.family !== family) continue;
-      const chains = deciding.map((policy) => this.#rules.masqueradedHostPort(policy, member, port));
-      entries.push({ set: REMOTE_HOST_PORTS[family], key: port.key, chain: this.#combineRemote(chains, otherwise) });
+      const jumps = listJumps(deciding.map((policy) => this.rules.masqueradedHostPort(policy, member, port)));
+      const chain = this.#combineRemote([...jumps, this.#deny(mode)]);
+      entries.push({ set: REMOTE_HOST_PORTS[family], key: port.key, chain });
     }
     return entries;
   }
 
-  #combineRemote(chains: readonly Chain[], otherwise: Chain): Chain {
-    const key = [...chains.filter(({ rules }) => rules.length > 0), otherwise].map(({ name }) => name).join();
-    const chain = this.#remoteChains.get(key) ?? sharedChain("remote_task", buildJumps(chains, otherwise));
+  #deny(mode: Policy["mode"]): Statement {
+    return goto(this.verdicts.ingress[mode === "enforce" ? "discard" : "audit"]);
+  }
+
+  #combineRemote(verdicts: readonly Statement[]): Chain {
+    const rules = verdicts.map((verdict) => [verdict]);
+    const key = formatRules(rules);
+    const chain = this.#remoteChains.get(key) ?? sharedChain("remote_task", rules);
     if (this.#remoteChains.size >= MAX_CACHED_CHAINS) this.#remoteChains.clear();
     this.#remoteChains.set(key, chain);
     return chain;
   }
 }
 
+function listJumps(chains: readonly Chain[]): Statement[] {
+  return chains.filter(({ rules }) => rules.length > 0).map(jump);
+}
+
 function buildJumps(chains: readonly Chain[], otherwise: Chain): TableRule[] {
-  return [...chains.filter(({ rules }) => rules.length > 0).map((chain) => [jump(chain)]), [goto(otherwise)]];
+  return [...listJumps(chains), goto(otherwise)].map((verdict) => [verdict]);
 }

@@ -2,8 +2,10 @@ import { FactView } from "../../facts/view.ts";
 import { ADDRESS_BINDING, buildBindingEntry } from "../../firewall/address-binding.ts";
 import { buildAddCommands } from "../../firewall/commands.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
-import { ipBytes, parseIp, parsePrefix } from "../../lib/address.ts";
+import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
+import { hostPrefix, ipBytes, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { buildTunnelFilter, TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
@@ -22,16 +24,18 @@ const TASKS_PER_SERVICE = 10;
 const SERVICES = TASKS / TASKS_PER_SERVICE;
 const TASKS_PER_NODE = 100;
 const PORT = 5432;
-const CONNECTS_PER_RUN = 100;
+/** Short runs let the sides alternate faster than the speed of a shared machine changes. */
+const CONNECTS_PER_RUN = 25;
 const THROUGHPUT_RUNS = 3;
-/** Closed connections keep their client ports for a minute, and connect(2) slows down once half of them are taken. */
-const MAX_CONNECT_RUNS = 100;
+const [SOL_SOCKET, SO_LINGER] = [1, 13];
+/** Closes with a reset. Otherwise each connection keeps its port for a minute, which slows down later connects. */
+const NO_LINGER = new Uint8Array(Int32Array.of(1, 0).buffer);
 const CHANGE_BUDGET = { max: 100 };
 
 /** Measures how fast a change reaches the kernel of one node, and what the rules cost per connection and per byte. */
 export const POLICY: Benchmark = {
   name: "policy",
-  runs: 80,
+  runs: 200,
   whyNot: () => (process.getuid?.() !== 0 ? "needs root" : Bun.which("iperf3") === null ? "needs iperf3" : undefined),
   async run(runs) {
     const networks = {
@@ -42,6 +46,7 @@ export const POLICY: Benchmark = {
     };
     const cluster = new LargeCluster(networks.enforcing);
     try {
+      for (const network of Object.values(networks)) addDefaultTables(network);
       await cluster.index.loaded;
       await cluster.apply([1, 2]);
       await networks.empty.enforce([], []);
@@ -51,7 +56,7 @@ export const POLICY: Benchmark = {
       }
       for (const network of [networks.enforcing, networks.empty]) bindAddresses(network);
       const traffic = await measureTraffic(networks, runs);
-      return [...(await measureChanges(cluster, Math.ceil(runs / 4))), ...traffic];
+      return [...(await measureChanges(cluster, Math.ceil(runs / 10))), ...traffic];
     } finally {
       cluster.index.stop();
       for (const network of Object.values(networks)) network.close();
@@ -85,6 +90,19 @@ function buildPolicy(service: number, port = 9000): Policy {
 /** The client on node 1, and its servers on the same bridge and on node 2. */
 function listContainers(network: PolicyNetwork): [Container, Container, Container] {
   return [network.container(1, "open", 1), network.container(1, "open", 2), network.container(2, "open", 1)];
+}
+
+/** Adds the tables that an agent with the default settings creates with and without a policy. */
+function addDefaultTables(network: PolicyNetwork): void {
+  const { port, vni, nodes } = network.cluster;
+  const filter = buildTunnelFilter({ port, vni, sources: nodes.map(({ address }) => hostPrefix(address)) });
+  for (const number of [1, 2]) {
+    const { kernel } = network.node(number);
+    kernel.nftables.run([`add table inet ${TUNNEL_TABLE}`, ...filter]);
+    const plane = openNftablesDataplane(kernel, systemClock);
+    plane.prepare();
+    plane.close();
+  }
 }
 
 /** Binds the containers to their bridge ports, as the agent does under an enforced policy. */
@@ -216,7 +234,7 @@ async function measureTraffic(networks: Networks, runs: number): Promise<Measure
       return (network: PolicyNetwork) => summarize(values[sides.indexOf(network)] ?? []);
     };
     const sides = [enforcing, ...baselines.keys()];
-    const connects = await sample(Math.min(runs, MAX_CONNECT_RUNS), [...sides, empty], measureConnects);
+    const connects = await sample(runs, [...sides, empty], measureConnects);
     const streams = await sample(Math.min(runs, THROUGHPUT_RUNS), sides, measureStream);
     for (const [network, path] of baselines) {
       const reference = network === plain ? "no policy" : "no policy, bridge netfilter enabled";
@@ -236,7 +254,11 @@ async function measureTraffic(networks: Networks, runs: number): Promise<Measure
 async function measureConnects(client: Container, { kernel, addresses: [address = ""] }: Container): Promise<number> {
   const listener = kernel.enter(() => Bun.listen({ hostname: address, port: PORT, socket: { data() {} } }));
   const target = Uint8Array.of(2, 0, PORT >> 8, PORT & 255, ...ipBytes(parseIp(address)), ...new Uint8Array(8));
-  const open = () => systemCall("open a socket", "socket", 2, 1, 0);
+  const open = () => {
+    const socket = systemCall("open a socket", "socket", 2, 1, 0);
+    systemCall("set SO_LINGER", "setsockopt", socket, SOL_SOCKET, SO_LINGER, NO_LINGER, NO_LINGER.length);
+    return socket;
+  };
   const sockets = client.kernel.enter(() => Array.from({ length: CONNECTS_PER_RUN }, open));
   try {
     const times = sockets.map((socket) => {
@@ -247,7 +269,7 @@ async function measureConnects(client: Container, { kernel, addresses: [address 
     return median(times);
   } finally {
     for (const socket of sockets) trySystemCall("close", socket);
-    await Bun.sleep(5);
+    await Bun.sleep(2);
     listener.stop(true);
   }
 }

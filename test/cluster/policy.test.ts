@@ -5,7 +5,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { PolicyCommandLab } from "../support/policy-command-lab.ts";
-import { TEST_LIMIT_MS } from "../support/wait.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const POLICIES = `name: closed
 tasks: { name: db }
@@ -137,6 +137,11 @@ describeLab("the policy commands", function () {
     expect((await lab.run(1, "policy rm closed web-to-db")).stdout).to.include("the cluster has no policies");
     await lab.expectConnection("blog", "db", "allowed");
     expect(await lab.onHost(1, "nft", "list", "tables")).not.to.include("dcos_policy");
-    for (const host of [1, 2]) await lab.prints(host, "status", /^(?!.*network polic)/s);
+    for (const host of [1, 2]) {
+      await retry(async () => {
+        const { status, stdout } = await lab.run(host, "status --json");
+        expect({ status, findings: JSON.parse(stdout).findings }).to.deep.equal({ status: 0, findings: [] });
+      });
+    }
   });
 });

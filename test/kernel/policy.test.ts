@@ -29,6 +29,8 @@ describe("the policy table", () => {
   let webs: [TestTask, TestTask];
   let blogs: [TestTask, TestTask];
   let all: TestTask[];
+  /** A container on a local network of node 2. */
+  let bridged: Container;
 
   async function setUp(this: Mocha.Context): Promise<void> {
     needsRoot.call(this);
@@ -40,6 +42,7 @@ describe("the policy table", () => {
     all = [db, ...webs, ...blogs];
     for (const task of all) await network.traffic.serve(task, [80]);
     network.publish(1, db, HOST_PORT);
+    bridged = network.addBridgeContainer(2);
     const { kernel } = network.node(1);
     const bridgePorts = kernel.links().filter(({ bridgePort }) => bridgePort !== undefined);
     kernel.apply(bridgePorts.map(({ name }) => ({ do: "port.set", dev: name, set: { hairpin: true } })));
@@ -179,7 +182,6 @@ describe("the policy table", () => {
     });
 
     it("does not mistake a masqueraded container of a local network for its node", async () => {
-      const bridged = network.addBridgeContainer(2);
       const node = { addresses: network.node(1).addresses.slice(0, 1) };
       const paths = (outcome: Outcome) => [
         ...tcp("direct", bridged, db, TENANT_PORT, outcome),
@@ -190,6 +192,31 @@ describe("the policy table", () => {
       await check(paths("dropped"), tcp("the node", network.node(2), db, TENANT_PORT, "passes"));
       await network.enforce([fromNodes, { tasks: { name: "db" }, ingress: [{ ports: ["tcp/sql"] }] }], all);
       await check(paths("passes"), attemptsTo("another port", bridged, db, 80, "dropped"));
+    });
+
+    it("combines policies for one task and for all tasks when it judges a masqueraded container", async () => {
+      const [own, other] = [{ addresses: "172.17.0.0/24" }, { addresses: "192.0.2.0/24" }];
+      const rules = {
+        allows: [{ from: ["nodes", own] }],
+        denies: [{ from: ["nodes", other] }],
+        "leaves it to the server": [{ ports: ["tcp/1"] }],
+      };
+      const build = (tasks: object) => [
+        undefined,
+        ...["enforce", "audit"].flatMap((mode) => Object.values(rules).map((ingress) => ({ tasks, mode, ingress }))),
+      ];
+      const [address = ""] = db.addresses;
+      for (const narrow of build({ name: "db" })) {
+        for (const broad of build({})) {
+          const documents = [narrow, broad].filter((document) => document !== undefined);
+          const enforced = documents.filter(({ mode }) => mode === "enforce").map(({ ingress }) => ingress);
+          const isAllowed = enforced.length === 0 || enforced.includes(rules.allows);
+          await network.enforce(documents, all);
+          const expected = isAllowed ? "passes" : "dropped";
+          const attempt = { from: bridged, address, protocol: "udp", port: 80, expected } as const;
+          await network.traffic.expect([attempt], JSON.stringify(documents));
+        }
+      }
     });
 
     it("still refuses when a denial set is full", async () => {

@@ -93,6 +93,20 @@ describe("the policy compiler", () => {
     expect(change.elements.map(({ set }) => set.name).sort()).to.deep.equal(["local_ingress4", "local_ingress6"]);
   });
 
+  it("changes no element for a remote task when a policy for all tasks is created, edited or removed", () => {
+    const scraped = parsePolicy({ name: "scraped", tasks: { name: "db" }, ingress: [{ from: ["nodes"] }] });
+    const workloads = ["db", "web"].map((name, at) => workload(at + 1, "n2", { name }));
+    const forAll = (port: string, mode: string) =>
+      parsePolicy({ name: "all", mode, tasks: {}, ingress: [{ from: [{ addresses: "10.0.0.0/8" }], ports: [port] }] });
+    const compiler = new TableCompiler(SITE);
+    compile(compiler, { ...input, workloads, policies: [scraped] });
+    for (const added of [[forAll("tcp/80", "audit")], [forAll("tcp/81", "enforce")], []]) {
+      const change = compile(compiler, { ...input, workloads, policies: [...added, scraped] });
+      expect(change.elements.map(({ set }) => set.name)).to.deep.equal([]);
+      expect(change.refilledChains).not.to.deep.equal([]);
+    }
+  });
+
   it("keeps the chains of all tasks when an overlay is added", () => {
     const compiler = new TableCompiler(SITE);
     compile(compiler, input);
