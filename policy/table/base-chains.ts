@@ -85,17 +85,22 @@ export function buildBaseChains(
   const ingress = buildDispatchChain(site, "ingress", verdicts.ingress);
   const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), [goto(egress)]] };
   const masqueraded = buildMasqueradedChain(broad);
-  // The end to which a packet travels through the tunnel is on another node.
-  const acceptToTunnel = (direction: "original" | "reply") =>
-    site.tunnels.map((tunnel) => [hasDirection(direction), isLink(OUTPUT_LINK, tunnel), accept]);
+  // An end that is behind the tunnel is on another node, which applies that end's rules.
+  const acceptTunnel = (direction: "original" | "reply", link: Field) =>
+    site.tunnels.map((tunnel) => [hasDirection(direction), isLink(link, tunnel), accept]);
   const bridges = site.networks.flatMap((network) => network.bridges);
   const prefixes = [...new Set(bridges.map((bridge) => bridge.slice(0, BRIDGE_PREFIX_LENGTH)))];
   return [
-    hooked("forward_egress", "forward", FILTER_PRIORITY, [...acceptToTunnel("reply"), ...egress.rules]),
+    hooked("forward_egress", "forward", FILTER_PRIORITY, [
+      ...acceptTunnel("reply", OUTPUT_LINK),
+      ...acceptTunnel("original", INPUT_LINK),
+      ...egress.rules,
+    ]),
     hooked("forward_ingress", "forward", FILTER_PRIORITY, [
-      ...acceptToTunnel("original"),
+      ...acceptTunnel("original", OUTPUT_LINK),
       // The server of a connection to a previous holder of the address must not open a connection as its reply.
       [hasDirection("reply"), ...isSyn(true), inSet([OUTPUT_LINK], GUARDED.ingress), drop],
+      ...acceptTunnel("reply", INPUT_LINK),
       ...ingress.rules,
     ]),
     hooked("input_egress", "input", AFTER_IPVS_PRIORITY, [

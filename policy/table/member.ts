@@ -1,4 +1,5 @@
-import { contains, type Family, type Ip, parseIp } from "../../lib/address.ts";
+import { type Family, firstAddress, type Ip, lastAddress, parseIp } from "../../lib/address.ts";
+import { memoWeak } from "../../lib/memo.ts";
 import type { PolicyProtocol, Workload } from "../model.ts";
 import { addressKey, serviceKey } from "./keys.ts";
 import type { NodeAddresses, Site, SiteNetwork } from "./site.ts";
@@ -32,25 +33,39 @@ export function resolveMember(site: Site, workload: Workload, node: NodeAddresse
   const ips = workload.addresses.map(parseIp);
   const isLocal = workload.node === site.node;
   const keysOf = (family: Family) => ips.filter((ip) => ip.family === family).map(addressKey);
+  const keys = { 4: keysOf(4), 6: keysOf(6) };
   const hostPorts = isLocal ? [] : listHostPorts(workload, ips, node?.own ?? []);
   return {
     workload,
     isLocal,
     terms: listIdentityTerms(workload).concat(hostPorts.length > 0 ? HOST_PORT_TERM : []),
-    network: findNetwork(site, ips),
-    keys: { 4: keysOf(4), 6: keysOf(6) },
+    network: findNetwork(site, keys),
+    keys,
     hostPorts,
   };
 }
 
 /** Returns true if the member's overlay is different in `site`. */
-export function hasOtherNetwork(site: Site, { workload, network }: Member): boolean {
-  const next = findNetwork(site, workload.addresses.map(parseIp));
+export function hasOtherNetwork(site: Site, { keys, network }: Member): boolean {
+  const next = findNetwork(site, keys);
   return next?.name !== network?.name || next?.bridges.join() !== network?.bridges.join();
 }
 
-function findNetwork({ networks }: Site, ips: readonly Ip[]): SiteNetwork | undefined {
-  return networks.find(({ ranges }) => ranges.some((range) => ips.some((ip) => contains(range, ip))));
+/** A new site is compared with every member, and keys compare much faster than numeric addresses. */
+const listKeyRanges = memoWeak(({ networks }: Site) =>
+  networks.flatMap((network) =>
+    network.ranges.map((range) => ({
+      network,
+      family: range.ip.family,
+      first: addressKey(firstAddress(range)),
+      last: addressKey(lastAddress(range)),
+    })),
+  ),
+);
+
+function findNetwork(site: Site, keys: Member["keys"]): SiteNetwork | undefined {
+  return listKeyRanges(site).find(({ family, first, last }) => keys[family].some((key) => key >= first && key <= last))
+    ?.network;
 }
 
 function listHostPorts({ ports, addresses }: Workload, ips: readonly Ip[], nodeIps: readonly Ip[]): HostPort[] {

@@ -26,8 +26,18 @@ const ANYTHING: readonly TableRule[] = [[]];
 export class RuleChains {
   constructor(private readonly family: Family) {}
 
-  readonly ingress = memoWeak((policy: Policy) => this.#compilePolicy(policy, "ingress"));
-  readonly egress = memoWeak((policy: Policy) => this.#compilePolicy(policy, "egress"));
+  readonly ingress = memoWeak((policy: Policy) => this.#compilePolicy(policy, "ingress", policy.ingress ?? []));
+
+  /** The egress rules for peers that are tasks, and therefore not nodes. */
+  readonly egressToTasks = memoWeak((policy: Policy) => {
+    const rules = (policy.egress ?? []).filter(({ peers }) => peers !== undefined);
+    return this.#compilePolicy(policy, "egress", keepPeers(rules, ["tasks"]));
+  });
+
+  /** The remaining egress rules. */
+  readonly egressToOthers = memoWeak((policy: Policy) =>
+    this.#compilePolicy(policy, "egress", keepPeers(policy.egress ?? [], ["nodes", "addresses"])),
+  );
 
   /** The egress rules for host ports of other nodes. They match the workload and the container port behind the port. */
   readonly hostPortEgress = memoWeak(({ egress = [] }: Policy): Chain => {
@@ -50,9 +60,9 @@ export class RuleChains {
     return sharedChain("masqueraded", this.#compileRules(listMasqueradedRules(rules), "ingress"));
   }
 
-  #compilePolicy(policy: Policy, direction: Direction): Chain {
+  #compilePolicy(policy: Policy, direction: Direction, rules: readonly Rule[]): Chain {
     const prefix = `${direction}_${policy.name.slice(0, MAX_NAME_LENGTH).replaceAll(/\W/g, "_")}`;
-    return sharedChain(prefix, this.#compileRules(policy[direction] ?? [], direction));
+    return sharedChain(prefix, this.#compileRules(rules, direction));
   }
 
   #compileRules(rules: readonly Rule[], direction: Direction): TableRule[] {
@@ -100,9 +110,14 @@ export class RuleChains {
 
 /** Returns the parts of the rules that can match a masqueraded client, which is neither a node nor on an overlay. */
 export function listMasqueradedRules(rules: readonly Rule[]): Rule[] {
+  return keepPeers(rules, ["addresses"]);
+}
+
+/** Removes the peers of other kinds, and the rules that have only such peers. */
+function keepPeers(rules: readonly Rule[], kinds: readonly Peer["kind"][]): Rule[] {
   return rules.flatMap((rule) => {
     if (rule.peers === undefined) return rule;
-    const peers = rule.peers.filter(({ kind }) => kind === "addresses");
+    const peers = rule.peers.filter(({ kind }) => kinds.includes(kind));
     return peers.length === 0 ? [] : { ...rule, peers };
   });
 }

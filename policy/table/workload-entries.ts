@@ -81,18 +81,22 @@ export class WorkloadEntries {
 
   #buildLocal(direction: Direction, policies: readonly Policy[]): Chain {
     const otherwise = this.verdicts[direction][policies[0]?.mode === "enforce" ? "refuse" : "audit"];
-    const hostPorts = direction === "egress" ? [this.#buildHostPortRule(policies, otherwise)] : [];
-    return sharedChain(`task_${direction}`, [
-      ...hostPorts,
-      ...buildJumps(policies.map(this.rules[direction]), otherwise),
+    const { ingress, egressToTasks, egressToOthers } = this.rules;
+    if (direction === "ingress") return sharedChain("task_ingress", buildJumps(policies.map(ingress), otherwise));
+    // The rules for tasks come first, so that their connections need no lookup of the nodes.
+    return sharedChain("task_egress", [
+      ...listJumps(policies.map(egressToTasks)).map((verdict) => [verdict]),
+      this.#buildHostPortRule(policies, otherwise),
+      ...buildJumps(policies.map(egressToOthers), otherwise),
     ]);
   }
 
   /** A connection to a host port of another node is judged as a connection to the workload behind that port. */
   #buildHostPortRule(policies: readonly Policy[], otherwise: Chain): TableRule {
     const { family } = this;
-    const judge = goto(sharedChain("task_host_ports", buildJumps(policies.map(this.rules.hostPortEgress), otherwise)));
-    const rules = buildServiceRules(family, (key) => [inSet(key, HOST_PORTS[family]), judge]);
+    const denials = buildServiceRules(family, (key) => [inSet(key, HOST_PORTS[family]), goto(otherwise)]);
+    const chains = [...policies.map(this.rules.hostPortEgress), sharedChain("other_host_ports", denials)];
+    const rules = listJumps(chains).map((verdict) => [verdict]);
     return [inSet([SERVER[family]], NODES[family]), jump(sharedChain("task_to_node", rules))];
   }
 

@@ -24,6 +24,8 @@ const TASKS_PER_SERVICE = 10;
 const SERVICES = TASKS / TASKS_PER_SERVICE;
 const TASKS_PER_NODE = 100;
 const PORT = 5432;
+/** Every task has this label. */
+const LABELS = { stage: "production" };
 /** Short runs let the sides alternate faster than the speed of a shared machine changes. */
 const CONNECTS_PER_RUN = 25;
 const THROUGHPUT_RUNS = 3;
@@ -155,6 +157,7 @@ class LargeCluster {
     const task = sampleTask({
       id: `t${number}`,
       name: `s${service}`,
+      identity: { labels: LABELS },
       addresses: addresses.map((address) => ({ address })),
       ports: [{ protocol: "tcp", container: 9100, name: "metrics", vips: [] }],
     });
@@ -176,14 +179,13 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
   const editPolicy = (run: number) => {
     cluster.policies = cluster.policies.with(5, buildPolicy(5, 9000 + run));
   };
-  const setGlobalPolicy = (peer: unknown, port: number) => {
-    const ingress = [{ from: [peer], ports: [`tcp/${port}`] }];
-    cluster.policies = [...cluster.policies.slice(0, SERVICES), parsePolicy({ name: "z", tasks: {}, ingress })];
+  const setGlobalPolicy = (document?: object) => {
+    const added = document ? [parsePolicy({ name: "z", tasks: {}, ...document })] : [];
+    cluster.policies = [...cluster.policies.slice(0, SERVICES), ...added];
   };
-  const toggleGlobalPolicy = (peer: unknown) => (run: number) => {
-    if (run % 2 === 1) setGlobalPolicy(peer, run);
-    else cluster.policies = cluster.policies.slice(0, SERVICES);
-  };
+  const admit = (peer: unknown, run: number) => ({ ingress: [{ from: [peer], ports: [`tcp/${100 + run}`] }] });
+  const toggle = (document: object) => (run: number) => setGlobalPolicy(run % 2 === 1 ? document : undefined);
+  const block = { addresses: "198.18.0.0/15" };
   const addNode = (run: number) =>
     cluster.network.changeTopology(1, ({ nodes }) => ({
       nodes: new Map(nodes).set(`new-${run}`, { own: [parseIp(`10.1.${run >> 8}.${run & 255}`)], gateways: [] }),
@@ -197,16 +199,24 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
     await measure("Remote task change", runs, (run) => cluster.setService(TASKS - 1, run)),
     await measure("Local task change", runs, (run) => cluster.setService(50, 50 + 11 * run)),
     await measure("Node added", runs, addNode),
-    await measure("Policy edited", runs, editPolicy),
-    await measure("Policy for all tasks created or removed, admits nodes", few, toggleGlobalPolicy("nodes")),
-    await measure("Policy for all tasks edited, admits nodes", runs, (run) => setGlobalPolicy("nodes", 100 + run)),
-    await measure(
-      "Policy for all tasks created or removed, admits addresses",
-      few,
-      toggleGlobalPolicy({ addresses: "198.18.0.0/15" }),
-    ),
     await measure("Overlay added", few, addOverlay),
+    await measure("Policy edited", runs, editPolicy),
+    await measure("Policy for all tasks created or removed, admits nodes", few, toggle(admit("nodes", 0))),
+    await measure("Policy for all tasks created or removed, admits addresses", few, toggle(admit(block, 0))),
+    await measure(
+      "Policy for all tasks created or removed, all tasks as peers in both directions",
+      few,
+      toggle({ ingress: [{ from: [{}] }], egress: [{ to: [{}] }] }),
+    ),
+    await measure("Policy for all tasks edited, admits addresses", runs, (run) => setGlobalPolicy(admit(block, run))),
+    await measure("New selector that matches all tasks", few, (run) =>
+      setGlobalPolicy(admit({ name: { not: [`absent${run}`] } }, run)),
+    ),
+    await measure("Policy for a label of all tasks edited, admits addresses", few, (run) =>
+      setGlobalPolicy({ tasks: { labels: LABELS }, ...admit(block, run) }),
+    ),
   ];
+  setGlobalPolicy();
   return [
     ...changes.map((each) => ({ ...each, budget: CHANGE_BUDGET })),
     await measure("Whole table after a restart", Math.min(runs, 3), () => cluster.network.restart(1)),
