@@ -6,6 +6,7 @@ import type { Host } from "../host/cleanup/host.ts";
 import type { ManagedResource } from "../host/cleanup/resource.ts";
 import type { Config } from "../host/config.ts";
 import type { RunningSettings } from "../host/running-settings.ts";
+import type { LinkAddress } from "../kernel/kernel.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
@@ -70,6 +71,8 @@ export interface AppliedOverlay {
   /** The ID of this node. */
   readonly node: string;
   readonly networks: readonly LocalNetwork[];
+  /** The host's addresses. A pass follows every change of them. */
+  readonly addresses: readonly LinkAddress[];
   /** Absent if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup;
 }

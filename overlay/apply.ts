@@ -1,7 +1,7 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import {
   createProtectedTable,
-  hasTableOrCopy,
+  createTableProbe,
   type ProtectedTable,
   removeTable,
 } from "../kernel/nft/protected-table.ts";
@@ -59,8 +59,9 @@ export interface OverlayReport {
   readonly desired: DesiredState;
   /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
-  /** The links before the pass. */
+  /** The links and addresses before the pass. */
   readonly links: HostNetworkState["links"];
+  readonly addresses: HostNetworkState["addresses"];
   /** Paths of the CNI configuration files that were written or removed. */
   readonly filesWritten: readonly string[];
   readonly filesRemoved: readonly string[];
@@ -122,6 +123,7 @@ class Reconciler implements OverlayReconciler {
    */
   #lastApplied: DesiredState | undefined;
   readonly #listIsolationTable: () => string | undefined;
+  readonly #hasIsolationTable: () => boolean;
   readonly #table: ProtectedTable;
   /** The value of `protectsTable` when the table was last replaced. */
   #protectedTable: boolean | undefined;
@@ -132,6 +134,7 @@ class Reconciler implements OverlayReconciler {
     const listTable = createTableReader(options.kernel, ISOLATION_TABLE);
     const omitElements = memoLast(omitServiceSets);
     this.#listIsolationTable = () => omitElements(listTable());
+    this.#hasIsolationTable = createTableProbe(options.kernel.nftables, ISOLATION_TABLE);
     this.#table = createProtectedTable(options.kernel.nftables, ISOLATION_TABLE, () => this.#protectedTable === true);
   }
 
@@ -192,6 +195,7 @@ class Reconciler implements OverlayReconciler {
       desired,
       plan,
       links: hostNetwork.links,
+      addresses: hostNetwork.addresses,
       filesWritten,
       filesRemoved: [...(files?.remove ?? []), ...(files?.superseded ?? [])],
       conflicts,
@@ -235,7 +239,7 @@ class Reconciler implements OverlayReconciler {
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     if (desired.scope.isTunnelOnly) return "absent";
     const wanted = desired.isolation.join("\n");
-    if (wanted === "") return hasTableOrCopy(this.#options.kernel.nftables, ISOLATION_TABLE) ? "differs" : "absent";
+    if (wanted === "") return this.#hasIsolationTable() ? "differs" : "absent";
     // A listing is expensive with hundreds of overlays, and cannot match if the commands have changed.
     if (this.#isolation?.commands !== wanted || this.#protectedTable !== this.#options.protectsTable?.())
       return "differs";

@@ -1,6 +1,7 @@
 import { get, post, withoutQuery } from "../../api/route-builders.ts";
 import { bindingKind } from "../../cluster/definition/kinds/binding.ts";
 import { SHARING_RULES, type SharingObservations } from "../../diagnosis/rules/sharing.ts";
+import type { LinkAddress } from "../../kernel/kernel.ts";
 import { type Binding, type BindingSource, Bindings } from "../../lib/bindings.ts";
 import { messageOf } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
@@ -35,10 +36,11 @@ export const bindingsFeature: Feature<RunningBindings> = {
     const { source } = context.get(clusterFeature);
     const { definition } = source;
     const index = memoLast((records: Parameters<typeof listBindings>[0]) => new Bindings(listBindings(records)));
-    const publish = (): void => {
+    const publish = (known?: readonly LinkAddress[]): void => {
       const operation = "publish the addresses of this node";
       try {
-        const host = { addresses: kernel.addresses(), advertised: source.self.addresses, dns: state.dns()?.report() };
+        const addresses = known ?? kernel.addresses();
+        const host = { addresses, advertised: source.self.addresses, dns: state.dns()?.report() };
         source.publishReserved(selectReserved({ ...host, overlayRanges: listOverlayRanges(source) }));
         retries.note(operation, undefined);
       } catch (error) {
@@ -54,8 +56,8 @@ export const bindingsFeature: Feature<RunningBindings> = {
       },
       state: { bindings: () => ({ list: () => listBindings(definition.list(bindingKind)), change }) },
       // The overlay runs a pass after every change of the host's addresses, so this feature needs no timer.
-      overlayApplied: publish,
-      reload: publish,
+      overlayApplied: ({ addresses }) => publish(addresses),
+      reload: () => publish(),
       stop() {},
     };
   },

@@ -15,6 +15,8 @@ export interface MisroutePoll {
   readonly pollCount: number;
   /** Nodes that were misrouted in the previous poll. They are always checked again. */
   readonly previouslyMisrouted: ReadonlySet<string>;
+  /** False if the node has only the VXLAN tunnel. */
+  readonly hasWireguard: boolean;
 }
 
 interface OverlayPath {
@@ -34,9 +36,9 @@ export function findMisroutedSubnets(
   cluster: Cluster,
   self: string,
   nameOf: (node: string) => string,
-  { pollCount, previouslyMisrouted }: MisroutePoll,
+  { pollCount, previouslyMisrouted, hasWireguard }: MisroutePoll,
 ): MisroutedSubnet[] {
-  const tunnels = listTunnelDevices(cluster.vni).flatMap((name) => kernel.link(name)?.index ?? []);
+  const tunnels = listTunnelDevices(cluster.vni, hasWireguard).flatMap((name) => kernel.link(name)?.index ?? []);
   if (tunnels.length === 0) return [];
   const isTunneled = (route: RouteLookupResult | undefined) => route !== undefined && tunnels.includes(route.link);
   const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);

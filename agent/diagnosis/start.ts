@@ -136,6 +136,10 @@ export class RunningDiagnosis {
     return this.#pathMtus.mtus;
   }
 
+  #hasWireguard(): boolean {
+    return this.#dependencies.encryption?.() !== undefined;
+  }
+
   #classify(paths: readonly PathObservation[]): PathObservation[] {
     const { state } = this.#dependencies;
     if (state.gossip() === undefined) return classifyPaths(paths, this.#tunnelTcpProbes);
@@ -179,7 +183,11 @@ export class RunningDiagnosis {
       const isGossiping = state.gossip() !== undefined;
       this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
       this.#runCheck("routes", () => {
-        const pollState = { pollCount: this.#pollCount, previouslyMisrouted: new Set(this.#misroutedPolls.keys()) };
+        const pollState = {
+          pollCount: this.#pollCount,
+          previouslyMisrouted: new Set(this.#misroutedPolls.keys()),
+          hasWireguard: this.#hasWireguard(),
+        };
         const misrouted = findMisroutedSubnets(
           kernel,
           cluster,
@@ -254,7 +262,8 @@ export class RunningDiagnosis {
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     this.#pathMtus.retain(cluster.nodes);
     // WireGuard has the smaller MTU.
-    const link = kernel.link(WIREGUARD_DEVICE) ?? kernel.link(vtepName(cluster.vni));
+    const wireguard = this.#hasWireguard() ? kernel.link(WIREGUARD_DEVICE) : undefined;
+    const link = wireguard ?? kernel.link(vtepName(cluster.vni));
     if (own === undefined || link === undefined) return;
     this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
   }

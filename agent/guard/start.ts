@@ -56,8 +56,8 @@ export class RunningGuard implements RunningFeature {
   }
 
   /** A pass follows every change of the host's links and addresses, so this hook also sees new containers. */
-  overlayApplied({ cluster }: AppliedOverlay): void {
-    this.#tunnel?.announceSources();
+  overlayApplied({ cluster, addresses }: AppliedOverlay): void {
+    this.#tunnel?.announceSources(addresses);
     if (this.#ports === undefined) return;
     const guards = computeGuards(cluster.overlays, this.#requests);
     this.#ports.reconcile(guards);

@@ -3,14 +3,14 @@ import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseNetworkPool } from "../../host/settings/overlay.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
+import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
 import {
   createProtectedTable,
   hasTableOrCopy,
   type ProtectedTable,
   removeTable,
 } from "../../kernel/nft/protected-table.ts";
-import { formatIp, parseIp } from "../../lib/address.ts";
+import { formatIp, ipFromBytes, parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -27,7 +27,10 @@ import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { FeatureContext } from "../feature.ts";
 
 const OPERATION = "accept VXLAN from members only";
+/** Shares the wake-up of the agent's other polls. */
 const POLL_INTERVAL_MS = 2000;
+/** Drops usually begin with a change of the filter. After this many polls without drops, only one in so many reads. */
+const POLLS_PER_QUIET_READ = 5;
 /** Each change rebuilds the table, which takes about 10 µs per member. */
 const MIN_GAP_MS = 200;
 const FIRST_RETRY_MS = 1000;
@@ -49,6 +52,8 @@ export class TunnelGuard {
   /** Undefined while there is no filter. */
   #applied: { readonly key: string; readonly shape: string; generation: number } | undefined;
   #hasTenants = false;
+  /** The number of polls since the filter changed or had dropped sources. */
+  #quietPolls = 0;
   #seen: readonly [KnownCluster | undefined, readonly GuardRequest[]] | undefined;
   #seenAddresses: string | undefined;
 
@@ -59,7 +64,7 @@ export class TunnelGuard {
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
     const isProtected = () => this.#hasTenants && config.protect_tables === "on";
     this.#table = createProtectedTable(kernel.nftables, TUNNEL_TABLE, isProtected);
-    this.announceSources();
+    this.announceSources(kernel.addresses());
     this.#loop = startLoop({
       run: () => this.#reconcile(),
       clock,
@@ -94,9 +99,9 @@ export class TunnelGuard {
   }
 
   /** Publishes every address that the kernel can choose as the source of this node's tunnel packets. */
-  announceSources(): void {
+  announceSources(all: readonly LinkAddress[]): void {
     const { kernel, source } = this.#dependencies;
-    const addresses = kernel.addresses().filter(({ scope }) => scope === "global");
+    const addresses = all.filter(({ scope }) => scope === "global");
     const key = addresses.map(({ dev, address, tentative }) => `${dev} ${address.ip.value} ${tentative}`).join();
     if (key === this.#seenAddresses) return;
     this.#seenAddresses = key;
@@ -165,6 +170,7 @@ export class TunnelGuard {
     if (isUnchanged) log.warn("VXLAN filter restored");
     this.#applied = { key, generation: kernel.nftables.generation(), shape: readShape(kernel) };
     this.droppedSources = [];
+    this.#quietPolls = 0;
   }
 
   #hasDrift(): boolean {
@@ -178,11 +184,12 @@ export class TunnelGuard {
 
   #poll(): void {
     if (this.#applied === undefined) return;
-    const { nftables } = this.#dependencies.kernel;
     try {
       if (this.#hasDrift()) this.request();
-      const dropped = Object.values(DROPPED_SETS).flatMap((set) => nftables.elements("inet", TUNNEL_TABLE, set) ?? []);
-      this.droppedSources = dropped.flatMap(({ key }) => key).sort();
+      this.#quietPolls += 1;
+      if (this.#quietPolls > POLLS_PER_QUIET_READ && this.#quietPolls % POLLS_PER_QUIET_READ !== 0) return;
+      this.droppedSources = readDroppedSources(this.#dependencies.kernel);
+      if (this.droppedSources.length > 0) this.#quietPolls = 0;
     } catch {
       // The pass reports the error.
       this.request();
@@ -192,6 +199,12 @@ export class TunnelGuard {
 
 function listAnnouncedSources({ nodes }: Snapshot) {
   return new Map([...nodes].map(([id, { fact }]) => [id, fact.body.tunnelSources?.map(parseIp)]));
+}
+
+/** A raw read needs one request for each set, and a text read needs two. */
+function readDroppedSources({ nftables }: Kernel): string[] {
+  const elements = Object.values(DROPPED_SETS).flatMap((set) => nftables.rawElements("inet", TUNNEL_TABLE, set) ?? []);
+  return elements.map(({ key }) => formatIp(ipFromBytes(Uint8Array.fromHex(key)))).sort();
 }
 
 /** Describes the table without the sets that traffic updates. */

@@ -267,6 +267,7 @@ export class RunningOverlay implements RunningFeature {
       cluster,
       node: source.self.id,
       networks,
+      addresses: report.plan.links.length + report.plan.local.length === 0 ? report.addresses : kernel.addresses(),
       ...(encryption && { encryption }),
     });
   }

@@ -1,4 +1,5 @@
 import { hasErrno } from "../../lib/error.ts";
+import { memoLast } from "../../lib/memo.ts";
 import type { Request } from "../netlink.ts";
 import { encodeTable, encodeTableRemoval, TABLE_IS_OWNED, TABLE_IS_PERSISTENT } from "./batch.ts";
 import type { Nftables } from "./nftables.ts";
@@ -87,6 +88,18 @@ export function hasTableOrCopy(nftables: Nftables, name: string): boolean {
     // A host without nftables has no tables.
     return false;
   }
+}
+
+/** Like {@link hasTableOrCopy}, for polling. Repeats the queries only after the ruleset has changed. */
+export function createTableProbe(nftables: Nftables, name: string): () => boolean {
+  const probeAtGeneration = memoLast((_generation: number) => buildRemoval(nftables, name).length > 0);
+  return () => {
+    try {
+      return probeAtGeneration(nftables.generation());
+    } catch {
+      return false;
+    }
+  };
 }
 
 /** The usual `add table` before `delete table` does not work, because the kernel refuses to clear the flags. */
