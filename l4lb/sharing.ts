@@ -19,6 +19,23 @@ const listClaimants = memoWeak(({ members }: VipRow): ReadonlyMap<string, string
   return claimants;
 });
 
+const nameOf = ({ vip: { host } }: VipRow): string => (host.kind === "name" ? host.name : "");
+
+/** Selects the rows whose name several frameworks use. Allocates little, because it reads all rows after a change. */
+function selectContested(named: readonly VipRow[]): VipRow[] {
+  const frameworks = new Map<string, string>();
+  const contested = new Set<string>();
+  for (const row of named) {
+    const name = nameOf(row);
+    for (const framework of listClaimants(row).keys()) {
+      const first = frameworks.get(name);
+      if (first === undefined) frameworks.set(name, framework);
+      else if (first !== framework) contested.add(name);
+    }
+  }
+  return contested.size === 0 ? [] : named.filter((row) => contested.has(nameOf(row)));
+}
+
 /** Finds the names and addresses that several frameworks use without a binding. */
 export function findSharedVips(rows: readonly VipRow[], bindings: Bindings): SharedClaim[] {
   const claims = new Map<string, string>();
@@ -26,9 +43,8 @@ export function findSharedVips(rows: readonly VipRow[], bindings: Bindings): Sha
     const claimants = new Map(group.flatMap((row) => [...listClaimants(row)]));
     if (claimants.size > 1) claims.set(target, `several frameworks use ${subject}: ${formatClaimants(claimants)}`);
   };
-  const nameOf = ({ vip: { host } }: VipRow): string => (host.kind === "name" ? host.name : "");
   const named = rows.filter(({ vip }) => vip.host.kind === "name");
-  for (const [name, group] of Map.groupBy(named, nameOf)) {
+  for (const [name, group] of Map.groupBy(selectContested(named), nameOf)) {
     if (bindings.findForVipName(name) === undefined) check(`${name}.${VIP_ZONE}`, "this virtual IP name", group);
   }
   const literal = rows.filter(({ vip: { host } }) => host.kind === "ip" && !bindings.findForAddress(host.ip));
