@@ -6,7 +6,7 @@ import { parseNetworkPool } from "../../host/settings/overlay.ts";
 import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
 import {
   createProtectedTable,
-  hasTableOrCopy,
+  createTableProbe,
   type ProtectedTable,
   removeTable,
 } from "../../kernel/nft/protected-table.ts";
@@ -47,6 +47,7 @@ export class TunnelGuard {
   readonly #dependencies: Dependencies;
   readonly #requests: () => readonly GuardRequest[];
   readonly #table: ProtectedTable;
+  readonly #hasTable: () => boolean;
   readonly #loop: Loop;
   readonly #cancellations: readonly Cancel[];
   /** Undefined while there is no filter. */
@@ -64,6 +65,7 @@ export class TunnelGuard {
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
     const isProtected = () => this.#hasTenants && config.protect_tables === "on";
     this.#table = createProtectedTable(kernel.nftables, TUNNEL_TABLE, isProtected);
+    this.#hasTable = createTableProbe(kernel.nftables, TUNNEL_TABLE);
     this.announceSources(kernel.addresses());
     this.#loop = startLoop({
       run: () => this.#reconcile(),
@@ -141,7 +143,7 @@ export class TunnelGuard {
       hasTenants: this.#hasTenants,
     });
     if (sources !== undefined) this.#apply(buildTunnelFilter({ port: cluster.port, vni: cluster.vni, sources }));
-    else if (hasTableOrCopy(kernel.nftables, TUNNEL_TABLE)) {
+    else if (this.#hasTable()) {
       removeTable(kernel.nftables, TUNNEL_TABLE);
       log.info("VXLAN filter removed");
     }
@@ -183,7 +185,11 @@ export class TunnelGuard {
   }
 
   #poll(): void {
-    if (this.#applied === undefined) return;
+    if (this.#applied === undefined) {
+      // A saved ruleset can restore an outdated filter.
+      if (this.#hasTable()) this.request();
+      return;
+    }
     try {
       if (this.#hasDrift()) this.request();
       this.#quietPolls += 1;
