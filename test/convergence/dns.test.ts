@@ -1,5 +1,5 @@
 import { NODES_FILE, SECRET_FILE, SELF, TASK_DIR } from "./host.ts";
-import { type Input, LASTING_FILTER, type Model } from "./model.ts";
+import type { Input, Model } from "./model.ts";
 import { dig, readFiles, readNetwork, readNftables } from "./observe.ts";
 import { describeConvergence } from "./suite.ts";
 import { startUpstream } from "./upstream.ts";
@@ -35,7 +35,6 @@ const model: Model = {
     dns: ["on"],
     role: ["master"],
     overlay_subnets: ["yes"],
-    ...LASTING_FILTER,
     cluster_secret_file: [SECRET_FILE, undefined],
     dns_addresses: [undefined, "198.51.100.2", "198.51.100.9,fd01:d::9"],
     dns_device: ["spartan", "dns0"],

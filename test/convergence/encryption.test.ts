@@ -4,7 +4,7 @@ import { PROBE_SECONDS } from "../support/wait.ts";
 import { COUNT_TUNNELS, MARKED_PING_BYTES, parseUsedTunnels } from "../support/wire-tunnels.ts";
 import { BASE_SETTINGS, DEADLINE_MS, type Host, PEER, SECRET_FILE, SELF } from "./host.ts";
 import type { Input, Model } from "./model.ts";
-import { readFiles, readNetwork, readNftables } from "./observe.ts";
+import { isVxlanFilter, readFiles, readNetwork, readNftables } from "./observe.ts";
 import { describeConvergence } from "./suite.ts";
 
 const NETWORK_FILE = "/etc/dcos-net/overlays.json";
@@ -39,11 +39,6 @@ async function runUntilAccepted(host: Host, ...args: string[]): Promise<void> {
     (result) => !/initial sync|unreachable/.test(result.stderr),
   );
   if (code !== 0) throw new Error(stderr);
-}
-
-/** The agent removes its VXLAN filter when it stops, so the filter is observed with the traffic. */
-function isVxlanFilter(line: string): boolean {
-  return line.startsWith("table inet dcos_tunnel");
 }
 
 const model: Model = {

@@ -53,6 +53,3 @@ export function initialInput({ settings, resources }: Model): Input {
 export function selectSettings(model: Model, input: Input): Input {
   return Object.fromEntries(Object.entries(input).filter(([name]) => name in model.settings));
 }
-
-/** By default, the agent removes the VXLAN filter when it stops. This setting keeps the ruleset comparable. */
-export const LASTING_FILTER = { vxlan_filter: ["on"] };

@@ -70,6 +70,11 @@ export async function readNftables(host: Host, omit: LineFilter = () => false): 
   return lines.filter((line) => !omit(line, lines)).map((line) => line.replace(/^table \S+ \S+ chain \S+:/, number));
 }
 
+/** Selects the lines of {@link readNftables} that describe the VXLAN filter. */
+export function isVxlanFilter(line: string): boolean {
+  return line.startsWith("table inet dcos_tunnel");
+}
+
 type LineFilter = (line: string, all: readonly string[]) => boolean;
 
 /** Reads the files that match shell patterns, as `path:line number:text`. */

@@ -2,7 +2,7 @@ import { EXECUTABLE } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import { BASE_SETTINGS, type Host, NODES_FILE, PEER, SECRET_FILE, SELF } from "./host.ts";
-import { type Input, LASTING_FILTER, type Model } from "./model.ts";
+import type { Input, Model } from "./model.ts";
 import { readFiles, readNetwork, readNftables } from "./observe.ts";
 import { describeConvergence } from "./suite.ts";
 
@@ -15,6 +15,7 @@ const CNI_DIRS = ["/etc/cni/net.d", "/etc/cni/other.d"];
 const MIN_IPV6_MTU = 1280;
 /** Lets the tests damage the isolation table, as any program can on a kernel before 6.9. */
 const UNPROTECTED = { protect_tables: ["off"] };
+const FILTER_MODES = { vxlan_filter: [undefined, "on", "off"] };
 
 async function readState(host: Host): Promise<string[]> {
   const network = await readNetwork(host);
@@ -46,6 +47,7 @@ function localInterference(vtep: string, { cni_dir: cniDir }: Input): string[] {
     "ip route flush dev m-dcos; ip -6 route flush dev m-dcos root fd01::/16",
     "ip rule delete priority 32042",
     "nft 'add table inet dcos_overlay; add chain inet dcos_overlay stale'",
+    "nft 'add table inet dcos_tunnel; flush table inet dcos_tunnel; add chain inet dcos_tunnel stale'",
     `rm ${cniDir}/dcos.conf`,
     `sed -i s/m-dcos/m-other/ ${cniDir}/dcos-net.conflist`,
   ];
@@ -65,7 +67,7 @@ function renderNodesFile({ overlays, index, second, peer, port, vni, overlay_mtu
 
 const staticCluster: Model = {
   name: "overlay in a static cluster",
-  settings: { cni_dir: CNI_DIRS, data_dir: [undefined, "/var/lib/leases"], ...UNPROTECTED, ...LASTING_FILTER },
+  settings: { cni_dir: CNI_DIRS, data_dir: [undefined, "/var/lib/leases"], ...UNPROTECTED, ...FILTER_MODES },
   resources: {
     overlays: ["on"],
     index: [0, 5],
@@ -147,7 +149,7 @@ const gossipCluster: Model = {
     overlay_network_file: [NETWORK_FILE],
     cni_dir: CNI_DIRS,
     ...UNPROTECTED,
-    ...LASTING_FILTER,
+    ...FILTER_MODES,
     vxlan_port: [64_000, 4789],
     vxlan_vni: [1024, 7],
     overlay_mtu: [undefined, 1300, 1200],
@@ -168,7 +170,8 @@ const gossipCluster: Model = {
   interference: (input) => localInterference(`vtep${input["vxlan_vni"]}`, input),
   state: readState,
   traffic: async () => [],
-  required: ({ vxlan_vni: vni, vxlan_port: port, subnet }) => [
+  required: ({ vxlan_vni: vni, vxlan_port: port, vxlan_filter: filter, subnet }) => [
+    ...(filter === "off" ? [] : [new RegExp(`^table inet dcos_tunnel chain input .* udp dport ${port} `)]),
     new RegExp(`^link vtep${vni} .*"port":${port}`),
     new RegExp(`^rule4 .* ${subnet} `),
     /dcos.conf:/,

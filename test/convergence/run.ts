@@ -3,12 +3,13 @@ import { eventually } from "../support/lab.ts";
 import { diffLines, type Observer, Reference, waitForMatch } from "./compare.ts";
 import { DEADLINE_MS, Host } from "./host.ts";
 import { type Input, initialInput, type Model, selectSettings } from "./model.ts";
-import { currentFindings, readStatus } from "./observe.ts";
+import { currentFindings, isVxlanFilter, readStatus } from "./observe.ts";
 import type { Step } from "./steps.ts";
 
 const HEALTHY = /^status exit 0$/;
 /** Longer than the interval of the repair loops. */
 const IDLE_MS = 3000;
+const TENANT_TABLE = /^table inet dcos_(?:overlay|policy)$/;
 const LOG_LINES_SHOWN = 5;
 const FIRST_SIGNAL_EXIT_CODE = 128;
 
@@ -136,7 +137,7 @@ export class Run {
     await subject.configure({ ...selectSettings(this.#model, this.#input), ...settings });
     const { code } = await subject.cli("agent");
     if (code === 0 || code >= FIRST_SIGNAL_EXIT_CODE) throw new Error(`expected a startup error, got status ${code}`);
-    await this.#expectMatch([this.#state], []);
+    await this.#expectMatch([this.#stateWhileStopped], []);
     await this.#writeInput(subject);
     await subject.startAgent();
   }
@@ -176,6 +177,14 @@ export class Run {
   readonly #state: Observer = async (host) => {
     const state = await this.#model.state(host);
     return this.#model.delayedRemoval?.omit(state) ?? state;
+  };
+
+  /** By default, a stopping agent removes the VXLAN filter unless a network is isolated or under policy. */
+  readonly #stateWhileStopped: Observer = async (host) => {
+    const state = await this.#state(host);
+    const hasTenants = state.some((line) => TENANT_TABLE.test(line));
+    const isKept = host === this.#subject || hasTenants || this.#input["vxlan_filter"] === "on";
+    return isKept ? state : state.filter((line) => !isVxlanFilter(line));
   };
 
   readonly #traffic: Observer = (host) => this.#model.traffic(host, this.#input);

@@ -4,7 +4,7 @@ import { bpfSandboxUnavailable } from "../support/bpf-sandbox.ts";
 import { inCgroup } from "../support/in-cgroup.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 import { type Host, NODES_FILE, PEER, SECRET_FILE, SELF, TASK_DIR } from "./host.ts";
-import { LASTING_FILTER, type Model } from "./model.ts";
+import type { Model } from "./model.ts";
 import { dig, readNetwork, readNftables } from "./observe.ts";
 import { describeConvergence, type Scenario } from "./suite.ts";
 import { startUpstream } from "./upstream.ts";
@@ -77,7 +77,6 @@ const model: Model = {
     dns: ["on"],
     role: ["master"],
     overlay_subnets: ["yes"],
-    ...LASTING_FILTER,
     cluster_secret_file: [SECRET_FILE, undefined],
     l4lb: HAS_BPF ? ["nftables", "socket", "auto"] : ["nftables", "auto"],
     l4lb_cgroup: [CGROUP],

@@ -1,0 +1,66 @@
+import { expect } from "chai";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+/** Prints the executable of every process in the caller's network namespace, except for the shell and its children. */
+const LIST_PROGRAMS = `for process in /proc/[0-9]*; do
+  if [ $process != /proc/$$ ] && [ $process/ns/net -ef /proc/$$/ns/net ]; then readlink $process/exe || true; fi
+done`;
+
+describeLab("a cluster without isolation, encryption or policy", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = new ClusterLab();
+  const { labs } = lab;
+  const shell = (script: string) => lab.onHost(1, "sh", "-ec", script);
+  const listLines = async (script: string) => (await shell(script)).split("\n").filter(Boolean);
+  const readFilter = () => shell("nft list table inet dcos_tunnel");
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up("--nodes", "2");
+    await labs.ok(..."lab run --node 1 --name web -- sleep 1d".split(" "));
+    await retry(async () => expect(await readFilter()).to.include("10.77.0.2"));
+  });
+  printsLogsOfFailures(() => labs.logs());
+  after(() => labs.clear());
+
+  it("has only the VXLAN filter, which uses no connection tracking", async () => {
+    const tables = await listLines("nft list tables | cut -d ' ' -f 3");
+    const others = tables.filter((name) => !["dcos_dns", "dcos_l4lb", "dcos_masquerade"].includes(name));
+    expect(others).to.deep.equal(["dcos_tunnel"]);
+    expect(await readFilter()).not.to.match(/\bct |\bnat\b|\bflags owner/);
+  });
+
+  it("has no additional device, traffic filter or bridge firewall", async () => {
+    const links: { linkinfo?: { info_kind: string; info_data?: Record<string, unknown> } }[] = JSON.parse(
+      await shell("ip -json -details link"),
+    );
+    const details = links.flatMap(({ linkinfo }) => linkinfo ?? []);
+    const kinds = details.map(({ info_kind }) => info_kind);
+    expect(kinds).to.include("vxlan").and.include("bridge").and.not.include("wireguard").and.not.include("tun");
+    expect(details.filter(({ info_data }) => info_data?.["nf_call_iptables"] === 1)).to.deep.equal([]);
+    expect(await shell("tc qdisc")).not.to.include("clsact");
+    expect(await lab.inContainer("web", "ip", "rule")).not.to.include("32171");
+  });
+
+  it("runs no other program", async () => {
+    const programs = (await listLines(LIST_PROGRAMS)).map((path) => path.replace(/.*\//, ""));
+    expect([...new Set(programs)]).to.deep.equal(["dcos-net"]);
+  });
+
+  it("replicates no tunnel key and no policy facts", async () => {
+    const facts = await lab.command(1, "facts", "--json");
+    expect(facts).to.include("tunnelSources");
+    expect(facts).not.to.match(/"encryption":|"kind": ?"(?:attachment|host-ports)"/);
+  });
+
+  it("restores the VXLAN filter", async () => {
+    const expected = await readFilter();
+    for (const damage of ["flush ruleset", "flush chain inet dcos_tunnel input"]) {
+      await shell(`nft ${damage}`);
+      await retry(async () => expect(await readFilter()).to.equal(expected));
+    }
+  });
+});
