@@ -68,9 +68,9 @@ export function buildTunnelFilter({ port, vni, sources }: TunnelFilter): string[
   return [
     ...sets,
     ...chain("vxlan", [
+      ...FAMILIES.map((family) => `${HEADER[family]} saddr @${SOURCE_SETS[family]} accept`),
       // An IPv6 fragment that is too short to show the identifier does not match, and is judged by its source.
       `${VNI} != ${vni} accept`,
-      ...FAMILIES.map((family) => `${HEADER[family]} saddr @${SOURCE_SETS[family]} accept`),
       // The verdict has its own rule, because a rule ends early if its set is full.
       ...FAMILIES.map((family) => `update @${DROPPED_SETS[family]} { ${HEADER[family]} saddr }`),
       "drop",
@@ -78,9 +78,10 @@ export function buildTunnelFilter({ port, vni, sources }: TunnelFilter): string[
     ...chain("input", [`udp dport ${port} goto vxlan`], "input"),
     // After masquerading, a local container's packets would look like this member's own.
     ...chain(
-      "forward",
-      FAMILIES.map((family) => `udp dport ${port} ${HEADER[family]} daddr @${SOURCE_SETS[family]} goto vxlan`),
-      "forward",
+      "forwarded",
+      FAMILIES.map((family) => `${HEADER[family]} daddr @${SOURCE_SETS[family]} goto vxlan`),
     ),
+    // Every container packet passes this hook, so the chain has a single rule.
+    ...chain("forward", [`udp dport ${port} goto forwarded`], "forward"),
   ];
 }
