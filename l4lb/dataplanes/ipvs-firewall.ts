@@ -2,6 +2,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { type ServiceKey, serviceName } from "../service.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 
 /** The nftables table (family inet) that this data plane owns exclusively. */
@@ -9,10 +10,15 @@ export const IPVS_TABLE = "dcos_l4lb_ipvs";
 const TABLE = `inet ${IPVS_TABLE}`;
 const NAME = ["inet", IPVS_TABLE] as const;
 const SET = { 4: "vips4", 6: "vips6" } as const;
+/** The services whose new connections this table refuses in place of IPVS. */
+const REFUSED_SET = "refused4";
+/** The discard port. Marks the redirected packets, so that the input chain can tell them from backend traffic. */
+const REFUSAL_PORT = 9;
 /** Set definitions by name. */
 const SETS: Readonly<Record<string, string>> = {
   [SET[4]]: "type ipv4_addr ;",
   [SET[6]]: "type ipv6_addr ;",
+  [REFUSED_SET]: "type ipv4_addr . inet_proto . inet_service ;",
   links: LINKS_SET,
 };
 
@@ -30,12 +36,14 @@ interface Chain {
 const FAMILIES = [4, 6] as const;
 const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 
+const IS_REDIRECTED = `ct status dnat ct direction original ct original ip daddr @${SET[4]}`;
+
 /** Priorities are relative to host port DNAT (-100), IPVS (-98 on output, 99 on input) and SNAT (100). */
 const CHAINS: readonly Chain[] = [
   // Translating a virtual IP to itself (an identity DNAT) prevents later DNAT rules from matching. Virtual IPs are
   // local addresses, so a host port with the same number would otherwise capture their traffic.
-  { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: buildIdentityDnatRules() },
-  { name: "output", hook: "type nat hook output priority -110 ;", rules: buildIdentityDnatRules() },
+  { name: "prerouting", hook: "type nat hook prerouting priority -110 ;", rules: buildDnatRules() },
+  { name: "output", hook: "type nat hook output priority -110 ;", rules: buildDnatRules() },
   // Replies must pass through this node, which restores the virtual IP as their source.
   { name: "translated", rules: Object.fromEntries(MASQUERADE_RULES.map(({ name, text }) => [name, text])) },
   {
@@ -51,18 +59,28 @@ const CHAINS: readonly Chain[] = [
   {
     name: "input",
     hook: "type filter hook input priority 110 ;",
-    rules: perFamily((family) => {
-      const toVip = `ct direction original ${FAMILY_KEYWORD[family]} daddr @${SET[family]}`;
-      return { reset: `${toVip} meta l4proto tcp reject with tcp reset`, refuse: `${toVip} meta l4proto udp reject` };
-    }),
+    rules: {
+      ...perFamily((family) => {
+        const toVip = `ct direction original ${FAMILY_KEYWORD[family]} daddr @${SET[family]}`;
+        return { reset: `${toVip} meta l4proto tcp reject with tcp reset`, refuse: `${toVip} meta l4proto udp reject` };
+      }),
+      "reset redirected": `tcp dport ${REFUSAL_PORT} ${IS_REDIRECTED} reject with tcp reset`,
+      "refuse redirected": `udp dport ${REFUSAL_PORT} ${IS_REDIRECTED} reject`,
+    },
   },
 ];
 
-function buildIdentityDnatRules(): Chain["rules"] {
-  return perFamily((family) => {
+/**
+ * The kernel sends no ICMP error from an IPv4 address that is local for only one port. A redirect lets the node reject
+ * the packet at its own address, and connection tracking restores the virtual IP in the error.
+ */
+function buildDnatRules(): Chain["rules"] {
+  const isRefused = `meta l4proto { tcp, udp } ip daddr . meta l4proto . th dport @${REFUSED_SET}`;
+  const identityRules = perFamily((family) => {
     const word = FAMILY_KEYWORD[family];
     return { keep: `${word} daddr @${SET[family]} dnat ${word} to ${word} daddr` };
   });
+  return { "redirect IPv4": `${isRefused} redirect to :${REFUSAL_PORT}`, ...identityRules };
 }
 
 function perFamily(rules: (family: Family) => Readonly<Record<string, string>>): Record<string, string> {
@@ -91,6 +109,10 @@ export interface IpvsFirewall {
   prepare(addresses: readonly Ip[]): string[];
   /** Adds and removes addresses in one transaction. */
   change(add: readonly Ip[], remove?: readonly Ip[]): void;
+  /** Refuses new connections to exactly these IPv4 services. Returns descriptions of the created objects. */
+  reconcileRefusals(keys: readonly ServiceKey[]): string[];
+  /** Starts and stops refusing new connections to IPv4 services, in one transaction. */
+  changeRefusals(add: readonly ServiceKey[], remove: readonly ServiceKey[]): void;
   /** Removes the table if it exists. */
   remove(): void;
 }
@@ -107,6 +129,8 @@ export const NO_FIREWALL: IpvsFirewall = {
   unavailableReason: undefined,
   prepare: () => [],
   change: () => undefined,
+  reconcileRefusals: () => [],
+  changeRefusals: () => undefined,
   remove: () => undefined,
 };
 
@@ -128,9 +152,31 @@ class Firewall implements IpvsFirewall {
   }
 
   change(add: readonly Ip[], remove: readonly Ip[] = []): void {
-    if (this.unavailableReason !== undefined) return;
-    const commands = [...buildElementCommands("add", add), ...buildElementCommands("delete", remove)];
-    if (commands.length > 0) this.kernel.nftables.run(commands);
+    this.#run([...buildElementCommands("add", add), ...buildElementCommands("delete", remove)]);
+  }
+
+  reconcileRefusals(keys: readonly ServiceKey[]): string[] {
+    if (this.unavailableReason !== undefined) return [];
+    const elements = this.kernel.nftables.elements(...NAME, REFUSED_SET) ?? [];
+    const present = new Set(elements.map(({ key }) => key.join(" . ")));
+    const missing = keys.filter((key) => !present.delete(formatRefusal(key)));
+    this.#run([
+      ...buildSetCommands("add", REFUSED_SET, missing.map(formatRefusal)),
+      ...buildSetCommands("delete", REFUSED_SET, [...present]),
+    ]);
+    return missing.map((key) => `${serviceName(key)} in table ${TABLE}`);
+  }
+
+  changeRefusals(add: readonly ServiceKey[], remove: readonly ServiceKey[]): void {
+    // Deleting a missing element would fail the transaction, so add each element first.
+    this.#run([
+      ...buildSetCommands("add", REFUSED_SET, [...add, ...remove].map(formatRefusal)),
+      ...buildSetCommands("delete", REFUSED_SET, remove.map(formatRefusal)),
+    ]);
+  }
+
+  #run(commands: readonly string[]): void {
+    if (this.unavailableReason === undefined && commands.length > 0) this.kernel.nftables.run(commands);
   }
 
   remove(): void {
@@ -188,13 +234,19 @@ function isUnsupported(error: unknown): error is NetError {
 }
 
 function buildElementCommands(verb: "add" | "delete", addresses: readonly Ip[]): string[] {
-  return FAMILIES.flatMap((family) => {
-    const texts = addresses.filter((ip) => ip.family === family).map(formatIp);
-    const commands: string[] = [];
-    for (let start = 0; start < texts.length; start += MAX_ELEMENTS) {
-      const batch = texts.slice(start, start + MAX_ELEMENTS).join(", ");
-      commands.push(`${verb} element ${TABLE} ${SET[family]} { ${batch} }`);
-    }
-    return commands;
-  });
+  return FAMILIES.flatMap((family) =>
+    buildSetCommands(verb, SET[family], addresses.filter((ip) => ip.family === family).map(formatIp)),
+  );
+}
+
+function buildSetCommands(verb: "add" | "delete", set: string, elements: readonly string[]): string[] {
+  const commands: string[] = [];
+  for (let start = 0; start < elements.length; start += MAX_ELEMENTS) {
+    commands.push(`${verb} element ${TABLE} ${set} { ${elements.slice(start, start + MAX_ELEMENTS).join(", ")} }`);
+  }
+  return commands;
+}
+
+function formatRefusal({ ip, protocol, port }: ServiceKey): string {
+  return `${formatIp(ip)} . ${protocol} . ${port}`;
 }

@@ -100,6 +100,10 @@ class IpvsDataplane implements Dataplane {
     const shared = own.map(({ key }) => key).filter((key) => this.#isShared(key));
     created.push(...this.#addresses.prepare(unique(own.flatMap(({ key }) => (this.#isShared(key) ? [] : key.ip)))));
     created.push(...this.#firewall.prepare(unique([...this.#addresses.all(), ...shared.map(({ ip }) => ip)])));
+    const idle = shared.filter(
+      (key) => this.#needsRefusal(key) && isIdle(this.kernel.ipvs.destinations(toIpvsKey(key))),
+    );
+    created.push(...this.#firewall.reconcileRefusals(idle));
     created.push(...(this.#portRules?.reconcile(shared) ?? []));
     const { unavailableReason } = this.#firewall;
     return unavailableReason === undefined
@@ -138,6 +142,7 @@ class IpvsDataplane implements Dataplane {
     this.#sets?.delete(keys.filter((key) => !own.has(serviceName(key))));
     this.#addLocalAddresses(pendingChanges.filter(({ key }) => !this.#isShared(key)));
     this.#changePortRules(pendingChanges.filter(({ key }) => this.#isShared(key)));
+    this.#changeRefusals(pendingChanges.filter(({ key }) => this.#needsRefusal(key)));
     return pendingChanges.map(({ error }) => error);
   }
 
@@ -169,6 +174,28 @@ class IpvsDataplane implements Dataplane {
   /** Returns true if the service must leave the other ports of its address alone. */
   #isShared({ ip }: ServiceKey): boolean {
     return this.#portRules !== undefined && this.options.isExclusive?.(ip) === false;
+  }
+
+  /** Returns true if IPVS cannot send the error for a service without active backends. */
+  #needsRefusal(key: ServiceKey): boolean {
+    return key.ip.family === 4 && this.#isShared(key);
+  }
+
+  #changeRefusals(pendingChanges: readonly PendingChange[]): void {
+    const add: ServiceKey[] = [];
+    const remove: ServiceKey[] = [];
+    for (const { change, key, error } of pendingChanges) {
+      if (isConflict(error)) continue;
+      if (change.do === "put" && isIdle(change.service.backends)) add.push(key);
+      else if (change.do === "delete" || change.before === undefined || isIdle(change.before.backends))
+        remove.push(key);
+    }
+    try {
+      this.#firewall.changeRefusals(add, remove);
+    } catch (error) {
+      if (!(error instanceof NetError)) throw error;
+      for (const pending of pendingChanges) pending.error ??= error;
+    }
   }
 
   /** Call after creating the services, for the same reason as `#addLocalAddresses`. */
@@ -311,6 +338,10 @@ class IpvsDataplane implements Dataplane {
     }
     for (const pending of put) pending.error ??= refusals.get(formatIp(pending.key.ip));
   }
+}
+
+function isIdle(backends: readonly { readonly weight: number }[]): boolean {
+  return backends.every(({ weight }) => weight === 0);
 }
 
 function validateChange(change: Change): Error | undefined {

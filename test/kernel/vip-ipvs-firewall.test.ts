@@ -4,10 +4,26 @@ import { parseIp } from "../../lib/address.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, setBridgedFirewall } from "../support/vip-network.ts";
 import { startPeer } from "../support/vip-peers.ts";
+import { service } from "../support/vip-services.ts";
 
 // The kernel of the IPVS tests has no inet tables, so the table is tested here, without IPVS.
 describe("the firewall of the IPVS data plane", () => {
   before(needsRoot);
+
+  it("keeps exactly the refusals that it is given", () => {
+    const network = openVipNetwork();
+    try {
+      const firewall = createIpvsFirewall(network.node);
+      const [web, dns] = [service("tcp 10.99.0.1:80", []), service("udp 10.99.0.1:53", [])];
+      firewall.prepare([web.ip]);
+      firewall.changeRefusals([web], [dns]);
+      expect(firewall.reconcileRefusals([web, dns])).to.deep.equal(["udp 10.99.0.1:53 in table inet dcos_l4lb_ipvs"]);
+      expect(firewall.reconcileRefusals([dns])).to.deep.equal([]);
+      expect(firewall.reconcileRefusals([web, dns])).to.deep.equal(["tcp 10.99.0.1:80 in table inet dcos_l4lb_ipvs"]);
+    } finally {
+      network.close();
+    }
+  });
 
   it("does not masquerade the other traffic of a shared address", async () => {
     const network = openVipNetwork();

@@ -5,6 +5,8 @@ import { type IsolationHarness, isolationVipSuite } from "../support/isolation-v
 import { policyVipSuite } from "../support/policy-vips.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
+import { describeVips } from "../support/vip-behaviour.ts";
+import { isExclusiveInSuite, sharedAddressCases } from "../support/vip-shared-address.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 // The program that isolation.test.ts bundles and runs in the virtual machine.
@@ -18,4 +20,17 @@ const harness: IsolationHarness = {
 };
 describe("IPVS and isolated overlays", () => isolationVipSuite(harness));
 describe("IPVS and network policy", () => policyVipSuite(harness));
+describeVips(
+  {
+    name: "IPVS with nftables",
+    unavailable: () => undefined,
+    open: (node) =>
+      openIpvsDataplane(node, { release: release(), random: seededRandom(SEED), isExclusive: isExclusiveInSuite }),
+    // Only the cases that this suite omits use these.
+    damages: [],
+    foreign: { make() {}, look: () => "" },
+    left: () => "",
+  },
+  sharedAddressCases,
+);
 mocha.run((failures) => process.exit(failures === 0 ? 0 : 1));

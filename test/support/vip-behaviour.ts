@@ -30,6 +30,20 @@ export interface VipFixture {
 
 /** Declares the tests that every data plane must pass. They use real sockets and namespaces. */
 export function vipBehaviour(harness: VipHarness): void {
+  describeVips(harness, (current) => {
+    reachCases(current);
+    if (harness.sharesAddresses) sharedAddressCases(current);
+    balanceCases(current);
+    drainCases(current);
+    stateCases(current);
+    loadCases(current);
+    reuseCases(current, harness);
+    largeCases(current, harness);
+  });
+}
+
+/** Declares a suite whose cases share one node, and start without services. */
+export function describeVips(harness: VipHarness, declareCases: (current: () => VipFixture) => void): void {
   describe(`virtual IPs on ${harness.name}`, () => {
     let world: VipFixture | undefined;
     let close = async (): Promise<void> => undefined;
@@ -53,14 +67,7 @@ export function vipBehaviour(harness: VipHarness): void {
     });
     after(() => close());
 
-    reachCases(current);
-    if (harness.sharesAddresses) sharedAddressCases(current);
-    balanceCases(current);
-    drainCases(current);
-    stateCases(current);
-    loadCases(current);
-    reuseCases(current, harness);
-    largeCases(current, harness);
+    declareCases(current);
   });
 }
 

@@ -19,7 +19,7 @@ export interface VipHarness {
   readonly masqueradesAll?: true;
   /** True if `open` passes `isExclusiveInSuite` to the data plane. */
   readonly sharesAddresses?: true;
-  /** True if a service without backends on a shared IPv4 address drops connections instead of rejecting them. */
+  /** True for IPVS without nftables, where a service without backends on a shared IPv4 address drops connections. */
   readonly dropsSharedIpv4?: true;
   /** Creates the cgroup for test processes. Only socket-level data planes need one. */
   openCgroup?(): { readonly path: string; close(): void };
