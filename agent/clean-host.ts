@@ -7,6 +7,7 @@ import {
   cleanUp,
   isClean,
   type ManagedResource,
+  PROTECTS_CONTAINERS,
 } from "../host/cleanup/resource.ts";
 import { trackUnmanagedRoutes } from "../host/cleanup/routes.ts";
 import { tableResources } from "../host/cleanup/tables.ts";
@@ -48,7 +49,7 @@ export async function cleanHost(host: Host, { state, plugins, log, ...options }:
     .filter(({ isProtection }) => isProtection)
     .map((resource) => ({
       ...resource,
-      ...(isNeeded && { inUse: "protects the containers that are still attached" }),
+      ...(isNeeded && { inUse: PROTECTS_CONTAINERS }),
     }));
   steps.push(...(await cleanUp(protections, options)), ...listLostRoutes());
   if (!state || !(options.dryRun || isClean(steps))) return steps;

@@ -3,7 +3,13 @@ import { holdRunDir } from "../../agent/run-dir.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { rejectInDcosMode } from "../../host/cleanup/dcos-mode.ts";
 import { stateResources } from "../../host/cleanup/files.ts";
-import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
+import {
+  type CleanupStep,
+  cleanUp,
+  formatCleanupSteps,
+  isClean,
+  PROTECTS_CONTAINERS,
+} from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import type { Config } from "../../host/config.ts";
 import { hasUnfinishedLeave, leaveMarkerPath } from "../../host/membership-files.ts";
@@ -130,7 +136,8 @@ function rejectIfLastMaster(
 }
 
 function rejectIfInUse(steps: readonly CleanupStep[], tried: string): void {
-  const used = steps.filter(({ reason }) => reason !== undefined);
+  // Protections are kept only together with another resource, and their long list would hide that resource.
+  const used = steps.filter(({ reason }) => reason !== undefined && reason !== PROTECTS_CONTAINERS);
   if (used.length === 0) return;
   throw new NetError("busy", {
     tried,

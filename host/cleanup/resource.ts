@@ -13,6 +13,9 @@ export interface ManagedResource {
   readonly remove: () => void | Promise<void>;
 }
 
+/** The reason for which a cleanup keeps a protection. */
+export const PROTECTS_CONTAINERS = "protects the containers that are still attached";
+
 /** The cleanup result for one resource. */
 export interface CleanupStep {
   readonly what: string;
