@@ -26,7 +26,7 @@ class Elements {
   add(key: string, verdict: string): void {
     const present = this.#touch(key);
     if (present === undefined) this.#verdicts.set(key, verdict);
-    else if (Array.isArray(present)) this.#verdicts.set(key, [...present, verdict].sort());
+    else if (Array.isArray(present)) insertSorted(present, verdict);
     else this.#verdicts.set(key, present < verdict ? [present, verdict] : [verdict, present]);
   }
 
@@ -205,6 +205,12 @@ export class TableContents {
     if (elements !== undefined) elements.references--;
     return elements;
   }
+}
+
+/** Every local workload can require the same key, so sorting the list again each time would be slow. */
+function insertSorted(verdicts: string[], verdict: string): void {
+  const at = verdicts.findLastIndex((each) => each <= verdict);
+  verdicts.splice(at + 1, 0, verdict);
 }
 
 function isSameEntry({ set, key, chain }: Entry, other: Entry | undefined): boolean {
