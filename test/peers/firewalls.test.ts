@@ -35,6 +35,13 @@ const SITE_RULES = `table inet site {
 }
 `;
 
+/** Admits the published port, but not the second host's direct connections through the tunnel. */
+const POLICY = `name: one
+tasks: { name: one }
+ingress:
+  - from: [{ addresses: 10.77.0.0/24 }]
+`;
+
 function whyMissing(): string | undefined {
   if (existsSync(FIREWALLS)) return undefined;
   const reason = `${FIREWALLS}-missing`;
@@ -209,6 +216,41 @@ describePeer("a host firewall", NEEDS, function () {
   });
 
   if (IS_FULL) {
+    it("keeps encryption, isolation and policies in force across a reload and restart of firewalld", async () => {
+      const command = (line: string) => machine.must(onHost(1, ...CONFIGURED, ...line.split(" ")));
+      const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
+      const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
+      const allowed = OPEN.replace("from there, ", "");
+      await startAgent();
+      await retry(() => command("network create red --isolated"));
+      await machine.must("dcos-net lab run --node 1 --name red --overlay red -- sleep 1d".split(" "));
+      await command("encryption set required");
+      await machine.write("/run/policy.yaml", POLICY);
+      await command("policy apply /run/policy.yaml");
+      await eventuallyEquals(HANG_MS, () => open(allowed), allowed);
+      const before = await tables();
+      expect(before).to.include.members(["dcos_overlay", "dcos_tunnel", "dcos_bind", "dcos_encryption", "dcos_policy"]);
+      const changes = {
+        reload: () => machine.must(["firewall-cmd", "--reload"]),
+        "complete reload": () => machine.must(["firewall-cmd", "--complete-reload"]),
+        restart: () => stopFirewalld().then(startFirewalld),
+      };
+      for (const [name, change] of Object.entries(changes)) {
+        await change();
+        expect(await tables(), name).to.deep.equal(before);
+        expect(await open(allowed), name).to.equal(allowed);
+      }
+      expect(await zones())
+        .to.contain("dcos-wg")
+        .and.contain("64001/udp");
+      expect(await command("status")).not.to.match(/dcos_|firewall/);
+      await command("policy rm one");
+      await command("encryption set off");
+      await eventuallyEquals(HANG_MS, open, OPEN);
+      await eventually(HANG_MS, zones, (listed) => !/dcos-wg|64001/.test(listed));
+      await stopAgent();
+    });
+
     it("allows many bridges with one pattern in firewalld and iptables", async () => {
       await machine.must(onHost(1, "iptables", "--policy", "FORWARD", "DROP"));
       await startAgent();
