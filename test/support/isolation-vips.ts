@@ -5,10 +5,10 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp } from "../../lib/address.ts";
 import { isEmpty } from "../../overlay/plan.ts";
-import type { Container, TestNamespace } from "./overlay-network.ts";
+import { createNamespacePeers } from "./namespace-peers.ts";
+import type { Container } from "./overlay-network.ts";
 import { type Destination, type Outcome, type Probe, TENANT_PORT, TENANTS, TenantNetwork } from "./tenant-network.ts";
 import { setBridgedFirewall } from "./vip-network.ts";
-import { type Peer, startPeer } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
 
 const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
@@ -30,19 +30,10 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   let isComplete = true;
   let local: Container;
   let stranger: Container;
-  const peers = new Map<Kernel, Promise<Peer>>();
+  const { peerIn, connectInCgroup, stopPeers } = createNamespacePeers(() => opened?.cgroup);
   const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
   const isSocket = harness.kind === "socket";
 
-  const peerIn = ({ kernel }: TestNamespace) => {
-    const peer = peers.get(kernel) ?? startPeer(kernel, opened?.cgroup);
-    peers.set(kernel, peer);
-    return peer;
-  };
-  const connectInCgroup = async (from: TestNamespace, address: string, port: number) => {
-    const greeting = await (await peerIn(from)).greeting({ address, port });
-    return greeting.startsWith("0 ") ? "passes" : greeting;
-  };
   const check = (probes: Record<string, Probe>) => network.expect(probes, isSocket ? connectInCgroup : undefined);
   const build = (port: number, backends: readonly Destination[], backendPort = TENANT_PORT): Service[] =>
     VIP.addresses.map((vip, at) => {
@@ -78,7 +69,7 @@ export function isolationVipSuite(harness: IsolationHarness): void {
     plane.prepare();
   });
   after(async () => {
-    await Promise.all([...peers.values()].map(async (peer) => (await peer).stop()));
+    await stopPeers();
     opened?.plane.remove();
     opened?.plane.close();
     opened?.close?.();

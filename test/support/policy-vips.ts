@@ -1,12 +1,11 @@
 import { expect } from "chai";
-import type { Kernel } from "../../kernel/kernel.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { parseIp } from "../../lib/address.ts";
 import type { IsolationHarness } from "./isolation-vips.ts";
+import { createNamespacePeers } from "./namespace-peers.ts";
 import type { Container, TestNamespace } from "./overlay-network.ts";
 import { PolicyNetwork, type TestTask } from "./policy-network.ts";
 import { type Outcome, type Probe, TENANT_PORT } from "./tenant-network.ts";
-import { type Peer, startPeer } from "./vip-peers.ts";
 import { service } from "./vip-services.ts";
 
 const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
@@ -25,18 +24,9 @@ export function policyVipSuite(harness: IsolationHarness): void {
   let blog: TestTask;
   let tasks: TestTask[];
   let local: Container;
-  const peers = new Map<Kernel, Promise<Peer>>();
+  const { peerIn, connectInCgroup, stopPeers } = createNamespacePeers(() => opened?.cgroup);
   const isSocket = harness.kind === "socket";
 
-  const peerIn = ({ kernel }: TestNamespace) => {
-    const peer = peers.get(kernel) ?? startPeer(kernel, opened?.cgroup);
-    peers.set(kernel, peer);
-    return peer;
-  };
-  const connectInCgroup = async (from: TestNamespace, address: string, port: number) => {
-    const greeting = await (await peerIn(from)).greeting({ address, port });
-    return greeting.startsWith("0 ") ? "passes" : greeting;
-  };
   const check = (probes: Record<string, Probe>) => network.expect(probes, isSocket ? connectInCgroup : undefined);
   const toEveryBackend = (name: string, from: TestNamespace, outcome: Outcome): Record<string, Probe> =>
     Object.fromEntries(
@@ -76,7 +66,7 @@ export function policyVipSuite(harness: IsolationHarness): void {
     expect(opened.plane.apply(planServices(opened.plane.read(), services)).filter(Boolean)).to.deep.equal([]);
   });
   after(async () => {
-    await Promise.all([...peers.values()].map(async (peer) => (await peer).stop()));
+    await stopPeers();
     opened?.plane.remove();
     opened?.plane.close();
     opened?.close?.();
