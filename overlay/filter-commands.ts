@@ -37,7 +37,12 @@ export function addChain(name: string, rules: readonly string[], hook?: string):
  * `IP daddr @own#`.
  */
 export function perFamily(rule: string): string[] {
-  return [rule.replaceAll("IP", "ip").replaceAll("#", "4"), rule.replaceAll("IP", "ip6").replaceAll("#", "6")];
+  return FAMILIES.map((family) => forAddressFamily(rule, family));
+}
+
+/** Like {@link perFamily}, for one address family. */
+export function forAddressFamily(rule: string, family: Family): string {
+  return rule.replaceAll("IP", family === 4 ? "ip" : "ip6").replaceAll("#", String(family));
 }
 
 /**

@@ -21,11 +21,13 @@ export class PlaintextBarrier {
   problem: EncryptionProblem | undefined;
   readonly #kernel: Kernel;
   readonly #log: Log;
+  readonly #usesIpvs: () => boolean;
   readonly #readTable: () => string | undefined;
   #table: { readonly commands: string; readonly listing: string | undefined } | undefined;
   #isRemoved = false;
 
-  constructor(kernel: Kernel, log: Log) {
+  constructor(kernel: Kernel, log: Log, usesIpvs: () => boolean) {
+    this.#usesIpvs = usesIpvs;
     this.#kernel = kernel;
     this.#log = log;
     this.#readTable = createTableReader(kernel, ENCRYPTION_TABLE);
@@ -41,11 +43,10 @@ export class PlaintextBarrier {
       filterUplinks(this.#kernel, this.#log, cluster, self, uplinks);
     });
     this.#attempt("install libnftables and load nf_tables; no container can start until then", () => {
-      const commands = buildBarrierTable(
-        cluster,
-        self,
-        uplinks.map(({ name }) => name),
-      );
+      const commands = buildBarrierTable(cluster, self, {
+        uplinks: uplinks.map(({ name }) => name),
+        usesIpvs: this.#usesIpvs(),
+      });
       const text = commands.join("\n");
       if (this.#table?.commands === text && this.#table.listing === this.#readTable()) return;
       createProtectedTable(this.#kernel.nftables, ENCRYPTION_TABLE, () => false).replace(commands);

@@ -2,6 +2,7 @@ import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { WireguardDevice } from "../../host/wireguard/device.ts";
 import type { Wireguard } from "../../kernel/wireguard.ts";
+import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import type { Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -83,7 +84,10 @@ export class EncryptedTunnel {
     this.#options = options;
     this.#device = new WireguardDevice(kernel, files);
     this.#configurator = new DeviceConfigurator(this.#device, log);
-    this.#barrier = new PlaintextBarrier(kernel, log);
+    // The record also covers `auto`, and services that remain after a change to another data plane.
+    const usesIpvs = () =>
+      config.l4lb === "ipvs" || new UsedDataplanes(files, config.state_dir).others(undefined).includes("ipvs");
+    this.#barrier = new PlaintextBarrier(kernel, log, usesIpvs);
     this.#probes = new TunnelProbes(kernel);
     this.#input = options.input();
     this.#paths = new PeerPaths(this.#mode);
