@@ -1,81 +1,113 @@
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { retry } from "../support/wait.ts";
+import { readFileSync } from "node:fs";
+import { hasKernelWireguard } from "../../kernel/wireguard-netlink.ts";
+import { readCpuNs } from "./cpu-time.ts";
 import { checkPrograms } from "./dns-compare.ts";
-import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
-import { paired } from "./paired.ts";
+import { type TunnelPath, withTunnelPaths } from "./encryption-paths.ts";
+import { type Benchmark, type Measurement, median, summarize } from "./measurement.ts";
+import { measureAlternately } from "./paired.ts";
 import { LOADS, measureRate } from "./tunnel.ts";
+
+type Load = (typeof LOADS)[number];
 
 /** The scheduler makes single runs vary widely, so many short runs give a steadier median than a few long ones. */
 const SECONDS = 1;
 
-/**
- * Adds two hosts without dcos-net to the underlay, and a hand-configured WireGuard tunnel between them with the same
- * implementation and MTU as the managed tunnel. Each container gets a second link that leads to one of these hosts. On
- * the lab's own hosts, the baseline would also pay for the agent's tables, filters and connection tracking.
- * Like the agent, the script gives each wireguard-go its own session, because Linux shares CPU time between sessions.
- */
-const PLAIN_WIREGUARD_SCRIPT = `
-umask 077
-for n in 1 2; do wg genkey >plain$n.key; done
-for n in 1 2; do
-  other=$((3 - n)) dev=plain$$-$n box=BOX$n host="nsenter --net=plain$n"
-  touch plain$n; unshare --net=plain$n true
-  nsenter --net=underlay ip link add plain$n up master underlay type veth peer name eth0 netns $PWD/plain$n
-  $host sysctl -q net.ipv4.ip_forward=1
-  $host ip link add $dev type wireguard 2>/dev/null || $host setsid wireguard-go $dev 2>/dev/null
-  $host wg set $dev listen-port 51820 private-key plain$n.key \\
-    peer "$(wg pubkey <plain$other.key)" endpoint 10.77.0.10$other:51820 allowed-ips 10.9.$other.0/24
-  $host ip -batch - <<END
-link set eth0 up
-address add 10.77.0.10$n/24 dev eth0
-link set $dev up mtu 1440
-route add 10.9.$other.0/24 dev $dev
-link add boxes up mtu 1440 type bridge
-address add 10.9.$n.1/24 dev boxes
-link add box up mtu 1440 master boxes type veth peer name eth1 mtu 1440 netns \${!box}
-END
-  nsenter --net=\${!box} ip -batch - <<END
-link set eth1 up
-address add 10.9.$n.2/24 dev eth1
-route add 10.9.$other.0/24 via 10.9.$n.1
-END
-done`;
-
-/** Measures throughput between two containers with required encryption, and through plain WireGuard. */
+/** Measures the rate of one path at a time. The result is only meaningful on an idle machine. */
 export const ENCRYPTION: Benchmark = {
   name: "encryption",
-  runs: 15,
-  whyNot: () => (process.getuid?.() === 0 ? checkPrograms("iperf3", "wg", "wireguard-go") : "needs root"),
-  async run(runs) {
-    const lab = new ClusterLab();
-    try {
-      await lab.up("--nodes", "2", "--encrypt");
-      await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
-      await lab.labs.ok("lab", "run", "--node", "2", "--name", "server", "--", "iperf3", "--server");
-      const [netns, address] = [await lab.netnsOf("client"), await lab.addressOf("server")];
-      const env = { ...process.env, BOX1: netns, BOX2: await lab.netnsOf("server") };
-      await Bun.$`bash -ec ${PLAIN_WIREGUARD_SCRIPT}`.cwd(`${lab.labs.root}/lab`).env(env);
-      const [managed, plain] = [address, "10.9.2.2"];
-      for (const each of [managed, plain]) await retry(() => lab.inContainer("client", "ping", "-c1", "-W1", each));
+  runs: 9,
+  whyNot: checkRequirements,
+  run: (runs) =>
+    withTunnelPaths(async (paths) => {
       const lines: Measurement[] = [];
       for (const load of LOADS) {
-        const { dcosNet, baseline } = await paired(
-          runs,
-          () => measureRate({ netns, address: managed }, load, SECONDS),
-          () => measureRate({ netns, address: plain }, load, SECONDS),
-        );
-        const samples = { dcosNet: summarize(dcosNet), baseline: summarize(baseline) };
-        lines.push({
-          name: load.name,
-          unit: load.unit,
-          reference: "plain WireGuard",
-          ...samples,
-          budget: { minRatio: 0.95 },
-        });
+        const sides = paths.map((path) => () => measureRate(path, load, SECONDS));
+        lines.push(...compare(load.name, load.unit, await measureAlternately(runs, sides)));
       }
       return lines;
-    } finally {
-      await lab.labs.clear();
-    }
-  },
+    }),
 };
+
+/**
+ * Measures the delivered data per CPU second of the client, the server and both wireguard-go processes. All paths run
+ * at the same time on one core, so that other load on the machine affects them equally.
+ */
+export const ENCRYPTION_CPU: Benchmark = {
+  name: "encryption-cpu",
+  runs: 25,
+  whyNot: () =>
+    checkRequirements() ??
+    (hasKernelWireguard({ enter: (action) => action() })
+      ? "the CPU time of the kernel's WireGuard cannot be attributed to one tunnel"
+      : undefined),
+  run: (runs) => onOneCore(() => withTunnelPaths((paths) => measureEfficiency(paths, runs))),
+};
+
+async function measureEfficiency(paths: readonly TunnelPath[], runs: number): Promise<Measurement[]> {
+  if (paths.some(({ pids }) => pids.length !== 3)) throw new Error("cannot find both wireguard-go processes");
+  const lines: Measurement[] = [];
+  for (const load of LOADS) {
+    const [rounds = []] = await measureAlternately(runs, [() => measureRound(paths, load)]);
+    const samples = paths.map((path) => levelRounds(rounds).flatMap((round) => round.get(path) ?? []));
+    lines.push(...compare(`${load.name}, per core`, load.unit, samples));
+  }
+  return lines;
+}
+
+/**
+ * Confines the processes that `action` starts to one core. Pinning wireguard-go later is not enough, because Go would
+ * keep a thread for each core, and the idle threads would spin for a varying time.
+ */
+async function onOneCore<T>(action: () => Promise<T>): Promise<T> {
+  const allowed = /^Cpus_allowed_list:\s*(\S+)/m.exec(readFileSync("/proc/self/status", "utf8"))?.[1] ?? "0";
+  const pin = (cores: string) => Bun.$`taskset --cpu-list --pid ${cores} ${process.pid}`.quiet();
+  await pin(String(Number.parseInt(allowed, 10)));
+  try {
+    return await action();
+  } finally {
+    await pin(allowed);
+  }
+}
+
+function checkRequirements(): string | undefined {
+  return process.getuid?.() === 0 ? checkPrograms("iperf3", "wg", "wireguard-go") : "needs root";
+}
+
+function compare(name: string, unit: string, [managed = [], plain = [], bare = []]: number[][]): Measurement[] {
+  const line = (reference: string, samples: number[]) => ({
+    name: `${name} vs. ${reference}`,
+    unit,
+    reference,
+    dcosNet: summarize(managed),
+    baseline: summarize(samples),
+  });
+  return [{ ...line("plain WireGuard", plain), budget: { minRatio: 0.95 } }, line("bare hosts", bare)];
+}
+
+/** Scales each round to the median total, which removes the variation in machine speed and keeps the round's ratios. */
+function levelRounds(rounds: readonly Map<TunnelPath, number>[]): Map<TunnelPath, number>[] {
+  const total = (round: Map<TunnelPath, number>) => round.values().reduce((sum, rate) => sum + rate, 0);
+  const level = median(rounds.map(total));
+  return rounds.map((round) => new Map(round.entries().map(([path, rate]) => [path, (rate * level) / total(round)])));
+}
+
+async function measureRound(paths: readonly TunnelPath[], load: Load): Promise<Map<TunnelPath, number>> {
+  // The servers need a moment to listen.
+  await Bun.sleep(200);
+  // The first client has the core to itself for a moment, so start the clients in random order.
+  const order = paths.map((path) => ({ path, turn: Math.random() })).toSorted((a, b) => a.turn - b.turn);
+  return new Map(await Promise.all(order.map(async ({ path }) => [path, await measurePath(path, load)] as const)));
+}
+
+/** Runs iperf3 once, and returns the received data per CPU second in the load's unit. */
+async function measurePath({ netns, address, pids }: TunnelPath, { options, bits }: Load): Promise<number> {
+  const readNs = () => pids.reduce((total, pid) => total + readCpuNs(pid), 0);
+  const before = readNs();
+  const iperf = ["iperf3", "--json", "--connect-timeout=5000", `--time=${SECONDS}`, `--client=${address}`, ...options];
+  const client = Bun.spawn(["nsenter", `--net=${netns}`, ...iperf], { detached: true });
+  const [output] = await Promise.all([client.stdout.text(), client.exited]);
+  const { end, error } = JSON.parse(output);
+  if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
+  const seconds = (readNs() - before) / 1e9 + Number(client.resourceUsage()?.cpuTime.total) / 1e6;
+  return (end.sum_received.bytes * 8) / bits / seconds;
+}

@@ -1,8 +1,9 @@
-import { readdirSync, readFileSync, writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts } from "../support/l7-deploys.ts";
+import { readCpuNs } from "./cpu-time.ts";
 import { runTool } from "./host.ts";
 import { measureAlternately } from "./paired.ts";
 
@@ -122,11 +123,7 @@ async function measureRun(sides: readonly { port: number; socket: string }[]): P
 async function readCounters(path: string): Promise<{ requests: number; cpuNs: number }> {
   const socket = connect(path, () => socket.write("show info; show stat -1 1 -1 typed\n"));
   const reply = await text(socket);
-  const threads = `/proc/${/^Pid: (\d+)/m.exec(reply)?.[1]}/task`;
-  const times = readdirSync(threads).map((id) =>
-    Number.parseInt(readFileSync(`${threads}/${id}/schedstat`, "utf8"), 10),
-  );
+  const cpuNs = readCpuNs(Number(/^Pid: (\d+)/m.exec(reply)?.[1]));
   const successes = [...reply.matchAll(/\.hrsp_2xx\..*:(\d+)$/gm)].map(([, count]) => Number(count));
-  const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0);
-  return { requests: sum(successes), cpuNs: sum(times) };
+  return { requests: successes.reduce((total, count) => total + count, 0), cpuNs };
 }

@@ -6,7 +6,7 @@ import { DNS_LOCAL } from "../bench/dns.ts";
 import { DNS_FORWARD } from "../bench/dns-forward.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
-import { ENCRYPTION } from "../bench/encryption.ts";
+import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
 import { GROWTH } from "../bench/growth.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
@@ -46,6 +46,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   PEERS_PROGRAMMED,
   TUNNEL,
   ENCRYPTION,
+  ENCRYPTION_CPU,
   POLICY,
   AGENT,
   SCALE,
