@@ -27,6 +27,7 @@ import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
+import { trafficFeature } from "./traffic/feature.ts";
 import { bootBarrierFeature } from "./wireguard/boot-barrier.ts";
 import { wireguardFeature } from "./wireguard/feature.ts";
 
@@ -59,6 +60,7 @@ export const FEATURES: readonly Feature[] = [
   cniPluginsFeature,
   cniServerFeature,
   dcosUnitsFeature,
+  trafficFeature,
   // These features report on the features above.
   listenersFeature,
   diagnosisFeature,
