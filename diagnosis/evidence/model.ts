@@ -1,0 +1,116 @@
+import type { Direction, KernelEvent, Packet, TracedProtocol } from "../../kernel/trace/events.ts";
+
+/** One client's traffic. The client must use a port that is known before the capture starts. */
+export interface CapturedFlow {
+  readonly protocol: TracedProtocol;
+  /** The client's address before any SNAT. Either this address or `destination` is required. */
+  readonly source?: string | undefined;
+  /** The client's port, or the identifier of an ICMP echo. */
+  readonly sourcePort: number;
+  /** The address that the client connects to. It identifies the flow only if `source` is absent. */
+  readonly destination?: string | undefined;
+}
+
+/** A kernel state that stops the packet. It is read at the end of a capture, at the packet's last known point. */
+export interface ConditionEvent {
+  readonly type: "condition";
+  readonly packet: Packet;
+  readonly condition: "forwarding-off" | "hairpin-off" | "wrong-mac" | "accept-queue-full" | "no-return-route";
+  readonly device?: string | undefined;
+  /** The correct MAC address, or the length of the accept queue. */
+  readonly value?: string | undefined;
+}
+
+export type EvidenceEvent = KernelEvent | ConditionEvent;
+
+/** The events in one network namespace. Netfilter events are in order, and drops and conditions follow them. */
+export interface NamespaceEvidence {
+  /** Absent for the host's namespace. `netns` is a path for `nsenter --net`. */
+  readonly container?: { readonly name: string; readonly netns: string } | undefined;
+  /** False if the namespace has no netfilter events because it was not traced. */
+  readonly isTraced: boolean;
+  /** True if events were lost. The absence of an event then proves nothing. */
+  readonly isTruncated: boolean;
+  readonly events: readonly EvidenceEvent[];
+}
+
+/** The result of a capture on one node. */
+export interface NodeCapture {
+  readonly namespaces: readonly NamespaceEvidence[];
+  /** The parts of the capture that were unavailable, such as drop reasons on an old kernel. */
+  readonly limits: readonly string[];
+}
+
+/** The reason that a node has no capture. */
+export interface CaptureGap {
+  readonly state: "older-release" | "unreachable" | "busy" | "failed";
+  readonly cause: string;
+}
+
+export interface NodeEvidence extends NodeCapture {
+  /** The node's name. */
+  readonly node: string;
+  readonly gap?: CaptureGap | undefined;
+}
+
+export interface Evidence {
+  readonly flow: CapturedFlow;
+  /** The client's node comes first. */
+  readonly nodes: readonly NodeEvidence[];
+}
+
+/** The conclusion from a capture. Every statement in it was observed. */
+export interface Explanation {
+  /**
+   * - `rule`: an nftables rule or chain policy dropped or rejected the packet.
+   * - `drop`: the kernel dropped the packet for another known reason.
+   * - `diverted`: another program's DNAT rule sent the packet to a destination that did not accept it.
+   * - `last-seen`: the cause is unknown, and `cause` states the last point where the packet was seen.
+   * - `answered`: a reply reached the client.
+   * - `unseen`: no packet of the flow was captured.
+   */
+  readonly kind: "rule" | "drop" | "diverted" | "last-seen" | "answered" | "unseen";
+  /** One sentence without a final period. It names the node. */
+  readonly cause: string;
+  /** The node of the drop or the last point. Run `command` there. */
+  readonly node?: string;
+  readonly container?: string;
+  readonly direction?: Direction;
+  /** The suggested fix. It quotes `command` in backticks. */
+  readonly remedy?: string;
+  /** A shell command that removes the cause. */
+  readonly command?: string;
+  /** `isOwn` marks a table of dcos-net, such as network policy. Such a rule has no `command`. */
+  readonly rule?: {
+    readonly family: string;
+    readonly table: string;
+    readonly chain: string;
+    readonly handle?: number;
+    readonly text: string;
+    readonly isOwn: boolean;
+  };
+  /** For `drop`: a stable identifier, such as `no-listener` or `forwarding-off`. */
+  readonly reason?: string;
+  /** Missing evidence, such as a node that did not respond. */
+  readonly notes: readonly string[];
+}
+
+export interface CaptureRequest {
+  readonly flow: CapturedFlow;
+  /** The IDs or names of up to four other nodes that also capture. */
+  readonly peers?: readonly string[] | undefined;
+  /** The peer on which the client runs. By default, the client runs on this node. */
+  readonly clientNode?: string | undefined;
+  /**
+   * Up to eight addresses at which the flow should arrive, such as the backends of a virtual IP. Containers with these
+   * addresses or the flow's addresses are traced too, and DNAT to them is not a diversion.
+   */
+  readonly servers?: readonly string[] | undefined;
+  /** The capture stops after this time, even if its result is never collected. Defaults to 10 s, at most 30 s. */
+  readonly durationMs?: number | undefined;
+}
+
+export interface CaptureResult {
+  readonly evidence: Evidence;
+  readonly explanation: Explanation;
+}

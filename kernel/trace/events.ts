@@ -1,0 +1,77 @@
+// The events of a kernel capture in one network namespace.
+
+export type TracedProtocol = "tcp" | "udp" | "icmp";
+
+/** Selects packets by the client's port, which DNAT never changes and SNAT preserves unless the port is taken. */
+export interface PacketFilter {
+  readonly family: 4 | 6;
+  readonly protocol: TracedProtocol;
+  /** The client's port, or the identifier of an ICMP echo. */
+  readonly port: number;
+  /** The UDP ports of VXLAN tunnels whose packets may carry the flow. */
+  readonly tunnelPorts: readonly number[];
+}
+
+/** A request travels from the client to the server. */
+export type Direction = "request" | "reply";
+
+/** The headers of a packet at the time of an event. */
+export interface Packet {
+  readonly direction: Direction;
+  /** True for the outer VXLAN packet. The addresses and ports are then the tunnel's. */
+  readonly isTunnel: boolean;
+  readonly source: string;
+  readonly destination: string;
+  /** Both ports are the identifier for an ICMP echo. */
+  readonly sourcePort: number;
+  readonly destinationPort: number;
+  readonly isReset?: boolean | undefined;
+  readonly destinationMac?: string | undefined;
+}
+
+export type Hook = "prerouting" | "input" | "forward" | "output" | "postrouting";
+
+interface HookEvent {
+  readonly packet: Packet;
+  /** Equal for the events of one packet at one hook, even if NAT changes the headers. */
+  readonly traceId: number;
+  /** The table's family, such as `inet` or `bridge`. */
+  readonly family: string;
+  readonly hook: Hook;
+  readonly incoming?: string | undefined;
+  readonly outgoing?: string | undefined;
+}
+
+/** The packet reached a netfilter hook (`start`), passed all of it (`end`), or is next to an iptables-legacy table. */
+export interface SeenEvent extends HookEvent {
+  readonly type: "seen";
+  readonly position: "start" | "end" | "before-legacy" | "after-legacy";
+  readonly legacyTable?: string | undefined;
+}
+
+/** A rule or chain policy dropped, rejected or queued the packet, or a rule changed its destination. */
+export interface RuleEvent extends HookEvent {
+  readonly type: "rule";
+  readonly verdict: "drop" | "queue" | "dnat";
+  readonly table: string;
+  readonly chain: string;
+  /** Absent for the chain's policy. */
+  readonly handle?: number | undefined;
+  /** Absent for a policy, and if the rule was removed before the capture ended. */
+  readonly text?: string | undefined;
+  /** The destination after DNAT. */
+  readonly target?: { readonly address: string; readonly port: number } | undefined;
+}
+
+/** The kernel freed the packet as a drop (`skb:kfree_skb`). */
+export interface DropEvent {
+  readonly type: "drop";
+  readonly packet: Packet;
+  /** The running kernel's name for the reason without `SKB_DROP_REASON_`, such as `TC_EGRESS`. */
+  readonly reason: string;
+  /** The kernel function that dropped the packet. */
+  readonly location: string;
+  readonly device?: string | undefined;
+}
+
+export type KernelEvent = SeenEvent | RuleEvent | DropEvent;
