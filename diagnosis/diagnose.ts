@@ -1,4 +1,5 @@
-import { compareFindings, type Finding } from "./finding.ts";
+import { compareFindings, type Finding, subjectsOf } from "./finding.ts";
+import type { Observations } from "./observations.ts";
 import type { DiagnosisRule, RuleMatch } from "./rule.ts";
 
 /** Maximum number of findings per kind. A thousand unreachable nodes usually have a single cause. */
@@ -21,18 +22,29 @@ export function diagnose(
   const matches = rules.flatMap((rule) =>
     Array.from(rule.find(observations), (found): Match => ({ rule, found })).slice(0, MAX_FINDINGS_PER_KIND),
   );
+  const { self }: Pick<Observations, "self"> = observations;
   return matches
     .filter((match) => !matches.some((other) => suppresses(other, match)))
-    .map(({ rule, found: { since, scope, severity = rule.severity, ...found } }) => ({
-      kind: rule.kind,
-      severity,
-      ...found,
-      since: new Date(since ?? sinceOf(rule.kind, found.object)).toISOString(),
-    }))
+    .map(
+      ({
+        rule,
+        found: { since, scope, suppresses: _, severity = rule.severity, area = rule.area, subjects, ...found },
+      }) => {
+        const node = found.owner ?? self;
+        return {
+          kind: rule.kind,
+          severity,
+          area: area ?? "network",
+          ...found,
+          subjects: subjects ?? (node === undefined ? [] : subjectsOf("node", node)),
+          since: new Date(since ?? sinceOf(rule.kind, found.object)).toISOString(),
+        };
+      },
+    )
     .sort(compareFindings);
 }
 
 function suppresses({ rule, found }: Match, consequence: Match): boolean {
-  if (rule.suppresses?.includes(consequence.rule.kind) !== true) return false;
+  if ((found.suppresses ?? rule.suppresses)?.includes(consequence.rule.kind) !== true) return false;
   return found.scope === undefined || found.scope === consequence.found.scope;
 }

@@ -5,11 +5,34 @@
 export const SEVERITIES = ["failing", "degraded", "notice"] as const;
 export type Severity = (typeof SEVERITIES)[number];
 
+/**
+ * `network` means that a node, or a path or service that dcos-net provides, is at fault. `application` means that a
+ * workload or its definition is at fault, and that the network works.
+ */
+export const AREAS = ["network", "application"] as const;
+export type Area = (typeof AREAS)[number];
+
+/**
+ * An object that a finding is about. `id` is the node ID, the virtual IP as in its label (`web.marathon:80`), the task
+ * ID, the network name, the hostname, the certificate's file name, or the upstream resolver's endpoint.
+ */
+export interface Subject {
+  readonly type: "node" | "vip" | "task" | "network" | "hostname" | "certificate" | "upstream";
+  readonly id: string;
+}
+
+export function subjectsOf(type: Subject["type"], ...ids: readonly string[]): Subject[] {
+  return ids.map((id) => ({ type, id }));
+}
+
 /** A detected problem with its cause and suggested fix. Shared by `status`, `trace`, the HTTP API and the web UI. */
 export interface Finding {
   /** Stable identifier of the rule, such as `tunnel-silent`, for use in scripts and alerts. */
   readonly kind: string;
   readonly severity: Severity;
+  readonly area: Area;
+  /** The objects that have the problem. A finding about the path to a peer names the peer. */
+  readonly subjects: readonly Subject[];
   /** The affected node, virtual IP, address or file. */
   readonly object: string;
   /** One sentence, without a final period. */

@@ -7,6 +7,8 @@ import type { DropRule } from "./firewall/ruleset.ts";
  * was not collected, and then produces no findings.
  */
 export interface Observations {
+  /** The ID of this node. */
+  readonly self?: string;
   readonly agent?: AgentObservation;
   /** The errors in the node's settings. An agent cannot start until they are corrected. */
   readonly invalidSettings?: readonly string[];

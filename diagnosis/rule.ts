@@ -1,4 +1,4 @@
-import type { Finding, Severity } from "./finding.ts";
+import type { Area, Finding, Severity, Subject } from "./finding.ts";
 import type { Observations } from "./observations.ts";
 
 /** The fields of a finding that a rule derives from the observations. */
@@ -7,6 +7,12 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
   readonly since?: number;
   /** Overrides the rule's severity. */
   readonly severity?: Severity;
+  /** Overrides the rule's area. */
+  readonly area?: Area;
+  /** Defaults to the node in `owner`, or else the local node. */
+  readonly subjects?: readonly Subject[];
+  /** Overrides the kinds that the rule suppresses. */
+  readonly suppresses?: readonly string[];
   /** A node ID or resource name that links this finding to the findings it causes. */
   readonly scope?: string;
 }
@@ -15,6 +21,8 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
 export interface DiagnosisRule<Input = Observations> {
   readonly kind: string;
   readonly severity: Severity;
+  /** Defaults to `network`. */
+  readonly area?: Area;
   /**
    * The kinds of findings to suppress, because they are consequences of this problem. If a match has a scope, it
    * suppresses only findings with the same scope.

@@ -499,10 +499,19 @@ components:
     Fact: { type: object, required: [kind, owner, key, version, observedAt, body], properties: { kind: { type: string }, owner: { type: string }, key: { type: string }, version: { type: integer }, observedAt: { type: integer }, body: { type: object } } }
     Finding:
       type: object
-      required: [kind, severity, object, cause, remedy, since]
+      required: [kind, severity, area, subjects, object, cause, remedy, since]
       properties:
         kind: { type: string }
         severity: { enum: [failing, degraded, notice] }
+        area: { enum: [network, application] }
+        subjects:
+          type: array
+          items:
+            type: object
+            required: [type, id]
+            properties:
+              type: { enum: [node, vip, task, network, hostname, certificate, upstream] }
+              id: { type: string }
         object: { type: string }
         cause: { type: string }
         remedy: { type: string }

@@ -114,7 +114,11 @@ export function assessHealth(
   now: number = Date.now(),
   seen: Observations = {},
 ): AgentHealth {
-  const observed = { ...seen, ...(status && legacyObservations(status)), agent: observeAgent(status, runDir, now) };
+  const observed = {
+    ...seen,
+    ...(status && { self: status.node, ...legacyObservations(status) }),
+    agent: observeAgent(status, runDir, now),
+  };
   const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
   const reported = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));

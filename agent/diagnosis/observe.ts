@@ -36,6 +36,7 @@ export function observe(
 function observeCore(state: Observed, problem: string | undefined): Observations {
   const reported = listPeerProblems(state.facts().nodes, state.self.id);
   return {
+    self: state.self.id,
     overlay: observeOverlay(state),
     cluster: observeCluster(state, problem),
     unfinished: state.unfinished(),

@@ -6,6 +6,7 @@ import { explainOutage, listBackendEntries, type PoolReport } from "../../l7lb/r
 import type { FeatureFindings } from "../feature.ts";
 
 const MAX_PROBLEMS_PER_POOL = 5;
+const MAX_HOSTNAMES = 20;
 
 export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations & PoolObservations> = {
   rules: [...CERTIFICATE_RULES, ...BALANCER_RULES, ...POOL_RULES],
@@ -21,7 +22,9 @@ function observeBalancer(report: PoolReport): ObservedBalancer {
   const { name, balancer, problems } = report;
   const outages = listBackendEntries(report).flatMap((backend) => {
     const cause = explainOutage(backend);
-    return cause === undefined ? [] : [{ backend: backend.name, cause }];
+    return cause === undefined
+      ? []
+      : [{ backend: backend.name, cause, hostnames: listHostnames(report, backend.name) }];
   });
   const problem = balancer()?.failure;
   return {
@@ -35,4 +38,13 @@ function observeBalancer(report: PoolReport): ObservedBalancer {
         return { object, cause: at === undefined ? message : `${at} ${message}`, remedy };
       }),
   };
+}
+
+function listHostnames({ pool, balancer }: PoolReport, backend: string): string[] {
+  const { routes, frontends } = balancer()?.pool() ?? pool();
+  const all = [...routes, ...frontends.flatMap(({ rules = [] }) => rules)];
+  return [...new Set(all.flatMap((route) => (route.backend === backend ? (route.host ?? []) : [])))].slice(
+    0,
+    MAX_HOSTNAMES,
+  );
 }

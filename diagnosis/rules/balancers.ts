@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 export interface BalancerObservations {
@@ -9,7 +10,11 @@ export interface ObservedBalancer {
   /** The HAProxy reconciliation error, if any. */
   readonly problem?: string;
   /** The first few backends that have tasks but cannot serve requests. */
-  readonly outages?: readonly { readonly backend: string; readonly cause: string }[];
+  readonly outages?: readonly {
+    readonly backend: string;
+    readonly cause: string;
+    readonly hostnames?: readonly string[];
+  }[];
   /** The first few labels or pool settings that could not be applied. */
   readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
 }
@@ -34,11 +39,13 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
   {
     kind: "l7-backend-down",
     severity: "degraded",
+    area: "application",
     *find({ balancers = [] }) {
       for (const { pool, outages = [] } of balancers) {
-        for (const { backend, cause } of outages) {
+        for (const { backend, cause, hostnames = [] } of outages) {
           yield {
             object: `service ${backend} in pool ${pool}`,
+            subjects: subjectsOf("hostname", ...hostnames),
             cause,
             remedy: "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
             impact: "requests for the service fail",
@@ -50,9 +57,10 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
   {
     kind: "l7-refused",
     severity: "degraded",
+    area: "application",
     *find({ balancers = [] }) {
       for (const { refused } of balancers) {
-        for (const { object, cause, remedy } of refused) yield { object, cause, remedy };
+        for (const { object, cause, remedy } of refused) yield { object, cause, remedy, subjects: [] };
       }
     },
   },

@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 export interface TlsObservations {
@@ -25,9 +26,11 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
   {
     kind: "certificate",
     severity: "degraded",
+    area: "application",
     *find({ tls }) {
       for (const { file, problem, remedy, names = [], isNotice } of tls?.problems ?? []) {
-        const found = { object: `certificate ${file}`, cause: problem, remedy };
+        const subjects = [...subjectsOf("certificate", file), ...subjectsOf("hostname", ...names)];
+        const found = { object: `certificate ${file}`, cause: problem, remedy, subjects };
         if (isNotice === true) yield { ...found, severity: "notice" };
         else if (names.length === 0) yield found;
         else
@@ -42,10 +45,12 @@ export const CERTIFICATE_RULES: readonly DiagnosisRule<TlsObservations>[] = [
   {
     kind: "certificate-refused",
     severity: "degraded",
+    area: "application",
     *find({ tls }) {
       for (const { name, said: reason, remedy } of tls?.refusals ?? []) {
         yield {
           object: `certificate for ${name}`,
+          subjects: subjectsOf("hostname", name),
           cause: `ACME issuance failed: ${reason}`,
           remedy,
         };

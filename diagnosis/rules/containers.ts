@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import { diagnoseListener } from "../listening.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
@@ -39,12 +40,14 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
   {
     kind: "not-listening",
     severity: "failing",
+    area: "application",
     *find({ missingListeners = [] }) {
       for (const { task, listening, ...wanted } of missingListeners) {
         const explanation = diagnoseListener(wanted, listening);
         if (explanation === undefined) continue;
         yield {
           object: `task ${task} (${wanted.address})`,
+          subjects: subjectsOf("task", task),
           ...explanation,
           impact: `connections to task ${task} on port ${wanted.port} are refused`,
           scope: wanted.address,

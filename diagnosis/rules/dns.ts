@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import type { BoundProcess } from "../observations.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
@@ -87,6 +88,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
         const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
         yield {
           object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
+          subjects: subjectsOf("upstream", ...upstreams.map(({ upstream }) => upstream)),
           cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
           remedy: suggestUpstreamFix(zone),
           impact: `${names} do not resolve`,
@@ -102,7 +104,13 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       for (const { zone, upstream } of eachUpstream(dns)) {
         const cause = diagnoseUpstream(upstream);
         if (cause === undefined) continue;
-        yield { object: `upstream ${upstream.upstream}`, cause, remedy: suggestUpstreamFix(zone), scope: zone };
+        yield {
+          object: `upstream ${upstream.upstream}`,
+          subjects: subjectsOf("upstream", upstream.upstream),
+          cause,
+          remedy: suggestUpstreamFix(zone),
+          scope: zone,
+        };
       }
     },
   },

@@ -1,4 +1,5 @@
 import { truncateList } from "../../lib/log.ts";
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const MAX_NAMES_SHOWN = 10;
@@ -46,10 +47,12 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
   {
     kind: "isolation-mixed-vip",
     severity: "notice",
+    area: "application",
     *find({ isolation }) {
       for (const { vip, overlays } of isolation?.mixedVips ?? []) {
         yield {
           object: `virtual IP ${vip}`,
+          subjects: subjectsOf("vip", vip),
           cause: `its backends on isolated overlay ${formatNames(overlays)} are not shared, and other backends admit other clients`,
           remedy: "set the label L4LB_SHARED=true on all of its tasks, or use a separate virtual IP for each network",
           impact: "clients on other networks are refused whenever an unshared backend is selected",

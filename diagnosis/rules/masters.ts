@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 /** Rules that detect missing masters, and problems that follow the replacement of a master. */
@@ -35,6 +36,7 @@ export const MASTER_RULES: readonly DiagnosisRule[] = [
       for (const { node, name, isAlive, holder, addresses } of cluster?.masters?.conflicts ?? []) {
         yield {
           object: `nodes ${name} and ${holder}`,
+          subjects: subjectsOf("node", node),
           cause: `two masters allocated ${addresses.join(", ")} to both nodes; the cluster routes these addresses to ${holder}`,
           remedy: isAlive
             ? `stop the containers on ${name}, run \`dcos-net node renumber ${node}\`, and start the containers again`

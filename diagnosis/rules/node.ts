@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const NO_OVERLAY_IMPACT = "containers on this node may fail to attach to the overlay or to reach other nodes";
@@ -95,6 +96,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
       for (const { overlay: name, said: detail } of overlay?.refusals ?? []) {
         yield {
           object: name === undefined ? "overlay" : `overlay ${name}`,
+          ...(name !== undefined && { subjects: subjectsOf("network", name) }),
           cause: `the leader rejected this node's ${name === undefined ? "allocation" : "subnet"} request: ${detail}`,
           remedy:
             "release the subnets of decommissioned nodes: find them with `dcos-net node ls`, then run `dcos-net node forget ID`; if all nodes are in use, enlarge the range as the cause describes",

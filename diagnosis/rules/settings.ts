@@ -1,4 +1,5 @@
 import { truncateList } from "../../lib/log.ts";
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const MAX_NODES_SHOWN = 10;
@@ -142,6 +143,7 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
       for (const { overlay, problem } of networks?.conflicts ?? []) {
         yield {
           object: overlay === undefined ? "tunnel endpoints" : `network ${overlay}`,
+          ...(overlay !== undefined && { subjects: subjectsOf("network", overlay) }),
           cause: `the stored definition conflicts with the networks in effect: ${problem}`,
           remedy:
             overlay === undefined

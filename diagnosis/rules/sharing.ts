@@ -11,11 +11,12 @@ export const SHARING_RULES: readonly DiagnosisRule<SharingObservations>[] = [
     kind: "label-shared",
     // The sharing can be deliberate, so it must not make the node unhealthy.
     severity: "notice",
+    area: "application",
     *find({ sharedClaims = [] }) {
       for (const { target, cause } of sharedClaims) {
         const argument = target.includes("*") ? `'${target}'` : target;
         const remedy = `name each framework that may use it: \`dcos-net binding add ${argument} FRAMEWORK...\``;
-        yield { object: target, cause, remedy };
+        yield { object: target, cause, remedy, subjects: [] };
       }
     },
   },

@@ -1,3 +1,4 @@
+import { subjectsOf } from "../finding.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 export interface VipObservations {
@@ -47,10 +48,12 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   {
     kind: "vip-idle",
     severity: "failing",
+    area: "application",
     *find({ vips }) {
       for (const idle of vips?.idle ?? []) {
         yield {
           object: idle.vip,
+          subjects: subjectsOf("vip", idle.vip),
           ...diagnoseIdleVip(idle),
           impact: `connections to ${idle.vip} are refused or time out`,
           scope: idle.vip,
@@ -74,11 +77,13 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   {
     kind: "vip-label",
     severity: "notice",
+    area: "application",
     *find({ vips }) {
       for (const label of vips?.labels ?? []) {
         yield {
           object: "virtual IPs",
           cause: label,
+          subjects: [],
           remedy: "correct the label, then verify the result with `dcos-net vip ls`",
         };
       }
@@ -86,6 +91,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
       yield {
         object: "virtual IPs",
         cause: `and ${vips.omittedLabels} more ${vips.omittedLabels === 1 ? "problem" : "problems"} with labels`,
+        subjects: [],
         remedy: "correct the listed labels to see the others; `dcos-net status --json` lists up to 20",
       };
     },

@@ -56,6 +56,8 @@ describe("the change history", () => {
     const finding = {
       kind: "disk",
       severity: "failing",
+      area: "network",
+      subjects: [],
       object: "/var",
       cause: "it is full",
       remedy: "",

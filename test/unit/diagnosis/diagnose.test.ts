@@ -38,6 +38,8 @@ describe("diagnose", () => {
     expect(finding).to.deep.equal({
       kind: "cut",
       severity: "degraded",
+      area: "network",
+      subjects: [],
       object: "cut",
       cause: "broken",
       remedy: "mend it",

@@ -105,6 +105,8 @@ describe("the agent status", () => {
     const finding = {
       kind: "upstreams-dead",
       severity: "failing" as const,
+      area: "network" as const,
+      subjects: [],
       object: "DNS upstreams",
       cause: "none answers",
       remedy: "name another",
@@ -122,7 +124,15 @@ describe("the agent status", () => {
   });
 
   it("is printed as degraded in the first line, unless all findings are notices", () => {
-    const finding = { kind: "k", object: "o", cause: "c", remedy: "r", since: "2026-01-01T00:00:00.000Z" };
+    const finding = {
+      kind: "k",
+      object: "o",
+      cause: "c",
+      remedy: "r",
+      since: "2026-01-01T00:00:00.000Z",
+      area: "network",
+      subjects: [],
+    } as const;
     const firstLine = (severity: "degraded" | "notice") =>
       formatStatus({ healthy: true, findings: [{ ...finding, severity }], agent: undefined }, now)[0];
     expect(firstLine("degraded")).to.equal("healthy, but DEGRADED: 1 problem to fix");

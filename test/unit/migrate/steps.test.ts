@@ -87,6 +87,8 @@ describe("the error for an agent that is not ready", () => {
       const finding: Finding = {
         kind,
         severity: "failing",
+        area: "network",
+        subjects: [],
         object: "overlay",
         cause: "cause",
         remedy: "remedy",
