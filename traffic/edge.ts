@@ -8,9 +8,8 @@ export interface Edge {
   /** The address and port that the client used, such as a virtual IP. */
   readonly destination: string;
   readonly port: number;
-  /** The address and port after this node's translation. They equal the destination for direct traffic. */
+  /** The address after this node's translation. It equals the destination for direct traffic. */
   readonly backend: string;
-  readonly backendPort: number;
 }
 
 export interface EdgeCounts {
@@ -60,6 +59,6 @@ export interface TrafficSource {
 export const READING_INTERVAL_MS = 10_000;
 
 /** Returns a string that identifies an edge. */
-export function edgeKey({ protocol, client, destination, port, backend, backendPort }: Edge): string {
-  return `${protocol} ${client} ${destination} ${port} ${backend} ${backendPort}`;
+export function edgeKey({ protocol, client, destination, port, backend }: Edge): string {
+  return `${protocol} ${client} ${destination} ${port} ${backend}`;
 }
