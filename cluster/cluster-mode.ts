@@ -345,6 +345,8 @@ export class ClusterMode implements ClusterSource {
     return this.trust.problem() ?? this.#ownProblem() ?? this.masters.problem();
   }
 
+  readonly addressProblem = (): string | undefined => this.#host.problem;
+
   summary(): ClusterSummary {
     const { view, gossip } = this.facts;
     const members = [...this.facts.members()];

@@ -124,6 +124,8 @@ export interface ClusterSource {
   current(): KnownCluster | undefined;
   /** Describes the current error or pending step. Returns undefined if the source is healthy. */
   problem(): string | undefined;
+  /** Returns the reason why the host has no usable address. `problem` can return the same message. */
+  addressProblem?(): string | undefined;
   /** Undefined for a static cluster. */
   summary(): ClusterSummary | undefined;
   /** Returns the known gossip members, including this node. A static cluster returns only this node. */

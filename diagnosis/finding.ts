@@ -56,3 +56,12 @@ export function compareFindings(a: Finding, b: Finding): number {
 export function formatFinding({ object, cause }: Pick<Finding, "object" | "cause">): string {
   return `${object}: ${cause}`;
 }
+
+/** Returns true if the finding makes the node unhealthy. Findings in the status file of an older agent have no area. */
+export function isNetworkFailure({ severity, area }: Pick<Finding, "severity" | "area">): boolean {
+  return severity === "failing" && area !== "application";
+}
+
+export function isApplicationFailure({ severity, area }: Pick<Finding, "severity" | "area">): boolean {
+  return severity === "failing" && area === "application";
+}

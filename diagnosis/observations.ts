@@ -82,6 +82,8 @@ export interface ClusterObservation {
   readonly hasAssignment: boolean;
   /** The error or pending condition reported by the cluster source. */
   readonly problem?: string;
+  /** True if `problem` is that the host has no usable address. */
+  readonly isAddressProblem?: boolean;
   /**
    * Explains why this master cannot become the leader, or why the active overlay configuration differs from the
    * master's file.

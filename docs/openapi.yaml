@@ -435,7 +435,7 @@ components:
     Object: { description: A JSON object, content: { application/json: { schema: { type: object } } } }
     List: { description: A JSON array, content: { application/json: { schema: { type: array, items: { type: object } } } } }
     OverlayState: { description: The overlay state in the DC/OS format, content: { application/json: { schema: { type: object, required: [network], properties: { network: { type: object, required: [vtep_subnet, vtep_mac_oui] }, agents: { type: array, items: { type: object, required: [ip] } } } } } } }
-    Health: { description: The health report (status 503 if the node is unhealthy), content: { application/json: { schema: { type: object, required: [healthy, problems, warnings], properties: { healthy: { type: boolean }, problems: { $ref: "#/components/schemas/Texts" }, warnings: { $ref: "#/components/schemas/Texts" } } } } } }
+    Health: { description: The health report (status 503 if the node is unhealthy), content: { application/json: { schema: { type: object, required: [healthy, problems, applicationProblems, warnings], properties: { healthy: { type: boolean }, applicationProblems: { $ref: "#/components/schemas/Texts" }, problems: { $ref: "#/components/schemas/Texts" }, warnings: { $ref: "#/components/schemas/Texts" } } } } } }
     Error:
       description: An error with its cause and a suggested fix
       content:

@@ -1,7 +1,7 @@
 import { uptime } from "node:os";
 import type { ClusterSummary } from "../cluster/source.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
-import { compareFindings, type Finding, formatFinding } from "../diagnosis/finding.ts";
+import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "../diagnosis/finding.ts";
 import type { AgentObservation, Observations } from "../diagnosis/observations.ts";
 import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
@@ -95,7 +95,7 @@ export function readStatus(files: Files, runDir: string): AgentStatus | undefine
 
 /** A node's health, with the most severe findings first. */
 export interface AgentHealth {
-  /** True if no known problem affects clients. */
+  /** True if no known network problem affects clients. Application problems do not count. */
   readonly healthy: boolean;
   /** True if the node has completed its setup and participates in the cluster, even if it has other problems. */
   readonly isReady: boolean;
@@ -123,7 +123,7 @@ export function assessHealth(
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
   const reported = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));
   const all = [...findings, ...reported].sort(compareFindings);
-  const failing = all.filter(({ severity }) => severity === "failing");
+  const failing = all.filter(isNetworkFailure);
   return {
     healthy: failing.length === 0,
     isReady: failing.every(({ kind }) => !PARTICIPATION_KINDS.has(kind)),

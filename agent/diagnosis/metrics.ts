@@ -1,5 +1,5 @@
 import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
-import { SEVERITIES } from "../../diagnosis/finding.ts";
+import { type Area, SEVERITIES } from "../../diagnosis/finding.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { lossRatio } from "../../diagnosis/paths/loss.ts";
 
@@ -12,16 +12,15 @@ const LOSSY_THRESHOLD = 0.05;
  * grow quadratically with the cluster size.
  */
 export const DIAGNOSIS_METRICS: readonly Metric[] = [
-  labelled(
-    "gauge",
+  countFindings(
+    "network",
     "dcos_net_findings",
-    "severity",
-    "Number of findings reported by `dcos-net status`. Failing findings affect clients.",
-    ({ state }) =>
-      countBy(
-        SEVERITIES,
-        state.findings().map(({ severity }) => severity),
-      ),
+    "Number of network findings. Failing findings make the node unhealthy.",
+  ),
+  countFindings(
+    "application",
+    "dcos_net_application_findings",
+    "Number of application findings. Several nodes can report the same problem.",
   ),
   labelled(
     "gauge",
@@ -37,6 +36,15 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
     maxOrZero(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
   ),
 ];
+
+function countFindings(area: Area, name: string, help: string): Metric {
+  return labelled("gauge", name, "severity", help, ({ state }) =>
+    countBy(
+      SEVERITIES,
+      state.findings().flatMap((finding) => (finding.area === area ? [finding.severity] : [])),
+    ),
+  );
+}
 
 function classifyPath(path: PathObservation): (typeof STATES)[number] {
   if (path.dropsPings === true) return "good";

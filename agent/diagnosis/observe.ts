@@ -29,16 +29,23 @@ export function observe(
   state: ApiState,
   host: HostObservations,
   problem: string | undefined,
+  addressProblem?: string,
 ): Observations {
-  return Object.assign(observeCore(state, problem), ...features.map(({ findings }) => findings?.observe(state, host)));
+  return Object.assign(
+    observeCore(state, problem, addressProblem),
+    ...features.map(({ findings }) => findings?.observe(state, host)),
+  );
 }
 
-function observeCore(state: Observed, problem: string | undefined): Observations {
+function observeCore(state: Observed, problem: string | undefined, addressProblem: string | undefined): Observations {
   const reported = listPeerProblems(state.facts().nodes, state.self.id);
   return {
     self: state.self.id,
     overlay: observeOverlay(state),
-    cluster: observeCluster(state, problem),
+    cluster: {
+      ...observeCluster(state, problem),
+      isAddressProblem: problem !== undefined && problem === addressProblem,
+    },
     unfinished: state.unfinished(),
     sources: [...state.sources()].map(({ name, problem: reason }) => ({
       name,

@@ -161,7 +161,7 @@ export class RunningDiagnosis {
     };
     this.#unboundEndpoints.clear();
     return {
-      ...observe(features, state, host, source.problem()),
+      ...observe(features, state, host, source.problem(), source.addressProblem?.()),
       ...this.#checkResults,
       missing: this.#describeUnreachableNodes(state),
       paths,

@@ -24,14 +24,18 @@ function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObse
     problems,
     zones: forwarding.zones.map(({ zone, upstreams }) => ({
       zone,
-      upstreams: upstreams.map(({ upstream, health, latencyMs, lastFailure, invents, answered }) => ({
-        upstream,
-        health,
-        hijacksNxdomain: invents,
-        isUnroutable: !hasDefaultRoute && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
-        ...(latencyMs !== undefined && { latencyMs }),
-        ...(lastFailure !== undefined && { lastFailure }),
-      })),
+      upstreams: upstreams.map(
+        ({ upstream, health, latencyMs, lastFailure, invents, answered, rejectsAll, tcpFailure }) => ({
+          upstream,
+          health,
+          hijacksNxdomain: invents,
+          rejectsAll,
+          tcpFailure,
+          isUnroutable: !hasDefaultRoute && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
+          ...(latencyMs !== undefined && { latencyMs }),
+          ...(lastFailure !== undefined && { lastFailure }),
+        }),
+      ),
     })),
   };
 }

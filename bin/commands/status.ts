@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
-import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
+import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../host/dcos/migration.ts";
 import { hasUnfinishedLeave } from "../../host/membership-files.ts";
@@ -29,10 +29,11 @@ interface StatusOutput extends Omit<AgentHealth, "isReady"> {
 export function addStatus(program: Command, app: App): void {
   program
     .command("status")
-    .description("show this node's health, problems and suggested fixes; exits 1 if clients are affected")
+    .description("show this node's health, problems and suggested fixes; exits 1 if the network is failing")
+    .option("--strict", "also exit 1 if an application is failing")
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
-    .action(({ runDir, json = false }: { runDir?: string; json?: boolean }) => {
+    .action(({ runDir, json = false, strict = false }: { runDir?: string; json?: boolean; strict?: boolean }) => {
       // The settings may belong to another agent than the one that `--run-dir` selects.
       const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
       const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
@@ -54,7 +55,7 @@ export function addStatus(program: Command, app: App): void {
       const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
       show(app.out, json, { ...health, agent, beside }, (output) => formatStatus(output, Date.now()));
-      if (!health.healthy) app.exitCode = EXIT.bad;
+      if (!health.healthy || (strict && health.findings.some(isApplicationFailure))) app.exitCode = EXIT.bad;
     });
 }
 
@@ -63,9 +64,13 @@ export function formatStatus(
   { healthy, findings, agent, beside = [] }: Omit<StatusOutput, "news">,
   now: number,
 ): string[] {
+  const applications = findings.filter(({ area }) => area === "application");
+  const network = findings.filter(({ area }) => area !== "application");
   const lines = [
-    formatVerdict(healthy, findings),
-    ...findings.flatMap((finding) => formatFindingWithFix(finding, now)),
+    formatVerdict(healthy, network),
+    ...network.flatMap((finding) => formatFindingWithFix(finding, now)),
+    ...(applications.length === 0 ? [] : [formatApplicationVerdict(applications)]),
+    ...applications.flatMap((finding) => formatFindingWithFix(finding, now)),
   ];
   if (agent === undefined) return lines;
   const ago = (at: string) => `${formatAge(now - Date.parse(at))} ago`;
@@ -85,12 +90,17 @@ export function formatStatus(
   ];
 }
 
-/** The line starts with "healthy" whenever the exit status is 0, because scripts may rely on that word. */
+/** The line starts with "healthy" whenever the network is healthy, because scripts may rely on that word. */
 function formatVerdict(healthy: boolean, findings: readonly Finding[]): string {
-  const [impact] = findings.flatMap((finding) => finding.impact ?? []);
+  const [impact] = findings.filter(isNetworkFailure).flatMap((finding) => finding.impact ?? []);
   if (!healthy) return impact === undefined ? "NOT HEALTHY" : `NOT HEALTHY: ${impact}`;
   const degraded = findings.filter(({ severity }) => severity === "degraded").length;
   return degraded === 0 ? "healthy" : `healthy, but DEGRADED: ${formatCount(degraded, "problem")} to fix`;
+}
+
+function formatApplicationVerdict(findings: readonly Finding[]): string {
+  const impact = findings.find(isApplicationFailure)?.impact;
+  return `applications: ${formatCount(findings.length, "problem")}${impact === undefined ? "" : `, FAILING: ${impact}`}`;
 }
 
 /** Formats `! object: cause`, then the suggested fix. Notices use `-` instead of `!`. */

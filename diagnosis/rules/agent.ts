@@ -66,6 +66,8 @@ export const AGENT_RULES: readonly DiagnosisRule[] = [
           : {
               cause: `process ${pid} ${silent}${state === "D" ? " and is blocked on disk I/O" : " but is still running"}`,
               remedy: `kill the process so that systemd restarts it: \`kill -KILL ${pid}\``,
+              // A lack of disk space or descriptors also stops the heartbeat, but does not explain a signal.
+              scope: "heartbeat",
             }),
         // The DNS worker threads keep answering unless a signal has stopped the whole process.
         impact: describeImpact(dnsNeedsAgent && state === "T"),

@@ -20,6 +20,10 @@ export interface ObservedUpstream {
   readonly health: "good" | "down" | "loop" | "unknown";
   readonly latencyMs?: number;
   readonly lastFailure?: string;
+  /** The response code, if the resolver rejects every query. */
+  readonly rejectsAll?: string | undefined;
+  /** The last error, if the resolver truncates responses and does not answer over TCP. */
+  readonly tcpFailure?: string | undefined;
   /** True if the resolver returns addresses for nonexistent names. */
   readonly hijacksNxdomain?: boolean;
   /**
@@ -114,6 +118,24 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
       }
     },
   },
+  {
+    kind: "upstream-tcp",
+    severity: "degraded",
+    *find({ dns }) {
+      for (const {
+        upstream: { upstream, health, tcpFailure },
+      } of eachUpstream(dns)) {
+        if (tcpFailure === undefined || health !== "good") continue;
+        yield {
+          object: `upstream ${upstream}`,
+          subjects: subjectsOf("upstream", upstream),
+          cause: `the resolver truncates large responses and does not answer over TCP: ${tcpFailure}`,
+          remedy: `enable TCP on the resolver, and allow TCP connections to ${upstream} in the firewalls on the path`,
+          impact: "names with large responses do not resolve through this resolver",
+        };
+      }
+    },
+  },
 ];
 
 /** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
@@ -145,11 +167,13 @@ function* eachUpstream(
   }
 }
 
-function isDead({ health, isUnroutable }: ObservedUpstream): boolean {
+function isDead({ health, isUnroutable, rejectsAll }: ObservedUpstream): boolean {
+  if (health === "good") return rejectsAll !== undefined;
   return (health === "down" || health === "loop") && isUnroutable !== true;
 }
 
-function describeFailure({ upstream, health, lastFailure = "no answer" }: ObservedUpstream): string {
+function describeFailure({ upstream, health, rejectsAll, lastFailure = "no answer" }: ObservedUpstream): string {
+  if (health === "good") return `${upstream} (answers ${rejectsAll} to every query)`;
   return `${upstream} (${health === "loop" ? "forwarding loop" : lastFailure})`;
 }
 
@@ -158,6 +182,8 @@ function diagnoseUpstream(upstream: ObservedUpstream): string | undefined {
   if (upstream.isUnroutable === true) return undefined;
   if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";
   if (health === "down") return `the resolver is down: ${upstream.lastFailure ?? "no response"}`;
+  if (health === "good" && upstream.rejectsAll !== undefined)
+    return `the resolver answers ${upstream.rejectsAll} to every query`;
   if (hijacksNxdomain === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";
   if (latencyMs > SLOW_MS) return `the resolver takes ${Math.round(latencyMs)} ms to respond`;
   return undefined;

@@ -26,6 +26,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
               ? `check \`dmesg\` for errors, then run \`mount -o remount,rw ${mount}\``
               : `free up space; to list the largest files and directories, run \`du -ax ${mount} | sort -n | tail -n 20\``,
           impact: "containers cannot start on this node, and the agent cannot save its state",
+          scope: "heartbeat",
         };
       }
     },
@@ -43,6 +44,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
         cause: `${open} of ${limit} file descriptors are in use`,
         remedy: `raise the ${hardLimit > limit ? "soft limit" : "soft and hard limits"}: \`prlimit --pid ${pid} --nofile=${suggestLimit(limit, hardLimit)}\``,
         impact: "DNS forwarding and cluster updates may fail at any time",
+        scope: "heartbeat",
       };
     },
   },
@@ -64,7 +66,7 @@ export const HOST_RULES: readonly DiagnosisRule[] = [
   {
     kind: "link-dead",
     severity: "failing",
-    suppresses: ["cut-off", "node-missing", "tunnel-silent", "no-master", "cluster-problem"],
+    suppresses: ["cut-off", "node-missing", "tunnel-silent", "no-master"],
     *find({ uplink }) {
       if (uplink === undefined || (uplink.isUp && uplink.isRunning)) return;
       const { name, isUp } = uplink;

@@ -36,8 +36,10 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
     kind: "cluster-problem",
     severity: "failing",
     suppresses: ["unassigned", "overlay-missing", "leadership"],
-    *find({ cluster }) {
+    *find({ cluster, uplink }) {
       if (cluster?.problem === undefined) return;
+      // A dead link explains a missing address or default route, but no other cluster problem.
+      if (cluster.isAddressProblem === true && uplink !== undefined && !(uplink.isUp && uplink.isRunning)) return;
       yield {
         object: "cluster",
         cause: cluster.problem,

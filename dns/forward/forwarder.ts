@@ -35,6 +35,8 @@ const STALE_TTL = 30;
 const LOG_GAP_MS = 1000;
 /** Seconds between probes of healthy upstreams. */
 const PROBE_INTERVAL_SECONDS = 30;
+/** Seconds between probes of an upstream that may be faulty. The interval exceeds the probe timeout. */
+const FAULT_PROBE_INTERVAL_SECONDS = 3;
 /** Maximum number of distinct queries in flight. */
 const MAX_IN_FLIGHT = 1000;
 
@@ -323,6 +325,8 @@ export class Forwarder implements Forwarding {
       }
       this.#tickCount += 1;
       if (this.#tickCount % PROBE_INTERVAL_SECONDS === 0) this.#probeHealthy();
+      if (this.#tickCount % FAULT_PROBE_INTERVAL_SECONDS === 0)
+        for (const upstream of this.#upstreams.values()) this.#probes.probeFaults(upstream);
       this.#scheduleTick();
     });
   }

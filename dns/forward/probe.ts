@@ -1,8 +1,9 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
-import { RCODE, TYPE } from "../codes.ts";
+import { formatRcode, RCODE, TYPE } from "../codes.ts";
 import type { Name } from "../name.ts";
+import type { Answer } from "./answer.ts";
 import type { UpstreamNetwork } from "./network.ts";
-import { writeQuestion } from "./question.ts";
+import { type Question, writeQuestion } from "./question.ts";
 import type { Upstream } from "./upstream.ts";
 import { validateResponse } from "./validate.ts";
 
@@ -37,6 +38,7 @@ export class Probes {
   readonly #options: ProbeOptions;
   readonly #pending = new Map<Name, Probe>();
   readonly #cancels = new Map<Upstream, Cancel>();
+  readonly #tcpCancels = new Map<Upstream, Cancel>();
 
   constructor(options: ProbeOptions) {
     this.#options = options;
@@ -53,10 +55,10 @@ export class Probes {
   probeNow(upstream: Upstream, slowProbesMs: readonly number[] = []): void {
     const { network, clock, random, onChange } = this.#options;
     this.forget(upstream);
-    const name: Name = `${generateRandomHex(random)}${generateRandomHex(random)}.${PROBE_ZONE}`;
+    const question = createProbeQuestion(random);
+    const { name } = question;
     const probe: Probe = { upstream, looped: false };
     this.#pending.set(name, probe);
-    const question = { name, type: TYPE.A, dnssecOk: false, checkingDisabled: false };
     const sent = writeQuestion(question, upstream.featuresAt(clock.monotonic()), random);
     const startedAt = clock.monotonic();
     const end = (): void => {
@@ -78,8 +80,7 @@ export class Probes {
       message: (bytes) => {
         const validation = validateResponse(bytes, sent, true);
         if (validation.verdict === "unrelated") return;
-        if (validation.verdict === "answer")
-          upstream.recordHijacking(validation.answer.rcode === RCODE.NOERROR && validation.answer.answers > 0);
+        if (validation.verdict === "answer") recordResponse(upstream, validation.answer);
         // A looping upstream counts as recovered only when it resolves the probe.
         const resolves = validation.verdict === "answer" && DEFINITIVE_RCODES.has(validation.answer.rcode);
         if (probe.looped || (upstream.isLooping && !resolves)) retryLater();
@@ -96,10 +97,42 @@ export class Probes {
     this.#cancels.set(upstream, end);
   }
 
+  /** Probes an upstream whose responses suggest a fault, to confirm the fault or to detect recovery. */
+  probeFaults(upstream: Upstream): void {
+    if (upstream.faults.needsProbe && !upstream.isDown) this.probeNow(upstream);
+    if (upstream.faults.checkTcp(this.#options.clock.monotonic())) this.#probeTcp(upstream);
+  }
+
+  #probeTcp(upstream: Upstream): void {
+    const { network, clock, random } = this.#options;
+    if (this.#tcpCancels.has(upstream)) return;
+    const sent = writeQuestion(createProbeQuestion(random), upstream.featuresAt(clock.monotonic()), random);
+    const end = (): void => {
+      stop();
+      cancel();
+      this.#tcpCancels.delete(upstream);
+    };
+    const failed = (cause: string): void => {
+      end();
+      upstream.faults.tcpFailed(cause);
+    };
+    const cancel = clock.schedule(PROBE_TIMEOUT_MS, () => failed(`no answer in ${PROBE_TIMEOUT_MS} ms`));
+    const stop = network.tcp(upstream.endpoint, sent.message, {
+      message: () => {
+        end();
+        upstream.faults.tcpAnswered();
+      },
+      failed,
+    });
+    this.#tcpCancels.set(upstream, end);
+  }
+
   #recordLatency(upstream: Upstream, samplesMs: readonly number[]): void {
     const { clock, onChange } = this.#options;
     const latencyMs = Math.min(...samplesMs);
-    if (!upstream.isDown && upstream.isDoubtful(latencyMs) && samplesMs.length < FIRST_PROBES.count) {
+    if (upstream.isDoubtful(latencyMs) && samplesMs.length < FIRST_PROBES.count) {
+      // A resolver that has just started is usable at once, but its first response does not show its usual latency.
+      if (upstream.isDown && upstream.answered(undefined)) onChange(upstream, true);
       const cancel = clock.schedule(FIRST_PROBES.pauseMs, () => this.probeNow(upstream, samplesMs));
       this.#cancels.set(upstream, cancel);
     } else if (upstream.answered(latencyMs)) onChange(upstream, true);
@@ -127,7 +160,19 @@ export class Probes {
 
   stop(): void {
     for (const upstream of [...this.#cancels.keys()]) this.forget(upstream);
+    for (const cancel of [...this.#tcpCancels.values()]) cancel();
   }
+}
+
+function createProbeQuestion(random: () => number): Question {
+  const name = `${generateRandomHex(random)}${generateRandomHex(random)}.${PROBE_ZONE}`;
+  return { name, type: TYPE.A, dnssecOk: false, checkingDisabled: false };
+}
+
+function recordResponse(upstream: Upstream, { rcode, answers }: Answer): void {
+  upstream.recordHijacking(rcode === RCODE.NOERROR && answers > 0);
+  if (DEFINITIVE_RCODES.has(rcode)) upstream.faults.resolved("probe");
+  else upstream.faults.rejected("probe", formatRcode(rcode));
 }
 
 function generateRandomHex(random: () => number): string {

@@ -101,6 +101,7 @@ class UpstreamQuery {
       else if (validation.verdict === "garbage") this.#recordFailure(upstream, "garbage", "sent a malformed response");
       else {
         this.#recordSuccess(upstream, latencyMs);
+        if (validation.verdict !== "case") upstream.faults.truncated(clock.monotonic());
         if (!this.#settled) this.#sendTcp(upstream, sent, validation.verdict === "case");
       }
       return true;
@@ -118,6 +119,7 @@ class UpstreamQuery {
       "tcp",
       sent,
       (message, latencyMs) => {
+        upstream.faults.tcpAnswered();
         const validation = validateResponse(message, sent, false);
         if (validation.verdict === "answer") this.#handleAnswer(upstream, validation.answer, latencyMs);
         else this.#recordFailure(upstream, "garbage", "sent a malformed response over TCP");
@@ -189,6 +191,7 @@ class UpstreamQuery {
     };
     const fail = (reason: UpstreamFailure, cause: string): void => {
       end();
+      if (transport === "tcp" && onFailure === undefined) upstream.faults.tcpFailed(cause);
       if (onFailure === undefined) this.#recordFailure(upstream, reason, cause);
       else onFailure();
     };
@@ -197,10 +200,12 @@ class UpstreamQuery {
   #handleAnswer(upstream: Upstream, answer: Answer, latencyMs: number): void {
     const { rcode } = answer;
     if (DEFINITIVE_RCODES.has(rcode)) {
+      upstream.faults.resolved("query");
       this.#recordSuccess(upstream, latencyMs);
       this.#settle({ outcome: "answer", answer, upstream });
     } else {
       this.#errorResponse ??= answer;
+      upstream.faults.rejected("query", formatRcode(rcode));
       const text = answer.extendedError === undefined ? "" : ` (${answer.extendedError.text})`;
       this.#recordFailure(
         upstream,

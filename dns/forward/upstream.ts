@@ -1,5 +1,6 @@
 import { type Endpoint, formatEndpoint } from "../endpoint.ts";
 import type { QueryFeatures } from "./question.ts";
+import { type UpstreamFaultStatus, UpstreamFaults } from "./upstream-faults.ts";
 
 /** Number of consecutive failures after which an upstream is marked down. */
 const DOWN_AFTER = 3;
@@ -22,7 +23,7 @@ const MAX_TRUSTED_FIRST_LATENCY_MS = 200;
 const HEDGE_DELAY_MS = { min: 15, max: 400 } as const;
 
 /** Upstream statistics for status output and metrics. */
-export interface UpstreamStatus {
+export interface UpstreamStatus extends UpstreamFaultStatus {
   /** The upstream's address and port. */
   readonly upstream: string;
   /** `loop` means that the upstream forwards queries back to this server. */
@@ -49,6 +50,7 @@ export type UpstreamFailure = "timeout" | "unreachable" | "garbage" | "servfail"
  */
 export class Upstream {
   readonly endpoint: Endpoint;
+  readonly faults = new UpstreamFaults();
   #smoothedLatencyMs: number | undefined;
   #deviation = 0;
   #penalty = 0;
@@ -185,6 +187,7 @@ export class Upstream {
       failures: Object.fromEntries(this.#failures),
       lastFailure: this.#lastFailure,
       invents: this.#hijacksNxdomain,
+      ...this.faults.status(),
     };
   }
 

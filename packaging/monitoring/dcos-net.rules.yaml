@@ -14,8 +14,15 @@ groups:
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "A failure on {{ $labels.instance }} is affecting clients"
+          summary: "A network failure on {{ $labels.instance }} is affecting clients"
           description: "Run `dcos-net status` on the node to see the impact, the cause and a suggested fix."
+      - alert: DcosNetApplicationFailing
+        expr: max without (instance) (dcos_net_application_findings{severity="failing"}) > 0
+        for: 1m
+        labels: { severity: warning }
+        annotations:
+          summary: "An application is failing its clients"
+          description: "Run `dcos-net status` on a node whose dcos_net_application_findings is above 0 to see the application and the cause."
       - alert: DcosNetOverlayFailing
         expr: dcos_net_overlay_failures_in_a_row > 2
         for: 1m

@@ -14,6 +14,8 @@ const STOPPED_MS = 800;
 /** Lab hosts have no internet access and no HAProxy. */
 const FROM_THE_START = new Set(["DcosNetUpstreamDown"]);
 const NOT_HERE = new Set(["DcosNetCertificateEnds"]);
+const NETWORK_FAILURES = 'dcos_net_findings{severity="failing"}';
+const APPLICATION_FAILURES = 'dcos_net_application_findings{severity="failing"}';
 const VIP_DELAY = "dcos_net_l4lb_last_delay_seconds";
 /** Spaces out rewrites of a task file so that the agents apply each one. */
 const CHANGE_GAP_MS = 500;
@@ -77,7 +79,7 @@ describeLab("Prometheus alerts on a real cluster", function () {
   before(async () => {
     await lab.up("--nodes", "3");
     untouched = await eventually(HANG_MS, scrape, (pages) =>
-      Object.values(pages).every((page) => value(page, 'dcos_net_findings{severity="failing"}') === 0),
+      Object.values(pages).every((page) => value(page, NETWORK_FAILURES) === 0),
     );
     await restart(2, { dns_upstreams: UNUSED_ADDRESS });
     const gone = { name: "gone", addresses: ["9.0.0.99"], ports: [{ container: 80, vips: ["/gone:80"] }] };
@@ -107,9 +109,18 @@ describeLab("Prometheus alerts on a real cluster", function () {
   it("have metrics for unreadable tasks and a service with no healthy backend", async () => {
     const unhealthy = { name: "ill", health: "unhealthy", ports: [{ container: 80, vips: ["/ill:80"] }] };
     write(2, "tasks/ill.json", { tasks: [unhealthy] });
-    await sees(2, ["DcosNetVipWithoutBackend", "DcosNetClientsSuffer"], (page) => {
-      return value(page, "dcos_net_l4lb_idle_vips") > 0 && value(page, 'dcos_net_findings{severity="failing"}') > 0;
+    await sees(2, ["DcosNetVipWithoutBackend", "DcosNetApplicationFailing"], (page) => {
+      return value(page, "dcos_net_l4lb_idle_vips") > 0 && value(page, APPLICATION_FAILURES) > 0;
     });
+    const other = await eventually(
+      HANG_MS,
+      () => scrapeOne(1),
+      (page) => value(page, APPLICATION_FAILURES) > 0,
+    );
+    expect(value(other, NETWORK_FAILURES)).to.equal(0);
+    await lab.onHost(1, "curl", "-sSf", "http://127.0.0.1:62080/health");
+    expect((await lab.tryCommand(1, "status")).status).to.equal(0);
+    expect((await lab.tryCommand(1, "status", "--strict")).status).to.equal(1);
     rmSync(lab.path(1, "tasks"), { recursive: true });
     await sees(1, ["DcosNetSourceDown"], (page) => value(page, 'dcos_net_source_up{source="file"}') === 0);
     mkdirSync(lab.path(1, "tasks"));
@@ -155,7 +166,9 @@ describeLab("Prometheus alerts on a real cluster", function () {
     const owner = Bun.spawn(["nsenter", netns(2), "nft", "-i"], { stdio: ["pipe", "ignore", "inherit"] });
     owner.stdin.write("delete table inet dcos_l4lb; add table inet dcos_l4lb { flags owner; }\n");
     owner.stdin.flush();
-    await sees(2, ["DcosNetVipsFailing"], (page) => value(page, "dcos_net_l4lb_up") === 0);
+    await sees(2, ["DcosNetVipsFailing", "DcosNetClientsSuffer"], (page) => {
+      return value(page, "dcos_net_l4lb_up") === 0 && value(page, NETWORK_FAILURES) > 0;
+    });
     owner.kill();
   });
 

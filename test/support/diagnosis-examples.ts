@@ -144,6 +144,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       missing: [UNREACHABLE_NODE],
       cluster: {
         ...CLUSTER,
+        isAddressProblem: true,
         problem: "cannot find the address of this node",
         masters: { hasMaster: false, replacedMasters: [], conflicts: [] },
       },
@@ -366,12 +367,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "dns-problem": [{ dns: { ...DNS, problems: ["cannot write /etc/resolv.conf: Read-only file system"] } }],
   "upstreams-none": [{ dns: { ...DNS, zones: [{ zone: "", upstreams: [] }] } }],
   "upstreams-dead": [
+    { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, rejectsAll: "SERVFAIL" }] }] } },
     {
       dns: {
         ...DNS,
         zones: [{ zone: "", upstreams: [{ ...UPSTREAM, health: "down", lastFailure: "no answer in 2000 ms" }] }],
       },
     },
+  ],
+  "upstream-tcp": [
+    { dns: { ...DNS, zones: [{ zone: "", upstreams: [{ ...UPSTREAM, tcpFailure: "ECONNREFUSED" }] }] } },
   ],
   upstream: [
     {

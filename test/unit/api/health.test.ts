@@ -13,7 +13,12 @@ function sample() {
 
 describe("GET /health", () => {
   it("reports no problems on a healthy node", () => {
-    expect(buildHealthBody(sample().state)).to.deep.equal({ healthy: true, problems: [], warnings: [] });
+    expect(buildHealthBody(sample().state)).to.deep.equal({
+      healthy: true,
+      problems: [],
+      applicationProblems: [],
+      warnings: [],
+    });
   });
 
   it("is unhealthy until the initial sync completes", () => {
@@ -97,6 +102,7 @@ describe("GET /health", () => {
         "DNS upstreams: all resolvers for external names are failing: 10.0.0.53:53 (x)",
         "DNS upstreams of corp.example: all resolvers for names in zone corp.example are failing: 10.0.0.53:53 (x)",
       ],
+      applicationProblems: [],
       warnings: ["DNS: no rules"],
     });
   });

@@ -10,6 +10,7 @@ const NOW = 1_800_000_000;
 const CASES: Readonly<Record<string, readonly [series: string, well: number, fault: number | undefined]>> = {
   DcosNetAgentDown: ["dcos_net_overlay_peers", 2, undefined],
   DcosNetClientsSuffer: ['dcos_net_findings{severity="failing"}', 0, 1],
+  DcosNetApplicationFailing: ['dcos_net_application_findings{severity="failing"}', 0, 1],
   DcosNetOverlayFailing: ["dcos_net_overlay_failures_in_a_row", 0, 3],
   DcosNetOverlayStale: ["dcos_net_overlay_last_success_timestamp_seconds", NOW, NOW - 90],
   DcosNetForeignChanges: ["dcos_net_overlay_repairs_total", 4, 5],

@@ -23,6 +23,8 @@ describe("the first probe of an upstream", () => {
   it("counts if it is fast", async () => expect(await measure([20, 5])).to.equal(20));
   it("is repeated if it is slow", async () => expect(await measure([900, 5])).to.equal(5));
   it("is repeated if it is slow after a timeout", async () => expect(await measure([3000, 900, 5])).to.equal(5));
+  it("is repeated if it is slow because the upstream started after the agent", async () =>
+    expect(await measure([3000, 3000, 3000, 1168, 5])).to.equal(5));
   it("is repeated twice on a busy host", async () => expect(await measure([900, 800, 5])).to.equal(5));
   it("counts the fastest of three slow responses", async () => expect(await measure([900, 700, 800, 5])).to.equal(700));
 });
