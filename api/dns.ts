@@ -174,7 +174,7 @@ function describeSubject(subject: Subject): string {
     case "task":
       return `task ${subject.task.name} of ${subject.task.framework.name}, ${subject.task.id}`;
     case "vip":
-      return `virtual IP ${subject.vip.label} of ${subject.vip.framework}`;
+      return `virtual IP ${[subject.vip.label, subject.vip.framework].filter(Boolean).join(" of ")}`;
     case "mesos":
       return `Mesos-DNS record ${subject.record.name}`;
     case "custom":
@@ -194,7 +194,7 @@ function readName(text: string): Name {
 }
 
 /** Parses a record type such as `AAAA`, `srv` or `TYPE65` (RFC 3597 section 5). */
-function readType(text: string): number {
+export function readType(text: string): number {
   const word = text.toUpperCase();
   const known = Object.entries(TYPE).find(([name]) => name === word)?.[1];
   const number = known ?? Number(/^TYPE(\d{1,5})$/.exec(word)?.[1] ?? Number.NaN);

@@ -1,17 +1,24 @@
 import type { Finding } from "../diagnosis/finding.ts";
 import type { DrainFact, NodeFact, StatusFact, TaskFact } from "../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
-import type { Condition, HistoryEntry, HistoryMinute, HistoryView } from "./ui/shape.ts";
+import { buildLink } from "./ui/link.ts";
+import type { Condition, EndedTask, HistoryEntry, HistoryMinute, HistoryView } from "./ui/shape.ts";
+import { findingKey } from "./ui/verdicts.ts";
 
 /**
  * Retention limits. For each minute, the history stores up to `KEPT_PER_MINUTE` routine changes and the same number of
- * notable changes. Further changes are only counted, which bounds memory in a busy cluster.
+ * notable changes. Further changes are only counted. Beyond `MAX_ENTRIES`, the oldest minutes keep only their counts.
  */
-const MINUTES = 60;
+const MINUTES = 24 * 60;
+const CHART_MINUTES = 60;
 const MINUTE_MS = 60_000;
 const KEPT_PER_MINUTE = 30;
+const MAX_ENTRIES = 4000;
+const MAX_ENDED_TASKS = 2000;
+const MAX_TEXT_LENGTH = 500;
 
-export type Change = Omit<HistoryEntry, "at">;
+/** `at` defaults to the current time. */
+export type Change = Omit<HistoryEntry, "at"> & { readonly at?: number };
 
 interface Minute {
   readonly at: number;
@@ -22,13 +29,21 @@ interface Minute {
    */
   routine: number;
   notable: number;
-  readonly entries: HistoryEntry[];
+  entries: HistoryEntry[];
 }
 
-/** The cluster changes that this node observed in the last hour. */
+export interface SavedHistory {
+  readonly minutes: readonly Minute[];
+  readonly ended: readonly EndedTask[];
+}
+
+/** The cluster changes that this node observed in the last 24 hours. */
 export class History {
   readonly #now: () => number;
-  readonly #minutes: Minute[] = [];
+  #minutes: Minute[] = [];
+  /** Oldest first. */
+  #ended: EndedTask[] = [];
+  #version = 0;
   #updatedAt: number | undefined;
   #findings: ReadonlyMap<string, Finding> = new Map();
 
@@ -40,6 +55,26 @@ export class History {
   /** The time of the last cluster update, or undefined if none has arrived. */
   get updatedAt(): number | undefined {
     return this.#updatedAt;
+  }
+
+  /** Increases with each recorded change. */
+  get version(): number {
+    return this.#version;
+  }
+
+  export(): SavedHistory {
+    return { minutes: this.#minutes, ended: this.#ended };
+  }
+
+  restore({ minutes, ended }: SavedHistory): void {
+    this.#minutes = minutes.filter(({ at }) => at <= this.#now());
+    this.#ended = ended.slice(-MAX_ENDED_TASKS);
+    this.#prune();
+  }
+
+  /** Returns the most recently ended tasks, newest first, including those whose change was only counted. */
+  endedTasks(): readonly EndedTask[] {
+    return this.#ended.slice(-MAX_ENDED_TASKS).reverse();
   }
 
   /** Records the delta that produced `snapshot`. */
@@ -62,30 +97,39 @@ export class History {
 
   /** Records an event that does not come from a fact. */
   add({ condition, ...change }: Change): void {
-    this.#record("notable", condition, () => change);
+    this.#record("notable", condition, () => change, change.at);
   }
 
   /** Records the findings that appeared or were resolved since the previous call. */
   recordFindings(findings: readonly Finding[]): void {
-    const current = new Map(findings.map((finding) => [`${finding.kind} ${finding.object}`, finding]));
+    const current = new Map(findings.map((finding) => [findingKey(finding), finding]));
     for (const [key, { object, cause, severity }] of current)
-      if (!this.#findings.has(key))
-        this.add({ kind: "problem", object, text: cause, condition: severity === "failing" ? "failing" : "degraded" });
+      if (!this.#findings.has(key)) {
+        const [link, condition] = [`now?${new URLSearchParams({ finding: key })}`, PROBLEM_CONDITION[severity]];
+        this.add({ kind: "problem", object, text: cause, link, condition });
+      }
     for (const [key, { object, cause }] of this.#findings)
-      if (!current.has(key)) this.add({ kind: "problem", object, text: `resolved: ${cause}`, condition: "ok" });
+      if (!current.has(key)) this.add({ kind: "problem", object, text: cause, condition: "ok" });
     this.#findings = current;
   }
 
   /**
    * Returns up to `limit` matching entries, newest first. Omits entries later than the minute that contains `until`.
+   * The chart covers the last hour, or the hour around `until` if that minute is earlier.
    */
   view(until: number | undefined, limit: number, matches: (entry: HistoryEntry) => boolean): HistoryView {
     this.#prune();
-    const minutes = this.#minutes.map(({ at, changes, bad }): HistoryMinute => ({ at, changes, bad }));
+    const current = startOfMinute(this.#now());
+    const isRecent = until === undefined || until >= current - CHART_MINUTES * MINUTE_MS;
+    const last = isRecent ? current : startOfMinute(until) + (CHART_MINUTES / 2) * MINUTE_MS;
+    const minutes = this.#minutes
+      .filter(({ at }) => at <= last && at >= last - CHART_MINUTES * MINUTE_MS)
+      .map(({ at, changes, bad }): HistoryMinute => ({ at, changes, bad }));
     const shown = this.#minutes.filter(({ at }) => until === undefined || at <= until);
     const found = shown.flatMap(({ entries }) => entries).filter(matches);
     const omitted = shown.reduce((sum, { changes, entries }) => sum + changes - entries.length, 0);
-    return { minutes, entries: found.reverse().slice(0, limit), total: found.length, omitted };
+    found.reverse().sort((a, b) => b.at - a.at);
+    return { last, minutes, entries: found.slice(0, limit), total: found.length, omitted };
   }
 
   #recordTasks({ tasks, lostTasks }: ViewDelta, snapshot: Snapshot): void {
@@ -97,7 +141,7 @@ export class History {
       );
     for (const { key, value } of tasks.removed) {
       if (lost.has(key)) this.#record("routine", "unknown", () => taskChange(value, "unreachable", snapshot));
-      else this.#record("routine", "ok", () => taskChange(value, "ended", snapshot));
+      else this.#recordEnd(value, snapshot);
     }
     for (const { before, after } of tasks.changed) {
       const [previous, current] = [before.body, after.body];
@@ -110,32 +154,64 @@ export class History {
     }
   }
 
+  #recordEnd(fact: TaskFact, snapshot: Snapshot): void {
+    const change = taskChange(fact, "ended", snapshot);
+    this.#record("routine", "ok", () => change);
+    const { id, name, addresses } = fact.body;
+    const where = change.where ?? "an unknown node";
+    this.#ended.push({ key: fact.key, id, name, addresses: addresses.map(({ address }) => address), where, at: this.#now() });
+    // Trim in batches, because a busy cluster ends many tasks per second.
+    if (this.#ended.length > MAX_ENDED_TASKS * 1.1) this.#ended = this.#ended.slice(-MAX_ENDED_TASKS);
+  }
+
   /** Counts a change and stores it if the minute's quota allows. Calls `change` only for stored entries. */
-  #record(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">): void {
-    const minute = this.#getCurrentMinute();
+  #record(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">, at?: number): void {
+    const minute = at === undefined ? this.#getCurrentMinute() : this.#getMinute(at);
+    this.#version += 1;
     minute.changes += 1;
     if (condition !== "ok") minute.bad += 1;
     if (minute[kind] >= KEPT_PER_MINUTE) return;
     minute[kind] += 1;
-    minute.entries.push({ at: this.#now(), condition, ...change() });
+    const { text, ...entry } = change();
+    minute.entries.push({ at: this.#now(), condition, text: text.slice(0, MAX_TEXT_LENGTH), ...entry });
+  }
+
+  /** A change that is detected late belongs to the minute in which it occurred. */
+  #getMinute(time: number): Minute {
+    const at = startOfMinute(time);
+    const index = this.#minutes.findLastIndex((minute) => minute.at <= at);
+    const known = this.#minutes[index];
+    if (known?.at === at) return known;
+    const minute: Minute = { at, changes: 0, bad: 0, routine: 0, notable: 0, entries: [] };
+    this.#minutes.splice(index + 1, 0, minute);
+    this.#prune();
+    return minute;
   }
 
   #getCurrentMinute(): Minute {
-    const at = Math.floor(this.#now() / MINUTE_MS) * MINUTE_MS;
+    const at = startOfMinute(this.#now());
     const last = this.#minutes.at(-1);
     // If the clock was set back, keep using the latest minute.
-    if (last !== undefined && last.at >= at) return last;
-    const minute: Minute = { at, changes: 0, bad: 0, routine: 0, notable: 0, entries: [] };
-    this.#minutes.push(minute);
-    this.#prune();
-    return minute;
+    return last !== undefined && last.at >= at ? last : this.#getMinute(at);
   }
 
   #prune(): void {
     const oldest = this.#now() - (MINUTES + 1) * MINUTE_MS;
     while ((this.#minutes[0]?.at ?? oldest) < oldest || this.#minutes.length > MINUTES + 1) this.#minutes.shift();
+    let stored = 0;
+    for (const minute of this.#minutes.toReversed()) {
+      stored += minute.entries.length;
+      if (stored > MAX_ENTRIES) minute.entries = [];
+    }
   }
 }
+
+function startOfMinute(time: number): number {
+  return Math.floor(time / MINUTE_MS) * MINUTE_MS;
+}
+
+/** The condition of a resolved finding is `ok`. */
+const PROBLEM_CONDITION = { failing: "failing", degraded: "degraded", notice: "unknown" } as const;
 
 const STATE_TEXT = { preparing: "starting", running: "running", killing: "stopping", terminal: "ended" } as const;
 
@@ -156,22 +232,22 @@ function* describeNodeChanges(before: NodeView, after: NodeView): Generator<read
 }
 
 function nodeChange({ key, body }: NodeFact, text: string) {
-  return { kind: "node", object: body.name, text, link: `nodes/${encodeURIComponent(key)}` } as const;
+  return { kind: "node", object: body.name, text, link: buildLink("nodes", key) } as const;
 }
 
 function failureChange({ owner, body: { overlay, error } }: StatusFact, { nodes }: Snapshot) {
   const name = nodes.get(owner)?.fact.body.name ?? owner;
   const text = `failed on ${name}${error === undefined ? "" : `: ${error}`}`;
-  return { kind: "overlay", object: overlay, text, link: `networks/${encodeURIComponent(overlay)}` } as const;
+  return { kind: "overlay", object: overlay, text, link: buildLink("networks", overlay) } as const;
 }
 
 function taskChange({ key, owner, body }: TaskFact, text: string, { nodes }: Snapshot) {
   const where = body.observer === "node" ? nodes.get(owner)?.fact.body.name : body.agent.addresses[0];
-  const link = `tasks/${encodeURIComponent(key)}`;
+  const link = buildLink("tasks", key);
   return { kind: "task", object: body.name, text, link, ...(where !== undefined && { where }) } as const;
 }
 
 function drainChange({ body: { target, id } }: DrainFact, text: string, { nodes, tasks }: Snapshot) {
   const name = target === "node" ? nodes.get(id)?.fact.body.name : tasks.get(id)?.body.name;
-  return { kind: "drain", object: name ?? id, text, link: `${target}s/${encodeURIComponent(id)}` } as const;
+  return { kind: "drain", object: name ?? id, text, link: buildLink(`${target}s`, id) } as const;
 }

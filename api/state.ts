@@ -125,7 +125,7 @@ export interface FeatureState {
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */
   readonly findings: () => readonly Finding[];
-  /** The changes of the last hour. */
+  /** The changes of the last 24 hours. */
   readonly history: () => History;
 }
 

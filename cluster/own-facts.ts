@@ -160,7 +160,9 @@ export class OwnFacts {
     const present = new Set(this.#statuses.map(({ overlay }) => overlay));
     for (const key of this.#publishedOverlays) if (!present.has(key)) publisher.remove({ kind: "status", key });
     for (const status of this.#statuses) {
-      const body = { ...status, containers: this.#containers.count(status.overlay) };
+      const containers = this.#containers.count(status.overlay);
+      const docker = containers > 0 && { docker: this.#containers.countDocker(status.overlay) };
+      const body = { ...status, containers, ...docker };
       publisher.put({ kind: "status", key: status.overlay, body });
     }
     this.#publishedOverlays = [...present];

@@ -1,3 +1,4 @@
+import { lookUpExternal } from "./forward/lookup.ts";
 import type { FactView, Snapshot } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Prefix, parseIp } from "../lib/address.ts";
@@ -179,6 +180,7 @@ export class AgentDns {
         return traceName(name, type, { ...authority, sources: this.names.sources(this.#view.snapshot()) });
       },
       explain: (name, type) => this.forwarder.explain(name, type),
+      lookUp: (name, type) => lookUpExternal(this.forwarder, name, type),
       report: () => this.#buildReport(),
       upstreams: () => this.#upstreams,
       isDeferring: () => !this.#isAnswering,

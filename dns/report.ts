@@ -1,5 +1,6 @@
 import type { Alias } from "./answer.ts";
 import type { ForwardExplanation, ForwarderStatus, ZoneTimes } from "./forward/forwarder.ts";
+import type { ExternalAnswer } from "./forward/lookup.ts";
 import type { Name } from "./name.ts";
 import type { DnsRecord } from "./record.ts";
 import type { NameTrace } from "./trace.ts";
@@ -16,6 +17,8 @@ export interface DnsState {
   readonly trace: (name: Name, type: number) => NameTrace;
   /** Describes how an external name is forwarded. Returns undefined if it has no upstreams. */
   readonly explain: (name: Name, type: number) => ForwardExplanation | undefined;
+  /** Queries the upstreams for an external name, or answers from the cache. */
+  readonly lookUp: (name: Name, type: number) => Promise<ExternalAnswer>;
   readonly report: () => DnsReport;
   /** Returns the addresses of the upstreams of all forward zones. */
   readonly upstreams: () => readonly string[];

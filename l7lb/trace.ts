@@ -21,6 +21,8 @@ export interface L7Trace {
   readonly hops: readonly L7Hop[];
   /** The servers that can receive the request, for probing. */
   readonly servers: readonly ServerEntry[];
+  /** The backend that the request is routed to, if it exists. */
+  readonly backend?: string;
 }
 
 /** The parsed URL to trace. */
@@ -87,7 +89,7 @@ export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
     const text = refusal === undefined ? "no such backend exists" : `${refusal.problem}; ${refusal.remedy}`;
     return { hops: [...hops, fail("backend", `${name}: ${text}`)], servers: [] };
   }
-  return { hops: [...hops, ...traceServers(backend)], servers: backend.servers.filter(isInService) };
+  return { hops: [...hops, ...traceServers(backend)], servers: backend.servers.filter(isInService), backend: name };
 }
 
 function traceListener(report: PoolReport, port: number): L7Hop {

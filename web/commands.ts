@@ -7,6 +7,7 @@ export const COMMANDS = {
   vips: () => "dcos-net vip ls",
   vip: (name: string) => `dcos-net vip show ${quoteArgument(name)}`,
   trace: (name: string) => `dcos-net trace vip ${quoteArgument(name)}`,
+  traceUrl: (url: string) => `dcos-net trace l7 ${quoteArgument(url)}`,
   drains: () => "dcos-net drain ls",
   overlay: () => "dcos-net overlay show",
   address: (address: string) => `dcos-net overlay explain ${quoteArgument(address)}`,

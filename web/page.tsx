@@ -2,6 +2,7 @@ import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
 import type { Frame } from "../api/ui/shape.ts";
 import { type Address, linkTo, readAddress } from "./address.ts";
+import { COMMANDS } from "./commands.ts";
 import { ExplanationPanel } from "./explain.tsx";
 import { KeyHelp, useKeys } from "./keys.tsx";
 import { navigate } from "./navigate.ts";
@@ -16,7 +17,9 @@ import { NETWORK, NETWORKS } from "./views/networks.tsx";
 import { NODE } from "./views/node.tsx";
 import { NODES } from "./views/nodes.tsx";
 import { OVERVIEW } from "./views/overview.tsx";
+import { ROUTE } from "./views/route.tsx";
 import { SEARCH } from "./views/search.tsx";
+import { TASK } from "./views/task.tsx";
 import { TASKS } from "./views/tasks.tsx";
 import { VIP, VIPS } from "./views/vips.tsx";
 
@@ -31,7 +34,7 @@ const LISTS: Readonly<Record<string, View>> = {
   names: NAMES,
   history: HISTORY,
 };
-const DETAILS: Readonly<Record<string, View>> = { nodes: NODE, networks: NETWORK, vips: VIP, tasks: TASKS };
+const DETAILS: Readonly<Record<string, View>> = { nodes: NODE, networks: NETWORK, vips: VIP, tasks: TASK, l7: ROUTE };
 
 /** Returns the navigation entries. Layer 7 appears only if the node runs a load balancer. */
 function listNavigationViews(frame: Frame | undefined): (readonly [string, View])[] {
@@ -73,7 +76,8 @@ function Page() {
   return (
     <ExplanationPanel>
       <Header address={address} frame={frame} />
-      <main id="main" tabIndex={-1}>
+      <main id="main" tabIndex={-1} class={isStale(answers) ? "stale" : undefined}>
+        {isStale(answers) && <StaleNotice answers={answers} />}
         <ApiErrors subscriptions={view.subscriptions(address)} answers={answers} />
         <Body address={address} answers={answers} />
       </main>
@@ -106,7 +110,7 @@ function Header({ address, frame }: { readonly address: Address; readonly frame:
       <input
         type="search"
         id="search"
-        aria-label="Search for an address, task, node or virtual IP"
+        aria-label="Search for an address, hostname, task, node or virtual IP"
         placeholder="Search  /"
         value={address.view === "search" ? (address.query.get("search") ?? "") : ""}
         onInput={({ currentTarget }) => {
@@ -147,16 +151,35 @@ function ApiErrors({
   );
 }
 
+const CONNECTIONS = {
+  connecting: ["unknown", "connecting"],
+  live: ["ok", "live"],
+  silent: ["failing", "the agent is not responding"],
+  disconnected: ["failing", "reconnecting to the agent"],
+} as const;
+
+function isStale({ connection }: Responses): boolean {
+  return connection === "silent" || connection === "disconnected";
+}
+
+function StaleNotice({ answers }: { readonly answers: Responses }) {
+  return (
+    <p class="stale-notice" role="status">
+      <State is="failing">
+        <span>
+          No update from the agent for <Age at={toAgentTime(answers.lastMessageAt)} />. This page may be out of date.
+          Run <code>{COMMANDS.status()}</code> on the node.
+        </span>
+      </State>
+    </p>
+  );
+}
+
 function Footer({ answers, frame }: { readonly answers: Responses; readonly frame: Frame | undefined }) {
+  const [condition, text] = CONNECTIONS[answers.connection];
   return (
     <footer>
-      {answers.isLive ? (
-        <State is="ok">live</State>
-      ) : (
-        <State is="failing">
-          reconnecting to the agent; last update <Age at={toAgentTime(answers.lastMessageAt)} /> ago
-        </State>
-      )}
+      <State is={condition}>{text}</State>
       {frame !== undefined && (
         <span>
           viewed from <UserText text={frame.node.name} /> ({frame.node.address}), dcos-net {frame.version}

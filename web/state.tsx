@@ -1,5 +1,5 @@
 import { type ComponentChildren, Fragment } from "preact";
-import type { Condition } from "../api/ui/shape.ts";
+import type { Condition, OptionalLink } from "../api/ui/shape.ts";
 
 /** Each condition has its own icon (dot, triangle, crossed square, broken ring), so color is never the only cue. */
 const SHAPES: Readonly<Record<Condition, string>> = {
@@ -30,8 +30,8 @@ export function State({ is, children }: { readonly is: Condition; readonly child
 
 /** Renders untrusted text in isolation, so that bidirectional control characters cannot affect adjacent text. */
 export function UserText({ text }: { readonly text: string }) {
-  if (text.length < 12) return <bdi>{text}</bdi>;
-  // Allow long names to wrap after dots.
+  if (text.length < 12 || /^[\d.:/]+$/.test(text)) return <bdi>{text}</bdi>;
+  // Allow long names to wrap after dots. Addresses stay in one piece.
   const parts = text.split(/(?<=\.)/);
   return (
     <bdi>
@@ -42,6 +42,27 @@ export function UserText({ text }: { readonly text: string }) {
         </Fragment>
       ))}
     </bdi>
+  );
+}
+
+/** Renders names, as links if they have a view. `total` includes the names that are not listed. */
+export function LinkList({ links, total = 0 }: { readonly links: readonly OptionalLink[]; readonly total?: number }) {
+  if (links.length === 0) return <span class="none">–</span>;
+  return (
+    <>
+      {links.map(({ text, link }) => (
+        <span class="item" key={`${link} ${text}`}>
+          {link === undefined ? (
+            <UserText text={text} />
+          ) : (
+            <a href={`#/${link}`}>
+              <UserText text={text} />
+            </a>
+          )}
+        </span>
+      ))}
+      {total > links.length && <span class="item more">+{total - links.length}</span>}
+    </>
   );
 }
 

@@ -31,17 +31,19 @@ interface Message {
   readonly body: unknown;
 }
 
+/** `silent` means that the stream is open, but the agent has stopped sending. */
+type Connection = "connecting" | "live" | "silent" | "disconnected";
+
 /** The latest response for each watched path. */
 export class Responses {
   readonly #messages: ReadonlyMap<string, Message>;
-  /** False while the stream is disconnected. */
-  readonly isLive: boolean;
+  readonly connection: Connection;
   /** Time of the last message, by the browser's clock. */
   readonly lastMessageAt: number;
 
-  constructor(messages: ReadonlyMap<string, Message>, isLive: boolean, lastMessageAt: number) {
+  constructor(messages: ReadonlyMap<string, Message>, connection: Connection, lastMessageAt: number) {
     this.#messages = messages;
-    this.isLive = isLive;
+    this.connection = connection;
     this.lastMessageAt = lastMessageAt;
   }
 
@@ -58,29 +60,33 @@ export class Responses {
   }
 
   with(message: Message): Responses {
-    return new Responses(new Map(this.#messages).set(message.watch, message), true, browserNow());
+    return new Responses(new Map(this.#messages).set(message.watch, message), "live", browserNow());
   }
 
   /** Returns a copy that contains only the given paths. */
   only(paths: readonly string[]): Responses {
     const retained = [...this.#messages].filter(([path]) => paths.includes(path));
-    return new Responses(new Map(retained), this.isLive, this.lastMessageAt);
+    return new Responses(new Map(retained), this.connection, this.lastMessageAt);
   }
 
-  disconnected(): Responses {
-    return this.isLive ? new Responses(this.#messages, false, this.lastMessageAt) : this;
+  interrupted(connection: "silent" | "disconnected"): Responses {
+    // A failed stream is also silent, but the failure is the better explanation.
+    if (this.connection === connection || this.connection === "disconnected") return this;
+    return new Responses(this.#messages, connection, this.lastMessageAt);
   }
 }
 
 /** Retry delay for a rejected stream. The browser reconnects interrupted streams automatically. */
 const RETRY_MS = 3000;
+/** The agent sends a heartbeat every two seconds. A frozen agent or a dead SSH tunnel causes no error. */
+const HEARTBEAT_DEADLINE_MS = 10_000;
 
 /**
  * Subscribes to all given paths over one stream. Hidden tabs disconnect, because browsers allow only a few connections
  * per server.
  */
 export function useResponses(subscriptions: readonly Subscription<keyof Views>[]): Responses {
-  const [responses, setResponses] = useState(() => new Responses(new Map(), true, browserNow()));
+  const [responses, setResponses] = useState(() => new Responses(new Map(), "connecting", browserNow()));
   const paths = subscriptions.map(({ path }) => path);
   const url = `../v1/events?${new URLSearchParams(paths.map((path) => ["watch", path]))}`;
   useEffect(() => {
@@ -102,7 +108,7 @@ export function useResponses(subscriptions: readonly Subscription<keyof Views>[]
         setResponses((before) => before.with(message));
       };
       opened.onerror = () => {
-        setResponses((before) => before.disconnected());
+        setResponses((before) => before.interrupted("disconnected"));
         if (opened.readyState === EventSource.CLOSED) retryTimer = setTimeout(open, RETRY_MS);
       };
     };
@@ -114,5 +120,10 @@ export function useResponses(subscriptions: readonly Subscription<keyof Views>[]
       close();
     };
   }, [url]);
+  useEffect(() => {
+    const onDeadline = (): void => setResponses((before) => before.interrupted("silent"));
+    const timer = setTimeout(onDeadline, HEARTBEAT_DEADLINE_MS);
+    return () => clearTimeout(timer);
+  }, [responses.lastMessageAt]);
   return responses;
 }

@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useRef, useState } from "preact/hooks";
 import type { FactSource, Rows } from "../api/ui/shape.ts";
-import { linkTo } from "./address.ts";
+import { type Address, linkTo } from "./address.ts";
 import { type Explanation, useExplain } from "./explain.tsx";
 import { navigate } from "./navigate.ts";
 
@@ -13,12 +13,16 @@ export interface Column<Row> {
   readonly fact?: (row: Row) => FactSource | undefined;
   readonly command?: (row: Row) => string;
   /** Makes the cell a link. The cell's explanation is then available only from the row's details button. */
-  readonly link?: (row: Row) => string;
+  readonly link?: (row: Row) => string | undefined;
+  /** Set if the cell renders its own links. */
+  readonly hasLinks?: true;
+  /** The name by which the agent sorts the list on this column. */
+  readonly sort?: string;
   /**
    * The column's style: `number` aligns right, `code` suits addresses and similar values, and `extra` hides the column
    * on narrow screens.
    */
-  readonly kind?: "number" | "code" | "extra" | "extra number" | "extra code";
+  readonly kind?: "number" | "code" | "extra" | "extra number" | "extra code" | "verdict-cell";
 }
 
 export interface TableProps<Row> {
@@ -33,6 +37,8 @@ export interface TableProps<Row> {
   /** The link target of the first column. */
   readonly linkOf?: (row: Row) => string;
   readonly empty: string;
+  /** The current URL. If set, the headers of sortable columns are links that change its `sort` parameter. */
+  readonly sorting?: Address;
 }
 
 /**
@@ -40,7 +46,7 @@ export interface TableProps<Row> {
  * leaves.
  */
 export function Table<Row>(props: TableProps<Row>) {
-  const { caption, columns, keyOf, empty } = props;
+  const { caption, columns, keyOf, empty, sorting } = props;
   const [isHovered, setHovered] = useState(false);
   const shown = useRef<readonly Row[]>(props.rows);
   const rows = isHovered ? preserveOrder(shown.current, props.rows, keyOf) : props.rows;
@@ -49,21 +55,19 @@ export function Table<Row>(props: TableProps<Row>) {
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   return (
     <div class="scroll">
-      <table onPointerEnter={() => setHovered(true)} onPointerLeave={() => setHovered(false)}>
+      <table>
         <caption>{caption}</caption>
         <thead>
           <tr>
-            {columns.map(({ head, kind }) => (
-              <th scope="col" class={kind} key={head}>
-                {head}
-              </th>
+            {columns.map((column) => (
+              <Header key={column.head} column={column} sorting={sorting} />
             ))}
             <th scope="col" class="why">
               <span class="unseen">Details</span>
             </th>
           </tr>
         </thead>
-        <tbody>
+        <tbody onPointerEnter={() => setHovered(true)} onPointerLeave={() => setHovered(false)}>
           {rows.map((row) => {
             const key = keyOf(row);
             return <TableRow key={key} row={row} isGone={isHovered && !present.has(key)} {...props} />;
@@ -71,6 +75,26 @@ export function Table<Row>(props: TableProps<Row>) {
         </tbody>
       </table>
     </div>
+  );
+}
+
+/** Each click advances from the default order to ascending, to descending, and back. */
+function Header<Row>({ column, sorting }: { readonly column: Column<Row>; readonly sorting: Address | undefined }) {
+  const { head, kind, sort } = column;
+  if (sort === undefined || sorting === undefined)
+    return (
+      <th scope="col" class={kind}>
+        {head}
+      </th>
+    );
+  const { view, parts, query } = sorting;
+  const current = query.get("sort");
+  const order = current === sort ? "ascending" : current === `-${sort}` ? "descending" : "none";
+  const next = { none: sort, ascending: `-${sort}`, descending: "" }[order];
+  return (
+    <th scope="col" class={kind} aria-sort={order}>
+      <a href={linkTo([view, ...parts], { ...Object.fromEntries(query), from: 0, sort: next })}>{head}</a>
+    </th>
   );
 }
 
@@ -95,16 +119,15 @@ function TableRow<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly r
               {linkOf === undefined ? content : <a href={linkOf(row)}>{content}</a>}
             </th>
           );
-        if (column.link !== undefined)
+        const link = column.link?.(row);
+        if (link !== undefined || column.hasLinks)
           return (
-            <td class={column.kind} key={column.head}>
-              <a href={column.link(row)} tabIndex={-1}>
-                {content}
-              </a>
+            <td class={column.kind} key={column.head} data-label={column.head}>
+              {link === undefined ? content : <a href={link} tabIndex={-1}>{content}</a>}
             </td>
           );
         return (
-          <td class={column.kind} key={column.head}>
+          <td class={column.kind} key={column.head} data-label={column.head}>
             <button
               type="button"
               class="value"

@@ -6,6 +6,7 @@ import type { Feature } from "../feature.ts";
 import { overlayFeature } from "../overlay/feature.ts";
 import { wireguardFeature } from "../wireguard/feature.ts";
 import { RunningHistory } from "./history.ts";
+import { HistoryFile } from "./history-file.ts";
 import { DIAGNOSIS_METRICS } from "./metrics.ts";
 import { RunningDiagnosis } from "./start.ts";
 
@@ -20,7 +21,7 @@ export const diagnosisFeature: Feature = {
       encryption: () => context.find(wireguardFeature)?.routing(),
     });
     context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
-    const changes = new RunningHistory(source, () => diagnosis.findings());
+    const changes = new RunningHistory(source, context.state, new HistoryFile(context.files, context.config.run_dir, context.log));
     return {
       state: { findings: () => diagnosis.findings(), paths: () => diagnosis.paths(), history: () => changes.history },
       ready: () => diagnosis.expire(),

@@ -3,13 +3,16 @@ import { compareText } from "../../lib/compare-text.ts";
 import { buildQueryBody, type OriginEntry, requireDns } from "../dns.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
+import { toProblems } from "./problems.ts";
 import type { FactSource, NameOrigin, NamesView, NameView, Upstream } from "./shape.ts";
+import { assessAs, assessFindings, combine, Verdicts } from "./verdicts.ts";
 
 /** Returns the DNS server's status. Throws a NetError if DNS is disabled. */
 export function namesView(state: ApiState, query: URLSearchParams): NamesView {
   readQuery(query, []);
   const dns = requireDns(state);
   const { listening, waiting, problems, forwarding } = dns.report();
+  const verdicts = new Verdicts(state);
   const zones = Array.from(dns.zoneCounts(), ([zone, { names, records }]) => ({ zone, names, records }));
   return {
     listening,
@@ -17,7 +20,7 @@ export function namesView(state: ApiState, query: URLSearchParams): NamesView {
     problems,
     zones: zones.sort((a, b) => compareText(a.zone, b.zone)),
     forwarded: forwarding.zones.map(({ zone, upstreams }) => {
-      return { zone: zone === "" ? "." : zone, upstreams: upstreams.map(toUpstream) };
+      return { zone: zone === "" ? "." : zone, upstreams: upstreams.map((each) => toUpstream(each, verdicts)) };
     }),
   };
 }
@@ -26,12 +29,15 @@ export function namesView(state: ApiState, query: URLSearchParams): NamesView {
 export function nameView(state: ApiState, query: URLSearchParams): NameView {
   const { name = "", type } = readQuery(query, ["name", "type"]);
   const { forwarded, records, ...answer } = buildQueryBody(state, requireDns(state), name, type);
+  const verdicts = new Verdicts(state);
+  const upstreams = forwarded?.upstreams ?? [];
   return {
     ...answer,
     records: records.map(({ origins, ...record }) => {
       return { ...record, origins: origins.map((origin) => toNameOrigin(origin)) };
     }),
-    upstreams: forwarded?.upstreams.map(toUpstream) ?? [],
+    upstreams: upstreams.map((each) => toUpstream(each, verdicts)),
+    findings: toProblems(verdicts.about("upstream", ...upstreams.map(({ upstream }) => upstream)), state),
   };
 }
 
@@ -42,7 +48,8 @@ function toNameOrigin({ fact, ...origin }: OriginEntry): NameOrigin {
   return { ...origin, fact: { kind: kind as FactSource["kind"], key, owner, ownerName, at: Date.parse(observedAt) } };
 }
 
-function toUpstream({ upstream, health, latencyMs }: UpstreamStatus): Upstream {
-  const condition = { good: "ok", down: "failing", loop: "failing", unknown: "unknown" } as const;
-  return { upstream, condition: condition[health], ...(latencyMs !== undefined && { latencyMs }) };
+function toUpstream({ upstream, health, latencyMs }: UpstreamStatus, verdicts: Verdicts): Upstream {
+  const probed = ({ good: "ok", down: "failing", loop: "failing", unknown: "unknown" } as const)[health];
+  const { condition } = combine(assessAs(probed, health), assessFindings(verdicts.about("upstream", upstream)));
+  return { upstream, condition, ...(latencyMs !== undefined && { latencyMs }) };
 }

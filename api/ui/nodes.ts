@@ -7,10 +7,15 @@ import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts"
 import { findLeader } from "../nodes.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState, MemberState } from "../state.ts";
+import { assessSubnet } from "./networks.ts";
+import { listPools } from "./pools.ts";
+import { toProblems } from "./problems.ts";
 import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
-import { findDrain, nodeKeys } from "./tasks.ts";
-import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { nodeKeys } from "./task-node.ts";
+import { findDrain } from "./tasks.ts";
+import { type Assessment, assessAs, assessFindings, combine, isSilent, OK, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
+import { hasWords, paginateRows, readWindow, sortRows, toFactSource, toSortKey, WINDOW_KEYS } from "./window.ts";
 
 /** Sort order, most urgent first. */
 const ORDER: readonly NodeState[] = ["unreachable", "unknown", "left", "remembered", "alive"];
@@ -20,14 +25,13 @@ export interface ListedNode {
   readonly id: string;
   readonly name: string;
   readonly state: NodeState;
-  /** The node's allocation or overlay error, if any. */
-  readonly problem: string | undefined;
+  readonly assessment: Assessment;
 }
 
 /**
- * Lists all nodes. Nodes that are not alive come first, followed by live nodes with errors. Ties are sorted by name.
+ * Lists all nodes. Nodes that are not alive come first, followed by live nodes with problems. Ties are sorted by name.
  */
-export function listNodes(state: ApiState): ListedNode[] {
+export function listNodes(state: ApiState, verdicts: Verdicts): ListedNode[] {
   const { nodes, assignments, statuses } = state.facts();
   const failures = new Map<string, string>();
   for (const { owner, body } of statuses.values())
@@ -42,20 +46,29 @@ export function listNodes(state: ApiState): ListedNode[] {
   const ids = new Set([...members.keys(), ...nodes.keys(), ...assignments.keys()]);
   return Array.from(ids, (id) => {
     const name = nodes.get(id)?.fact.body.name ?? id;
-    const listed = { id, name, state: members.get(id)?.status ?? "unknown", problem: failures.get(id) } as const;
-    return { listed, rank: nodeSortRank(listed), sortable: sortable(name) };
+    const membership = members.get(id)?.status ?? "unknown";
+    const listed = { id, name, state: membership, assessment: assessNode(id, membership, failures.get(id), verdicts) };
+    return { listed, rank: nodeSortRank(listed), sortable: toSortKey(name) };
   })
     .sort((a, b) => a.rank - b.rank || compareText(a.sortable, b.sortable))
     .map(({ listed }) => listed);
 }
 
-function nodeSortRank({ state, problem }: ListedNode): number {
-  return state === "alive" && problem !== undefined ? ORDER.length - 1.5 : ORDER.indexOf(state);
+function assessNode(id: string, state: NodeState, failure: string | undefined, verdicts: Verdicts): Assessment {
+  const found = assessFindings(verdicts.about("node", id));
+  if (state !== "alive") return { ...found, condition: state === "unreachable" ? "failing" : "unknown", state };
+  // Probes alone show a dead tunnel if the finding names this node as the cause.
+  const path = verdicts.assessPath(id);
+  return combine(
+    assessAs("ok", state),
+    path.condition === "failing" ? path : OK,
+    found,
+    failure === undefined ? OK : assessAs("degraded", failure),
+  );
 }
 
-/** Pads numbers so that `a2` sorts before `a10`. */
-function sortable(name: string): string {
-  return name.replace(/\d+/g, (digits) => digits.padStart(6, "0"));
+function nodeSortRank({ state, assessment }: ListedNode): number {
+  return ORDER.indexOf(state) + (state === "alive" ? rankCondition(assessment) : 0);
 }
 
 /** Returns the gossip members by ID. */
@@ -76,11 +89,21 @@ export function countStates(nodes: readonly ListedNode[]): Record<NodeState, num
 
 export function nodesView(state: ApiState, query: URLSearchParams): NodesView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
-  const all = listNodes(state);
+  const verdicts = new Verdicts(state);
+  const all = listNodes(state, verdicts);
   const snapshot = state.facts();
   const found =
     window.words.length === 0 ? all : all.filter((node) => hasWords(window.words, nodeSearchTerms(node, snapshot)));
-  return { states: countStates(all), ...paginateRows(found, window, createRowBuilder(state)) };
+  const taskIndex = getTaskIndex(state);
+  const factOf = ({ id }: ListedNode) => snapshot.nodes.get(id)?.fact;
+  const sorted = sortRows(found, window, {
+    name: ({ name }) => name,
+    state: nodeSortRank,
+    address: (node) => factOf(node)?.body.addresses[0] ?? "",
+    tasks: (node) => taskIndex.countOnNodes(nodeKeys(node.id, factOf(node))),
+    version: (node) => factOf(node)?.body.versions["dcos-net"] ?? "",
+  });
+  return { states: countStates(all), ...paginateRows(sorted, window, createRowBuilder(state, verdicts)) };
 }
 
 /** Returns a node's search terms. */
@@ -94,49 +117,46 @@ export function nodeSearchTerms({ id, name, state }: ListedNode, { nodes, assign
 export function nodeView(state: ApiState, query: URLSearchParams): NodeView {
   const { id = "" } = readQuery(query, ["id"]);
   const snapshot = state.facts();
-  const listed = listNodes(state).find((each) => each.id === id);
-  const node = listed && createRowBuilder(state)(listed);
+  const verdicts = new Verdicts(state);
+  const listed = listNodes(state, verdicts).find((each) => each.id === id);
+  const node = listed && createRowBuilder(state, verdicts)(listed);
   const fact = snapshot.nodes.get(id)?.fact;
   const assignment = snapshot.assignments.get(id);
   return {
     ...(node && { node }),
     addresses: fact?.body.addresses ?? [],
     versions: fact?.body.versions ?? {},
-    overlays: listOverlayAssignments(assignment?.body).map(({ name, subnet, subnet6, refusal }) => {
-      const status = findStatus(snapshot.statuses, id, name);
-      const error = refusal ?? status?.error;
-      return {
-        name,
-        subnets: [subnet, subnet6].flatMap((each) => each ?? []),
-        state: refusal === undefined ? (status?.state ?? "unknown") : "refused",
-        ...(error !== undefined && { error }),
-        ...(status?.containers !== undefined && { containers: status.containers }),
-      };
-    }),
+    overlays: listOverlayAssignments(assignment?.body).map((overlay) => ({
+      name: overlay.name,
+      subnets: [overlay.subnet, overlay.subnet6].flatMap((each) => each ?? []),
+      pools: listPools(overlay, findStatus(snapshot.statuses, id, overlay.name)),
+      ...toVerdict(assessSubnet(id, overlay, snapshot, verdicts)),
+    })),
+    findings: toProblems(listed?.assessment.findings ?? [], state),
     ...(assignment && { assignment: toFactSource(assignment, snapshot) }),
   };
 }
 
 /** Returns a function that builds node rows from the current state. */
-export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow {
+function createRowBuilder(state: ApiState, verdicts: Verdicts): (node: ListedNode) => NodeRow {
   const snapshot = state.facts();
   const taskIndex = getTaskIndex(state);
   const members = indexMembers(state);
   const leader = findLeader(state)?.id;
-  const paths = new Map(state.paths().map((path) => [path.node, path]));
   const tunnels = indexTunnels(state.encryption?.status());
-  return ({ id, name, state: nodeState, problem }) => {
+  return ({ id, name, state: membership, assessment }) => {
     const fact = snapshot.nodes.get(id)?.fact;
     const assignment = snapshot.assignments.get(id);
     const member = members.get(id);
-    const path = paths.get(id);
+    const path = verdicts.pathTo(id);
     const drained = findDrain(`node/${id}`, snapshot)?.body.since;
     const vtep = assignment?.body.vtep;
     const overlays = listOverlayAssignments(assignment?.body);
     return {
       id,
       name,
-      state: nodeState,
+      membership,
+      ...toVerdict(assessment),
       role: fact?.body.role ?? "unknown",
       ...(member && { since: member.since }),
       address: fact?.body.addresses[0] ?? "",
@@ -147,7 +167,6 @@ export function createRowBuilder(state: ApiState): (node: ListedNode) => NodeRow
       ...(drained !== undefined && { drained }),
       ...(id === leader && { leader: true }),
       ...(id === state.self.id && { self: true }),
-      ...(problem !== undefined && { problem }),
       ...toEncryptionField(tunnels.get(id)),
       ...(path && { path: toNodePath(path, state.now()) }),
       ...(fact && { fact: toFactSource(fact, snapshot) }),
@@ -163,9 +182,11 @@ function toEncryptionField(tunnel: PeerEncryption | undefined): Pick<NodeRow, "e
     : { encryption: { state: tunnel.state, ...(tunnel.cause && { cause: tunnel.cause }) } };
 }
 
-function toNodePath({ sent, lost, delayMs, silentMs, full }: PathObservation, now: number): NodePath {
+function toNodePath(path: PathObservation, now: number): NodePath {
+  const { sent, lost, delayMs, silentMs, full, dropsPings } = path;
+  if (dropsPings) return { condition: "ok", sent, lost, dropsPings };
   const isNarrow = full?.passes === false;
-  const condition = silentMs !== undefined ? "failing" : lost > 0 || isNarrow ? "degraded" : "ok";
+  const condition = isSilent(path) ? "failing" : lost > 0 || isNarrow ? "degraded" : "ok";
   return {
     condition,
     sent,

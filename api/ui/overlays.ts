@@ -1,4 +1,4 @@
-import type { AssignmentFact, OverlayAssignment, TaskFact } from "../../facts/fact.ts";
+import type { AssignmentFact, TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { contains, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
@@ -12,7 +12,7 @@ export interface Overlay {
   /** The assignment of an arbitrary node. Use it to read the properties that are the same on all nodes. */
   readonly any: OverlayEntry;
   /** Each node's assignment in this overlay, with the fact that contains it. */
-  readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayAssignment }[];
+  readonly parts: readonly { readonly fact: AssignmentFact; readonly overlay: OverlayEntry }[];
 }
 
 export const listOverlays = memoByObject((assignments: Snapshot["assignments"]): readonly Overlay[] => {

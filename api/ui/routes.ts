@@ -2,6 +2,7 @@ import { NetError } from "../../lib/error.ts";
 import { readQuery } from "../query.ts";
 import type { Route, RouteRequest, RouteResponse } from "../route.ts";
 import type { ApiState } from "../state.ts";
+import { lookupView } from "./lookup.ts";
 import { buildViewBody } from "./views.ts";
 
 /** The Content Security Policy. Allows only same-origin files, and blocks inline code, framing and DOM injection. */
@@ -37,6 +38,11 @@ export function pageRoutes(state: ApiState): Route[] {
       path: "/ui/data/{name}",
       isWatchable: true,
       answer: async ({ name, query }) => ({ status: 200, body: await buildViewBody(state, name, query) }),
+    },
+    {
+      method: "GET",
+      path: "/ui/data/dns/lookup",
+      answer: async ({ query }) => ({ status: 200, body: await lookupView(state, query) }),
     },
   ];
 }

@@ -6,6 +6,24 @@
 export const CONDITIONS = ["failing", "degraded", "unknown", "ok"] as const;
 export type Condition = (typeof CONDITIONS)[number];
 
+/** An object's health, derived from its own state and from the findings that concern it or its dependencies. */
+export interface Verdict {
+  readonly condition: Condition;
+  /** A short description of the condition. */
+  readonly state: string;
+  /** The key of the finding that best explains the condition. */
+  readonly finding?: string;
+}
+
+export interface Link {
+  readonly text: string;
+  /** The UI path of the target, such as `nodes/n1-…`. */
+  readonly link: string;
+}
+
+/** The name of an object that may have no view. */
+export type OptionalLink = Pick<Link, "text"> & Partial<Link>;
+
 /** Identifies the fact behind a value and the time at which it was observed. */
 export interface FactSource {
   readonly kind: string;
@@ -33,32 +51,36 @@ export interface Frame {
   readonly degraded: number;
   /** True if this node runs a layer 7 load balancer. */
   readonly hasL7: boolean;
+  /** Changes every two seconds, so that the browser can tell an idle agent from a frozen one. */
+  readonly heartbeat: number;
 }
 
-/** Mirrors `Finding` in diagnosis/finding.ts. */
+/** A finding (diagnosis/finding.ts) with links to its subjects. */
 export interface Problem {
-  readonly kind: string;
+  readonly key: string;
   readonly severity: "failing" | "degraded" | "notice";
   readonly object: string;
   readonly cause: string;
   readonly remedy: string;
   readonly since: string;
-  readonly owner?: string;
   readonly impact?: string;
+  readonly links: readonly Link[];
 }
 
 export interface OverviewView {
   readonly problems: readonly Problem[];
   readonly nodes: Readonly<Record<NodeState, number>>;
-  /** The most urgent unhealthy objects that no finding covers. */
+  /** The most urgent unhealthy objects. */
   readonly attentionItems: readonly AttentionItem[];
   readonly leader?: { readonly id: string; readonly name: string; readonly address: string };
-  readonly tasks: { readonly running: number; readonly unhealthy: number; readonly lost: number };
+  readonly tasks: Readonly<Record<Condition, number>>;
   /** Omitted if virtual IPs are disabled. */
   readonly vips?: Readonly<Record<Condition, number>>;
   /** Omitted if DNS is disabled. */
   readonly dns?: { readonly names: number; readonly listening: number; readonly waiting: number };
-  readonly networks: number;
+  readonly networks: Readonly<Record<Condition, number>>;
+  /** Number of live nodes that are failing. */
+  readonly failingNodes: number;
   readonly sources: readonly { readonly name: string; readonly tasks: number; readonly problem?: string }[];
   /** Time of the last cluster update, if any. */
   readonly updatedAt?: number;
@@ -68,7 +90,7 @@ export interface OverviewView {
 /** An object that needs attention. It also sorts first in its own list. */
 export interface AttentionItem {
   readonly condition: Condition;
-  readonly kind: "node" | "vip" | "task";
+  readonly kind: "node" | "network" | "vip" | "hostname" | "task";
   readonly object: string;
   readonly text: string;
   readonly link: string;
@@ -76,12 +98,12 @@ export interface AttentionItem {
 
 export type NodeState = "alive" | "remembered" | "unreachable" | "left" | "unknown";
 
-export interface NodeRow {
+export interface NodeRow extends Verdict {
   readonly id: string;
   readonly name: string;
   readonly role: string;
-  readonly state: NodeState;
-  /** Time of the last state change. */
+  readonly membership: NodeState;
+  /** Time of the last membership change. */
   readonly since?: number;
   readonly address: string;
   readonly subnets: readonly string[];
@@ -92,8 +114,6 @@ export interface NodeRow {
   readonly drained?: number;
   readonly leader?: true;
   readonly self?: true;
-  /** The node's allocation or overlay error, if any. */
-  readonly problem?: string;
   /** Omitted for the local node and for nodes that have not been probed. */
   readonly path?: NodePath;
   /** Omitted for the local node and while encryption is off. */
@@ -113,6 +133,8 @@ export interface NodePath {
   readonly full?: { readonly bytes: number; readonly passes: boolean };
   /** Start of the current outage. */
   readonly silentSince?: number;
+  /** Set if the peer drops pings but accepts connections. */
+  readonly dropsPings?: true;
 }
 
 export interface NodesView extends Rows<NodeRow> {
@@ -124,24 +146,20 @@ export interface NodeView {
   readonly node?: NodeRow;
   readonly addresses: readonly string[];
   readonly versions: Readonly<Record<string, string>>;
-  readonly overlays: readonly {
+  readonly overlays: readonly (Verdict & {
     readonly name: string;
     readonly subnets: readonly string[];
-    readonly state: string;
-    readonly error?: string;
-    readonly containers?: number;
-  }[];
+    readonly pools: readonly AddressPool[];
+  })[];
+  readonly findings: readonly Problem[];
   readonly assignment?: FactSource;
 }
 
-export interface TaskRow {
+export interface TaskRow extends Verdict {
   /** The key of the task's fact. */
   readonly key: string;
   readonly name: string;
   readonly framework: string;
-  readonly state: string;
-  readonly health: string;
-  readonly condition: Condition;
   readonly node: string;
   readonly nodeId: string;
   /** The container's addresses. Empty if the task uses host networking. */
@@ -151,11 +169,50 @@ export interface TaskRow {
   readonly vips: readonly string[];
   /** Time at which the task or its node was drained. */
   readonly drained?: number;
-  readonly lost?: true;
   readonly fact: FactSource;
 }
 
-export interface NetworkRow {
+/** A virtual IP or layer 7 application. */
+export interface ServiceLink extends Link {
+  readonly condition: Condition;
+}
+
+/** The last known state of a task that has ended. */
+export interface EndedTask {
+  readonly key: string;
+  readonly id: string;
+  readonly name: string;
+  readonly addresses: readonly string[];
+  /** The name or address of the task's node. */
+  readonly where: string;
+  /** Time at which the task ended. */
+  readonly at: number;
+}
+
+/** Has neither `task` nor `ended` if the task is unknown. */
+export interface TaskView {
+  readonly task?: TaskRow & {
+    readonly id: string;
+    readonly mode: string;
+    /** The replicated labels, as `NAME=VALUE`, with credentials redacted. */
+    readonly labels: readonly string[];
+    readonly names: readonly string[];
+    readonly services: readonly ServiceLink[];
+    readonly findings: readonly Problem[];
+  };
+  readonly ended?: EndedTask;
+  readonly changes: readonly HistoryEntry[];
+}
+
+/** The IPv4 addresses from which one runtime allocates on one node. */
+export interface AddressPool {
+  /** `Containers` if the usage cannot be split by runtime. */
+  readonly runtime: "CNI" | "Docker" | "Containers";
+  readonly used: number;
+  readonly size?: number;
+}
+
+export interface NetworkRow extends Verdict {
   readonly name: string;
   /** `overlay` for a dcos-net overlay, or `other` for a network that a container runtime manages. */
   readonly kind: "overlay" | "other";
@@ -167,7 +224,8 @@ export interface NetworkRow {
   readonly nodes?: number;
   readonly capacity?: number;
   readonly tasks: number;
-  readonly failing: number;
+  /** The pool that will run out first. */
+  readonly fullest?: AddressPool & { readonly node: string };
   readonly fact?: FactSource;
 }
 
@@ -176,32 +234,25 @@ export interface NetworksView {
 }
 
 /** One node's subnets in an overlay. */
-export interface SubnetRow {
+export interface SubnetRow extends Verdict {
   readonly node: string;
   readonly nodeId: string;
-  readonly state: NodeState;
   readonly subnets: readonly string[];
-  /** Number of container addresses in use. `size` is the IPv4 capacity. */
-  readonly used: number;
-  readonly size?: number;
-  readonly status: string;
-  readonly error?: string;
+  readonly pools: readonly AddressPool[];
   readonly fact?: FactSource;
 }
 
 export interface NetworkView extends Rows<SubnetRow> {
   readonly network?: NetworkRow;
+  readonly findings: readonly Problem[];
 }
 
-export interface VipRowView {
+export interface VipRowView extends Verdict {
   /** The fully qualified name or address, with the port, as in `GET /v1/vips`. */
   readonly vip: string;
   readonly protocol: string;
-  readonly condition: Condition;
-  /** A short description of the condition. */
-  readonly state: string;
   readonly addresses: readonly string[];
-  /** Number of backends that accept new connections. */
+  /** Number of working backends. A dual-stack task counts once. */
   readonly ready: number;
   readonly backends: number;
   readonly connections?: number;
@@ -220,7 +271,7 @@ export interface Hop {
 }
 
 /** A backend, which may currently be excluded from load balancing. */
-export interface BackendRow {
+export interface BackendRow extends Verdict {
   readonly address: string;
   /** A backend with weight 0 receives no new connections. */
   readonly weight: number;
@@ -230,10 +281,6 @@ export interface BackendRow {
     readonly name: string;
     readonly node: string;
     readonly nodeId: string;
-    readonly state: string;
-    readonly health: string;
-    readonly lost: boolean;
-    readonly drain?: string;
     readonly fact: FactSource;
   }[];
 }
@@ -242,6 +289,7 @@ export interface VipView {
   readonly vip?: VipRowView;
   readonly scheduler: string;
   readonly affinity: number;
+  readonly findings: readonly Problem[];
   readonly problems: readonly string[];
   readonly addresses: readonly {
     readonly ip: string;
@@ -269,7 +317,8 @@ export interface HistoryEntry {
   readonly condition: Condition;
 }
 
-export type HistoryKind = "node" | "overlay" | "task" | "drain" | "problem" | "agent";
+export const HISTORY_KINDS = ["node", "overlay", "task", "drain", "problem", "agent", "repair", "certificate"] as const;
+export type HistoryKind = (typeof HISTORY_KINDS)[number];
 
 export interface HistoryMinute {
   /** Start of the minute. */
@@ -280,6 +329,8 @@ export interface HistoryMinute {
 }
 
 export interface HistoryView {
+  /** The start of the last minute in the chart. `minutes` covers the hour that ends with it. */
+  readonly last: number;
   readonly minutes: readonly HistoryMinute[];
   /** Newest first. */
   readonly entries: readonly HistoryEntry[];
@@ -289,11 +340,13 @@ export interface HistoryView {
 }
 
 export interface SearchResult {
-  readonly kind: "node" | "task" | "vip" | "network";
+  readonly kind: "node" | "task" | "ended" | "vip" | "network" | "hostname" | "dns";
   readonly name: string;
   /** Details that distinguish this result from others. */
   readonly text: string;
   readonly link: string;
+  /** The time at which an ended task ended. */
+  readonly at?: number;
 }
 
 export interface SearchView {
@@ -321,6 +374,22 @@ export interface NameView {
   /** The upstream resolvers, if the name is external. */
   readonly upstreams: readonly Upstream[];
   readonly reason?: string;
+  /** The findings about the upstream resolvers. */
+  readonly findings: readonly Problem[];
+}
+
+/** The response of `/ui/data/dns/lookup`, which the UI requests once for each name. */
+export interface LookupView {
+  /** The upstream response, if the name is external. */
+  readonly external?: {
+    readonly status: string;
+    readonly records: readonly Pick<NameView["records"][number], "name" | "type" | "ttl" | "data">[];
+    readonly reason?: string;
+  };
+  /** Similar local names, if the name does not resolve. */
+  readonly suggestions: readonly string[];
+  /** Tasks with a matching name that have no records. */
+  readonly tasks: readonly Link[];
 }
 
 export interface NameOrigin {
@@ -347,27 +416,40 @@ export interface NamesView {
 }
 
 /** An application served by a local layer 7 load balancer. */
-export interface L7Row {
+export interface L7Row extends Verdict {
   readonly pool: string;
   readonly backend: string;
   /** The hostnames, paths and ports that route to the application. */
-  readonly reachedBy: readonly string[];
-  readonly condition: Condition;
-  readonly state: string;
-  /** Number of servers that accept new connections. */
+  readonly routes: readonly OptionalLink[];
+  /** Number of working servers. */
   readonly ready: number;
   readonly servers: number;
-  readonly tasks: readonly string[];
+  /** The first few of `taskCount` tasks. */
+  readonly tasks: readonly OptionalLink[];
+  readonly taskCount: number;
+}
+
+export interface ServerRow extends Verdict {
+  readonly address: string;
+  readonly weight: number;
+  readonly task: OptionalLink;
+}
+
+/** The details of a hostname or an application. */
+export interface L7RouteView extends Verdict {
+  readonly findings: readonly Problem[];
+  /** The trace of a request for the hostname. Empty for an application. */
+  readonly hops: readonly Hop[];
+  readonly applications: readonly (L7Row & { readonly serverRows: readonly ServerRow[] })[];
 }
 
 export interface L7View extends Rows<L7Row> {
-  readonly certificates: readonly {
+  readonly certificates: readonly (Verdict & {
     readonly file: string;
     readonly names: readonly string[];
     /** Expiry time. */
     readonly until: number;
-    readonly condition: Condition;
-  }[];
+  })[];
   readonly problems: readonly { readonly object: string; readonly problem: string; readonly remedy: string }[];
 }
 
@@ -378,11 +460,13 @@ export interface Views {
   readonly nodes: NodesView;
   readonly node: NodeView;
   readonly tasks: Rows<TaskRow>;
+  readonly task: TaskView;
   readonly networks: NetworksView;
   readonly network: NetworkView;
   readonly vips: VipsView;
   readonly vip: VipView;
   readonly l7: L7View;
+  readonly route: L7RouteView;
   readonly names: NamesView;
   readonly name: NameView;
   readonly history: HistoryView;

@@ -17,10 +17,10 @@ export interface IndexedTask {
   readonly networks: readonly string[];
 }
 
-const SORT_RANK: Readonly<Record<Condition, number>> = { failing: 0, unknown: 1, degraded: 2, ok: 3 };
+export const SORT_RANK: Readonly<Record<Condition, number>> = { failing: 0, unknown: 1, degraded: 2, ok: 3 };
 
 /**
- * A sorted task list with counts by node, network and condition. Updates are incremental, so a change does not require
+ * A sorted task list with counts by node and network. Updates are incremental, so a change does not require
  * reprocessing every task.
  */
 export class TaskIndex {
@@ -29,7 +29,6 @@ export class TaskIndex {
   readonly #byKey = new Map<string, IndexedTask>();
   readonly #countByNode = new Map<string, number>();
   readonly #countByNetwork = new Map<string, number>();
-  readonly #countByCondition = new Map<string, number>();
   #snapshot: Pick<Snapshot, "tasks" | "lostTasks"> | undefined;
   #ranges = "";
 
@@ -57,13 +56,9 @@ export class TaskIndex {
     return this.#countByNetwork;
   }
 
-  in(condition: Condition): number {
-    return this.#countByCondition.get(condition) ?? 0;
-  }
-
   #rebuild(snapshot: Snapshot, ranges: string): void {
     this.#ranges = ranges;
-    for (const map of [this.#byKey, this.#countByNode, this.#countByNetwork, this.#countByCondition]) map.clear();
+    for (const map of [this.#byKey, this.#countByNode, this.#countByNetwork]) map.clear();
     for (const [key, fact] of snapshot.tasks) this.#indexTask(key, fact, false, snapshot);
     for (const [key, fact] of snapshot.lostTasks) this.#indexTask(key, fact, true, snapshot);
     this.sorted.splice(0, this.sorted.length, ...[...this.#byKey.values()].sort(compare));
@@ -94,9 +89,8 @@ export class TaskIndex {
     return task;
   }
 
-  #count({ nodeKey, networks, condition }: IndexedTask, delta: number): void {
+  #count({ nodeKey, networks }: IndexedTask, delta: number): void {
     add(this.#countByNode, nodeKey, delta);
-    add(this.#countByCondition, condition, delta);
     for (const network of networks) add(this.#countByNetwork, network, delta);
   }
 

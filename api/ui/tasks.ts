@@ -1,71 +1,82 @@
-import type { DrainFact, NodeFact, TaskFact } from "../../facts/fact.ts";
+import type { DrainFact } from "../../facts/fact.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoByObject } from "../page.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import type { Rows, TaskRow } from "./shape.ts";
-import { getTaskIndex, type IndexedTask } from "./task-index.ts";
-import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { getTaskIndex, type IndexedTask, SORT_RANK } from "./task-index.ts";
+import { findTaskNode, nodeKeys } from "./task-node.ts";
+import { type Assessment, assessAs, combine, OK, toVerdict, Verdicts } from "./verdicts.ts";
+import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
 
-/** Maps node IDs, Mesos agent IDs and addresses to node IDs. */
-const nodesByKey = memoByObject((nodes: Snapshot["nodes"]): ReadonlyMap<string, string> => {
-  const nodeIds = new Map<string, string>();
-  for (const [id, { fact }] of nodes) for (const nodeKey of nodeKeys(id, fact)) nodeIds.set(nodeKey, id);
-  return nodeIds;
-});
-
-/** Returns all identifiers by which a task may refer to the node. */
-export function nodeKeys(id: string, fact: NodeFact | undefined): readonly string[] {
-  return fact === undefined ? [id] : [id, ...fact.body.speaks.agents, ...fact.body.addresses];
+/** Returns all tasks, most urgent first, with conditions that include the findings. */
+export function listTasks(state: ApiState, verdicts: Verdicts): readonly IndexedTask[] {
+  const { sorted } = getTaskIndex(state);
+  if (!verdicts.mayAffectTasks) return sorted;
+  const assessed = sorted.map((task) => {
+    if (verdicts.assessTask(task.fact) === OK) return task;
+    return { ...task, condition: assessIndexedTask(task, verdicts).condition };
+  });
+  return assessed.sort((a, b) => SORT_RANK[a.condition] - SORT_RANK[b.condition]);
 }
 
-/** Returns the ID of the task's node, or the Mesos agent ID if no node matches. */
-export function findTaskNode({ owner, body: { agent, observer } }: TaskFact, nodes: Snapshot["nodes"]): string {
-  if (observer === "node") return owner;
-  const nodeIds = nodesByKey(nodes);
-  return [agent.id, ...agent.addresses].flatMap((nodeKey) => nodeIds.get(nodeKey) ?? [])[0] ?? agent.id;
+export function assessIndexedTask({ fact, lost }: IndexedTask, verdicts: Verdicts): Assessment {
+  if (lost) return { ...verdicts.assessLostTask(fact), condition: "unknown" };
+  return combine(assessReportedState(fact.body), verdicts.assessTask(fact));
 }
 
-/** Lists tasks, most urgent first. Supports the filters `node` (ID), `network` (name) and `key`. */
+/** Assesses the state that the runtime and the health check report. */
+export function assessReportedState({ state, health }: Task): Assessment {
+  if (health === "unhealthy") return assessAs("failing", "unhealthy");
+  if (state === "running") return assessAs("ok", health === "unknown" ? "running" : health);
+  return assessAs("degraded", state === "killing" ? "stopping" : "starting");
+}
+
+/** Lists tasks, most urgent first. Supports the filters `node` (ID) and `network` (name). */
 export function tasksView(state: ApiState, query: URLSearchParams): Rows<TaskRow> {
-  const params = readQuery(query, [...WINDOW_KEYS, "node", "network", "key"]);
+  const params = readQuery(query, [...WINDOW_KEYS, "node", "network"]);
   const window = readWindow(params);
   const snapshot = state.facts();
-  const { key, network, node } = params;
+  const { network, node } = params;
   const nodeIds = node === undefined ? undefined : nodeKeys(node, snapshot.nodes.get(node)?.fact);
-  const { sorted } = getTaskIndex(state);
+  const verdicts = new Verdicts(state);
+  const all = listTasks(state, verdicts);
   const matchesFilters = ({ fact, nodeKey, networks }: IndexedTask): boolean =>
-    (key === undefined || fact.key === key) &&
     (nodeIds === undefined || nodeIds.includes(nodeKey)) &&
     (network === undefined || networks.includes(network)) &&
     (window.words.length === 0 || hasWords(window.words, taskSearchTerms(fact.body)));
-  const isUnfiltered = [key, node, network].every((each) => each === undefined) && window.words.length === 0;
-  return paginateRows(isUnfiltered ? sorted : sorted.filter(matchesFilters), window, (task) =>
-    toTaskRow(task, snapshot),
-  );
+  const isUnfiltered = node === undefined && network === undefined && window.words.length === 0;
+  const sorted = sortRows(isUnfiltered ? all : all.filter(matchesFilters), window, {
+    name: ({ fact }) => fact.body.name,
+    state: ({ condition }) => SORT_RANK[condition],
+    node: ({ fact }) => snapshot.nodes.get(findTaskNode(fact, snapshot.nodes))?.fact.body.name ?? "",
+    address: ({ fact }) => fact.body.addresses[0]?.address ?? "",
+    framework: ({ fact }) => fact.body.framework.name,
+  });
+  return paginateRows(sorted, window, (task) => toTaskRow(task, snapshot, verdicts));
 }
 
-/** Returns a task's search terms. */
-export function taskSearchTerms({ name, id, framework, addresses, ports }: Task): string[] {
+/** Returns a task's search terms. They include its hostnames, which a node without a load balancer also finds. */
+export function taskSearchTerms({ name, id, framework, addresses, ports, l7 }: Task): string[] {
   return [
     ...[name, id, framework.name],
     ...addresses.map(({ address }) => address),
     ...ports.flatMap(({ vips, host }) => [...vips, ...(host === undefined ? [] : [String(host)])]),
+    ...Object.entries(l7?.values ?? {}).flatMap(([label, value]) => (/^HAPROXY_\d+_VHOST$/.test(label) ? value : [])),
   ];
 }
 
-function toTaskRow({ fact, lost, condition, networks }: IndexedTask, snapshot: Snapshot): TaskRow {
+export function toTaskRow(task: IndexedTask, snapshot: Snapshot, verdicts: Verdicts): TaskRow {
+  const { fact, networks } = task;
   const node = findTaskNode(fact, snapshot.nodes);
-  const { name, framework, state, health, addresses, ports } = fact.body;
+  const { name, framework, addresses, ports } = fact.body;
   const drained = findDrain(`task/${fact.key}`, snapshot) ?? findDrain(`node/${node}`, snapshot);
   return {
     key: fact.key,
     name,
     framework: framework.name,
-    state,
-    health,
-    condition,
+    ...toVerdict(assessIndexedTask(task, verdicts)),
     node: snapshot.nodes.get(node)?.fact.body.name ?? node,
     nodeId: node,
     addresses: addresses.map(({ address }) => address),
@@ -73,7 +84,6 @@ function toTaskRow({ fact, lost, condition, networks }: IndexedTask, snapshot: S
     ports: ports.map(formatPort),
     vips: [...new Set(ports.flatMap(({ vips }) => vips))],
     ...(drained && { drained: drained.body.since }),
-    ...(lost && { lost }),
     fact: toFactSource(fact, snapshot),
   };
 }

@@ -1,13 +1,14 @@
 import { NetError } from "../../lib/error.ts";
 import { readNumber, readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
-import { l7View } from "./l7.ts";
+import { l7RouteView, l7View } from "./l7.ts";
 import { namesView, nameView } from "./names.ts";
 import { networksView, networkView } from "./networks.ts";
 import { nodesView, nodeView } from "./nodes.ts";
 import { frame, overviewView } from "./overview.ts";
 import { searchView } from "./search.ts";
 import type { HistoryView, Views } from "./shape.ts";
+import { taskView } from "./task.ts";
 import { tasksView } from "./tasks.ts";
 import { vipsView, vipView } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
@@ -21,11 +22,13 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
   nodes: nodesView,
   node: nodeView,
   tasks: tasksView,
+  task: taskView,
   networks: networksView,
   network: networkView,
   vips: vipsView,
   vip: vipView,
   l7: l7View,
+  route: l7RouteView,
   names: namesView,
   name: nameView,
   history: historyView,
@@ -46,5 +49,5 @@ function historyView(state: ApiState, query: URLSearchParams): HistoryView {
   const { until, ...params } = readQuery(query, [...WINDOW_KEYS, "until"]);
   const { words, limit } = readWindow(params);
   const seconds = readNumber("until", until, { min: 0, max: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
-  return state.history().view(seconds * 1000, limit, ({ object, text }) => hasWords(words, [object, text]));
+  return state.history().view(seconds * 1000, limit, ({ object, text, where = "" }) => hasWords(words, [object, text, where]));
 }

@@ -10,9 +10,13 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { buildVipTraceBody } from "../vip-trace.ts";
 import { requireVips, vipName } from "../vips.ts";
-import { type BackendRow, CONDITIONS, type Condition, type VipRowView, type VipsView, type VipView } from "./shape.ts";
-import { findTaskNode } from "./tasks.ts";
-import { hasWords, paginateRows, readWindow, toFactSource, WINDOW_KEYS } from "./window.ts";
+import { buildLink } from "./link.ts";
+import { toProblems } from "./problems.ts";
+import type { BackendRow, Condition, Hop, VipRowView, VipsView, VipView } from "./shape.ts";
+import { findTaskNode } from "./task-node.ts";
+import { assessReportedState } from "./tasks.ts";
+import { type Assessment, assessAs, assessBackends, assessFindings, combine, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
+import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Connection counters, keyed by service and backend. */
 type CounterMap = ReadonlyMap<string, BackendCounters>;
@@ -36,20 +40,50 @@ function groupRowsByVip(vips: VipReport): Group[] {
 }
 
 /** A virtual IP with the fields needed for sorting and filtering. */
-export interface ListedVip extends Group {
-  readonly condition: Condition;
-  /** A short description of the condition. */
-  readonly state: string;
+export interface ListedVip extends Group, Assessment {
+  /** The name as in a label and in a finding, such as `web.marathon:80`. */
+  readonly label: string;
+  /** The assessment of each task that receives new connections. */
+  readonly serving: readonly Assessment[];
 }
 
-/** Lists all virtual IPs, failing ones first. */
-export function listVips(vips: VipReport): ListedVip[] {
+/** Lists all virtual IPs, failing ones first. The list is empty if no data plane is running. */
+export function listLocalVips(state: ApiState, verdicts: Verdicts): ListedVip[] {
+  const vips = state.vips()?.current();
+  if (vips === undefined) return [];
+  const dataplane = assessFindings(verdicts.ofKind("vips-failing"));
   return groupRowsByVip(vips)
     .map((group) => {
-      const [condition, state] = assessVip(group.rows, vips);
-      return { ...group, condition, state };
+      const label = toLabel(group);
+      const serving = listServingMembers(group).map(({ fact }) => verdicts.assessBackend(fact));
+      const assessment = combine(
+        assessAs(...assessVip(group.rows, vips)),
+        assessBackends(serving),
+        assessFindings(verdicts.about("vip", label)),
+        // After a data plane error, a virtual IP that is still in the kernel may work.
+        dataplane.condition === "failing" ? { ...dataplane, condition: "degraded" } : dataplane,
+      );
+      return { ...group, label, serving, ...assessment };
     })
-    .sort((a, b) => CONDITIONS.indexOf(a.condition) - CONDITIONS.indexOf(b.condition) || compareText(a.name, b.name));
+    .sort((a, b) => rankCondition(a) - rankCondition(b) || compareText(a.name, b.name));
+}
+
+function toLabel({ name, rows: [row] }: Group): string {
+  if (row === undefined) return name;
+  const { host, port } = row.vip;
+  return host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port });
+}
+
+export function linkVip({ name, protocol }: Group): string {
+  return buildLink("vips", name, protocol);
+}
+
+/** Lists each task once, although a dual-stack task is a backend in two rows. */
+function listServingMembers({ rows }: Group): Member[] {
+  const members = rows.flatMap((row) =>
+    row.lost ? [] : collectBackends(row).flatMap(({ weight, members }) => (weight > 0 ? members : [])),
+  );
+  return [...new Map(members.map((member) => [member.task, member])).values()];
 }
 
 export function groupAddresses({ rows }: Group): string[] {
@@ -65,15 +99,22 @@ export function countConditions(rows: readonly { readonly condition: Condition }
 export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const vips = requireVips(state.vips());
-  const all = listVips(vips);
-  const listSearchTerms = (vip: ListedVip): string[] => [vip.name, vip.protocol, vip.state, ...groupAddresses(vip)];
+  const all = listLocalVips(state, new Verdicts(state));
+  const listSearchTerms = (vip: ListedVip): string[] => [vip.name, vip.label, vip.protocol, vip.state, ...groupAddresses(vip)];
   const found = window.words.length === 0 ? all : all.filter((vip) => hasWords(window.words, listSearchTerms(vip)));
   const counters = readCounters(vips);
   const { kind, reason } = vips.dataplane;
+  const sorted = sortRows(found, window, {
+    name: ({ name }) => name,
+    state: rankCondition,
+    backends: (vip) => toVipRow(vip, counters).ready,
+    connections: (vip) => toVipRow(vip, counters).connections ?? 0,
+    address: (vip) => groupAddresses(vip)[0] ?? "",
+  });
   return {
     conditions: countConditions(all),
     dataplane: `${kind}: ${reason}`,
-    ...paginateRows(found, window, (vip) => toVipRow(vip, counters)),
+    ...paginateRows(sorted, window, (vip) => toVipRow(vip, counters)),
   };
 }
 
@@ -81,7 +122,8 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
 export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const { vip = "", protocol = "tcp" } = readQuery(query, ["vip", "protocol"]);
   const vips = requireVips(state.vips());
-  const group = listVips(vips).find((each) => each.name === vip && each.protocol === protocol);
+  const verdicts = new Verdicts(state);
+  const group = listLocalVips(state, verdicts).find((each) => each.name === vip && each.protocol === protocol);
   const { host: name, port } = parseEndpoint(vip);
   const traceQuery = new URLSearchParams({ name, port: String(port), protocol });
   const { hops } = buildVipTraceBody(state, traceQuery);
@@ -91,6 +133,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
     ...(group && { vip: toVipRow(group, counters) }),
     scheduler: service?.scheduler ?? "",
     affinity: service?.affinity ?? 0,
+    findings: toProblems(group?.findings ?? [], state),
     problems: group?.rows.flatMap(({ problems }) => problems) ?? [],
     addresses: (group?.rows ?? []).map((row) => ({
       ip: formatIp(row.service.ip),
@@ -98,10 +141,16 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
       ...(row.vip.host.kind === "name" && { inDns: vips.isNamed(row.vip.host.name, row.service.ip) }),
     })),
     backends: (group?.rows ?? []).flatMap((row) =>
-      listEndpoints(row).map((each) => toBackendRow(each, row, state, counters)),
+      listEndpoints(row).map((each) => toBackendRow(each, row, state, verdicts, counters)),
     ),
-    hops,
+    hops: [...hops, ...traceBackends(group?.serving ?? [])],
   };
+}
+
+/** The agent's trace ends at the kernel. Findings can show a fault beyond it, but cannot prove that there is none. */
+function traceBackends(serving: readonly Assessment[]): Hop[] {
+  const { condition, state } = assessBackends(serving);
+  return condition === "failing" ? [{ hop: "backend", ok: false, text: state }] : [];
 }
 
 function readCounters(vips: VipReport): CounterMap {
@@ -130,17 +179,17 @@ function getActiveConnections({ service }: VipRow, backend: VipBackend, counters
   return counters.get(`${serviceName(service)} ${backendName(backend)}`)?.active;
 }
 
-function toVipRow({ name, protocol, rows, condition, state }: ListedVip, counters: CounterMap): VipRowView {
+function toVipRow(vip: ListedVip, counters: CounterMap): VipRowView {
+  const { name, protocol, rows, serving } = vip;
   const backends = rows.flatMap((row) => listEndpoints(row).map((backend) => ({ row, backend })));
   const connections = backends.flatMap(({ row, backend }) => getActiveConnections(row, backend, counters) ?? []);
   return {
     vip: name,
     protocol,
-    condition,
-    state,
+    ...toVerdict(vip),
     addresses: rows.map(({ service }) => formatIp(service.ip)),
-    ready: backends.filter(({ backend }) => backend.weight > 0).length,
-    backends: backends.length,
+    ready: serving.filter(({ condition }) => condition !== "failing").length,
+    backends: new Set(rows.flatMap(({ members }) => members.map(({ task }) => task))).size,
     ...(connections.length > 0 && { connections: connections.reduce((sum, each) => sum + each, 0) }),
   };
 }
@@ -169,24 +218,31 @@ function isUnhealthy({ drain }: Member): boolean {
   return drain?.cause === "unhealthy";
 }
 
-function toBackendRow(backend: VipBackend, row: VipRow, state: ApiState, counters: CounterMap): BackendRow {
+function assessEndpoint({ members: [member], weight }: VipBackend, verdicts: Verdicts): Assessment {
+  if (member === undefined) return assessAs("unknown", "unknown");
+  const { fact, lost, drain } = member;
+  if (lost) return verdicts.assessLostTask(fact);
+  if (drain !== undefined)
+    return assessAs(drain.cause === "unhealthy" ? "failing" : "degraded", `${drain.cause}, no new connections`);
+  const own = weight > 0 ? assessReportedState(fact.body) : assessAs("degraded", "no new connections");
+  return combine(own, verdicts.assessBackend(fact));
+}
+
+function toBackendRow(backend: VipBackend, row: VipRow, state: ApiState, verdicts: Verdicts, counters: CounterMap): BackendRow {
   const snapshot = state.facts();
   const connections = getActiveConnections(row, backend, counters);
   return {
     address: backendName(backend),
     weight: backend.weight,
+    ...toVerdict(assessEndpoint(backend, verdicts)),
     ...(connections !== undefined && { connections }),
-    tasks: backend.members.map(({ fact, lost, drain }) => {
+    tasks: backend.members.map(({ fact }) => {
       const node = findTaskNode(fact, snapshot.nodes);
       return {
         key: fact.key,
         name: fact.body.name,
         node: snapshot.nodes.get(node)?.fact.body.name ?? node,
         nodeId: node,
-        state: fact.body.state,
-        health: fact.body.health,
-        lost,
-        ...(drain && { drain: drain.cause }),
         fact: toFactSource(fact, snapshot),
       };
     }),

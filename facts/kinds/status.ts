@@ -18,6 +18,8 @@ export interface StatusBody {
   readonly errorOverlay?: string;
   /** Number of local containers attached to the overlay, if known. */
   readonly containers?: number;
+  /** The number of those containers that Docker runs. Absent if there are no containers, and in older releases. */
+  readonly docker?: number;
 }
 
 const statusBody = object<StatusBody>({
@@ -26,6 +28,7 @@ const statusBody = object<StatusBody>({
   error: maybe(text(LIMIT.sentence)),
   errorOverlay: maybe(overlayName),
   containers: maybe(natural),
+  docker: maybe(natural),
 });
 
 export const statuses: KindDefinition<StatusFact> = {

@@ -52,6 +52,7 @@ export function dnsState(count = 1): { readonly dns: DnsState; readonly names: N
     trace: (name, type) =>
       traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
     explain: (name) => (name.endsWith(".example") ? { zone: "", upstreams: [], kept: undefined } : undefined),
+    lookUp: async () => ({ status: "REFUSED", records: [] }),
     report: () => REPORT,
     zoneCounts: () => zones.counts(),
     upstreams: () => [],

@@ -104,7 +104,6 @@ export class PageCluster {
     } as const;
     const facts = () => view.snapshot();
     const findings = () => journal.findings();
-    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, findings);
     this.state = {
       ...this.#sample.state,
       self,
@@ -127,6 +126,7 @@ export class PageCluster {
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
     };
+    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state);
     const journal = new FindingTracker(() => observeState(this.state), systemClock, RULES);
   }
 
@@ -272,6 +272,7 @@ function dnsOf(names: Names, view: FactView): DnsState {
     trace: (name, type) =>
       traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
     explain: () => undefined,
+    lookUp: async () => ({ status: "REFUSED", records: [] }),
     report: () => ({ ...REPORT, fastNames: [...zones.counts().values()].reduce((sum, { names }) => sum + names, 0) }),
     zoneCounts: () => zones.counts(),
     upstreams: () => [],

@@ -1,7 +1,8 @@
 import type { L7Row, L7View } from "../../api/ui/shape.ts";
-import type { Address } from "../address.ts";
+import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { State, TruncatedList, UserText } from "../state.tsx";
+import { findingLink, stateColumn } from "../findings.tsx";
+import { LinkList, State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import { formatDate } from "../time.tsx";
@@ -9,35 +10,35 @@ import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const COLUMNS: readonly Column<L7Row>[] = [
-  { head: "Application", cell: ({ backend }) => <UserText text={backend} />, meaning: "The HAProxy backend name." },
-  {
-    head: "State",
-    cell: ({ condition, state }) => <State is={condition}>{state}</State>,
-    meaning: "Whether the running HAProxy process can route requests to the application.",
-  },
+  { head: "Application", cell: ({ backend }) => <UserText text={backend} />, sort: "name", meaning: "The HAProxy backend name." },
+  stateColumn("The most severe problem in HAProxy, the certificates, the tasks or the paths to them."),
   {
     head: "Routes",
-    cell: ({ reachedBy }) => <TruncatedList texts={reachedBy} />,
+    cell: ({ routes }) => <LinkList links={routes.slice(0, 3)} total={routes.length} />,
+    hasLinks: true,
+    sort: "routes",
     kind: "code",
     meaning: "The hostnames, paths and ports that route to the application.",
   },
   {
     head: "Servers",
+    sort: "servers",
     cell: ({ ready, servers }) => (
       <>
         {ready} <span class="faint">of {servers}</span>
       </>
     ),
     kind: "number",
-    meaning: "The number of tasks that accept new connections, out of the total.",
+    meaning: "The number of tasks that accept new connections and have no known fault, out of the total.",
   },
   {
     head: "Tasks",
-    cell: ({ tasks }) => <TruncatedList texts={tasks} maxItems={2} />,
+    cell: ({ tasks, taskCount }) => <LinkList links={tasks} total={taskCount} />,
+    hasLinks: true,
     kind: "extra",
     meaning: "The tasks that serve requests.",
   },
-  { head: "Pool", cell: ({ pool }) => <UserText text={pool} />, kind: "extra", meaning: "The load balancer pool." },
+  { head: "Pool", cell: ({ pool }) => <UserText text={pool} />, kind: "extra", sort: "pool", meaning: "The load balancer pool." },
 ];
 
 const watchL7 = ({ query }: Address) => createSubscription("l7", listQuery(query));
@@ -57,7 +58,9 @@ function Body({ address, answers }: ViewProps) {
       ))}
       <Pager rows={view} path={["l7"]} query={address.query} noun="applications" />
       <Table
-        caption="Applications served by this node, problems first"
+        caption="Applications served by this node"
+        sorting={address}
+        linkOf={({ pool, backend }) => linkTo(["l7", pool, backend])}
         rows={view.rows}
         columns={COLUMNS}
         keyOf={({ pool, backend }) => `${pool} ${backend}`}
@@ -74,7 +77,7 @@ function Certificates({ certificates }: L7View) {
   if (certificates.length === 0) return null;
   return (
     <Table
-      caption="TLS certificates"
+      caption="TLS certificates, earliest expiry first"
       rows={certificates}
       columns={[
         {
@@ -85,6 +88,7 @@ function Certificates({ certificates }: L7View) {
         {
           head: "Expires",
           cell: ({ until, condition }) => <State is={condition}>{formatDate(until)}</State>,
+          link: findingLink,
           meaning: "Clients reject the certificate after this time.",
         },
         { head: "File", cell: ({ file }) => file, kind: "extra code", meaning: "The certificate's source file." },

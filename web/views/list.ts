@@ -1,5 +1,5 @@
-/** Extracts a list's search and offset parameters from the URL. */
-export function listQuery(query: URLSearchParams): { readonly search?: string; readonly from?: string } {
-  const [search, from] = [query.get("search"), query.get("from")];
-  return { ...(search && { search }), ...(from && /^\d{1,7}$/.test(from) && { from }) };
+/** Extracts a list's search, offset and sort parameters from the URL. */
+export function listQuery(query: URLSearchParams): Readonly<Partial<Record<"search" | "from" | "sort", string>>> {
+  const [search, from, sort] = [query.get("search"), query.get("from"), query.get("sort")];
+  return { ...(search && { search }), ...(from && /^\d{1,7}$/.test(from) && { from }), ...(sort && { sort }) };
 }

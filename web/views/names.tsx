@@ -1,11 +1,13 @@
 import type { NamesView, NameView, Upstream } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
+import { Findings } from "../findings.tsx";
 import { navigate } from "../navigate.ts";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
+import { Lookup } from "./lookup.tsx";
 
 const TYPES = ["A", "AAAA", "SRV", "CNAME", "PTR", "TXT", "ANY"];
 
@@ -86,14 +88,16 @@ function Body({ address, answers }: ViewProps) {
   );
 }
 
-const SUCCESS_STATUSES = ["NOERROR", "FORWARDED"];
+const EMPTY: Readonly<Record<string, string>> = {
+  REFUSED: "The name is in no local zone, and no upstream resolver is configured for it.",
+};
 
-function Answer({ asked, name, status, zone, records, upstreams, reason, type }: NameView) {
-  const isSuccess = SUCCESS_STATUSES.includes(status);
+function Answer({ asked, name, status, zone, records, upstreams, reason, type, findings }: NameView) {
   return (
     <section>
       <p class="summary">
-        <State is={isSuccess ? "ok" : "failing"}>{status === "FORWARDED" ? "forwarded upstream" : status}</State>
+        {status === "FORWARDED" ? <span>Forwarded to the upstream resolvers</span> : <State is={status === "NOERROR" ? "ok" : "failing"}>{status}</State>}
+        {status === "FORWARDED" && <Upstreams all={upstreams} />}
         {zone !== undefined && <span class="faint">in the local zone {zone}</span>}
         {name !== asked && (
           <span>
@@ -102,11 +106,8 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
         )}
         {reason !== undefined && <span>{reason}</span>}
       </p>
-      {status === "FORWARDED" ? (
-        <p class="summary">
-          <Upstreams all={upstreams} />
-        </p>
-      ) : (
+      <Findings all={findings} />
+      {status !== "FORWARDED" && (
         <Table
           caption={`DNS records for ${asked} on this node`}
           rows={records}
@@ -115,9 +116,10 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type }:
           nameOf={({ data }) => data}
           factOf={({ origins: [origin] }) => origin?.fact}
           commandOf={() => COMMANDS.name(asked, type)}
-          empty={status === "NOERROR" ? `The name exists but has no ${type} record.` : "No such name."}
+          empty={status === "NOERROR" ? `The name exists but has no ${type} record.` : EMPTY[status] ?? "No such name."}
         />
       )}
+      {records.length === 0 && <Lookup name={asked} type={type} />}
     </section>
   );
 }
@@ -128,7 +130,7 @@ function Upstreams({ all }: { readonly all: readonly Upstream[] }) {
     <>
       {all.map(({ upstream, condition, latencyMs }) => (
         <State key={upstream} is={condition}>
-          {upstream}
+          <span class="unbroken">{upstream}</span>
           {latencyMs !== undefined && <span class="faint"> {Math.round(latencyMs)} ms</span>}
         </State>
       ))}
@@ -189,7 +191,7 @@ function Server({ listening, waiting, problems, zones, forwarded }: NamesView) {
             meaning: "The domain suffix to forward. A single dot matches all other names.",
           },
           {
-            head: "Upstreams",
+            head: "Upstream resolvers",
             cell: ({ upstreams }) => <Upstreams all={upstreams} />,
             meaning: "The upstream resolvers and their latency.",
           },

@@ -1,24 +1,34 @@
 import type { NetworkRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
+import { Findings, stateColumn, VerdictText } from "../findings.tsx";
+import { Pool, POOLS_COLUMN, UsageMeter } from "../pools.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
-import { STATUS_CONDITION } from "./node.tsx";
 
 const COLUMNS: readonly Column<NetworkRow>[] = [
   {
     head: "Network",
+    sort: "name",
     cell: ({ name }) => <UserText text={name} />,
     meaning: "The name that containers use to join the network.",
   },
+  stateColumn("The most severe problem on any node: a failure, a full address pool or a broken tunnel."),
   {
-    head: "State",
-    cell: ({ failing }) =>
-      failing === 0 ? <State is="ok">ok</State> : <State is="failing">{failing.toLocaleString()} failing</State>,
-    meaning: "The number of nodes that report a failure for this network.",
+    head: "Fullest pool",
+    sort: "usage",
+    cell: ({ fullest }) =>
+      fullest === undefined ? (
+        <span class="none">–</span>
+      ) : (
+        <span class="unbroken">
+          <Pool {...fullest} /> on <UserText text={fullest.node} />
+        </span>
+      ),
+    meaning: "The address pool that will run out first. Each node has one pool for CNI and one for Docker.",
   },
   {
     head: "Range",
@@ -29,12 +39,14 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
   },
   {
     head: "Nodes",
+    sort: "nodes",
     cell: ({ nodes, capacity }) =>
       nodes === undefined ? <span class="none">–</span> : <UsageMeter used={nodes} of={capacity} />,
-    meaning: "The number of nodes with a subnet, out of the total number of subnets.",
+    meaning: "The number of nodes with a subnet, out of the maximum that the subnets and the tunnel endpoints allow.",
   },
   {
     head: "Tasks",
+    sort: "tasks",
     cell: ({ tasks }) => tasks.toLocaleString(),
     kind: "number",
     meaning: "The number of tasks with an address in this network.",
@@ -47,25 +59,17 @@ const COLUMNS: readonly Column<NetworkRow>[] = [
   },
 ];
 
-/** Shows usage as a number and a meter. */
-export function UsageMeter({ used, of }: { readonly used: number; readonly of: number | undefined }) {
-  if (of === undefined) return <>{used.toLocaleString()}</>;
-  return (
-    <span class="share">
-      <meter min={0} max={of} value={used} aria-hidden="true" />
-      {used.toLocaleString()} <span class="faint">of {of.toLocaleString()}</span>
-    </span>
-  );
-}
+const watchNetworks = ({ query }: Address) => createSubscription("networks", { sort: listQuery(query).sort });
 
-function ListBody({ answers }: ViewProps) {
-  const view = answers.of(createSubscription("networks"));
+function ListBody({ address, answers }: ViewProps) {
+  const view = answers.of(watchNetworks(address));
   if (view === undefined) return null;
   return (
     <>
       <h1>Networks</h1>
       <Table
         caption="Container networks"
+        sorting={address}
         rows={view.networks}
         columns={COLUMNS}
         keyOf={({ name }) => name}
@@ -81,7 +85,7 @@ function ListBody({ answers }: ViewProps) {
 
 export const NETWORKS: View = {
   title: "Networks",
-  subscriptions: () => [createSubscription("networks")],
+  subscriptions: (address) => [watchNetworks(address)],
   Body: ListBody,
 };
 
@@ -97,8 +101,10 @@ function Body({ address, answers }: ViewProps) {
   return (
     <>
       <h1>
-        <UserText text={name} /> {network === undefined && <State is="unknown">not in use</State>}
+        <UserText text={name} /> 
+{network === undefined ? <State is="unknown">not in use</State> : <VerdictText condition={network.condition} state={network.state} />}
       </h1>
+      <Findings all={view.findings} />
       <p class="summary">
         {network !== undefined && network.ranges.length > 0 && (
           <span class="code">
@@ -114,32 +120,19 @@ function Body({ address, answers }: ViewProps) {
           <Pager rows={view} path={["networks", name]} query={address.query} noun="nodes" />
           <Table
             caption="Subnets by node"
+            sorting={address}
             rows={view.rows}
             columns={[
-              { head: "Node", cell: ({ node }) => <UserText text={node} />, meaning: "The node that owns the subnet." },
-              {
-                head: "State",
-                cell: ({ status, error, state }) =>
-                  state === "unreachable" ? (
-                    <State is="failing">unreachable</State>
-                  ) : (
-                    <State is={STATUS_CONDITION[status] ?? "unknown"}>
-                      {error === undefined ? status : `${status}: ${error}`}
-                    </State>
-                  ),
-                meaning: "The overlay status that the node reports.",
-              },
+              { head: "Node", cell: ({ node }) => <UserText text={node} />, sort: "name", meaning: "The node that owns the subnet." },
+              stateColumn("The overlay status that the node reports, its free addresses, and the path to it."),
               {
                 head: "Subnets",
+                sort: "subnets",
                 cell: ({ subnets }) => <TruncatedList texts={subnets} />,
                 kind: "code",
                 meaning: "The container subnets that the leader allocated to the node.",
               },
-              {
-                head: "Addresses in use",
-                cell: ({ used, size }) => <UsageMeter used={used} of={size} />,
-                meaning: "The number of attached containers, out of the subnet's capacity.",
-              },
+              POOLS_COLUMN,
             ]}
             keyOf={({ nodeId }) => nodeId}
             nameOf={({ node }) => node}

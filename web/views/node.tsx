@@ -1,28 +1,22 @@
-import type { Condition, NodeView } from "../../api/ui/shape.ts";
+import type { NodeView } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Value } from "../explain.tsx";
-import { State, TruncatedList, UserText } from "../state.tsx";
+import { Findings, stateColumn, VerdictText } from "../findings.tsx";
+import { POOLS_COLUMN } from "../pools.tsx";
+import { TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
-import { ENCRYPTION_MEANING, Encryption, NODE_CONDITION } from "./nodes.tsx";
+import { ENCRYPTION_MEANING, Encryption } from "./nodes.tsx";
 import { TaskTable } from "./tasks.tsx";
 
 const nodeIdParameter = ({ parts: [id = ""] }: Address): string => id;
 const watchNode = (address: Address) => createSubscription("node", { id: nodeIdParameter(address) });
 const watchTasks = (address: Address) =>
   createSubscription("tasks", { node: nodeIdParameter(address), ...listQuery(address.query) });
-
-export const STATUS_CONDITION: Readonly<Record<string, Condition>> = {
-  ok: "ok",
-  configuring: "degraded",
-  failed: "failing",
-  refused: "failing",
-  unknown: "unknown",
-};
 
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(watchNode(address));
@@ -42,27 +36,14 @@ function Body({ address, answers }: ViewProps) {
         rows={view.overlays}
         columns={[
           { head: "Overlay", cell: ({ name }) => <UserText text={name} />, meaning: "The overlay name." },
-          {
-            head: "State",
-            cell: ({ state, error }) => (
-              <State is={STATUS_CONDITION[state] ?? "unknown"}>
-                {error === undefined ? state : `${state}: ${error}`}
-              </State>
-            ),
-            meaning: "The overlay status that the node reports.",
-          },
+          stateColumn("The overlay status that the node reports, its free addresses, and the path to it."),
           {
             head: "Subnets",
             cell: ({ subnets }) => <TruncatedList texts={subnets} />,
             kind: "code",
             meaning: "The node's container subnets.",
           },
-          {
-            head: "Containers",
-            cell: ({ containers }) => containers?.toLocaleString() ?? <span class="none">–</span>,
-            kind: "number",
-            meaning: "The number of attached container interfaces.",
-          },
+          POOLS_COLUMN,
         ]}
         keyOf={({ name }) => name}
         nameOf={({ name }) => name}
@@ -74,29 +55,25 @@ function Body({ address, answers }: ViewProps) {
       {tasks !== undefined && (
         <>
           <Pager rows={tasks} path={["nodes", nodeIdParameter(address)]} query={address.query} noun="tasks" />
-          <TaskTable tasks={tasks} caption="Tasks on this node" without="Node" />
+          <TaskTable address={address} tasks={tasks} caption="Tasks on this node" without="Node" />
         </>
       )}
     </>
   );
 }
 
-function NodeSummary({ node, addresses, versions }: NodeView) {
+function NodeSummary({ node, addresses, versions, findings }: NodeView) {
   if (node === undefined) return null;
-  const { id, name, role, state, since, tunnel, problem, drained, fact, leader, encryption } = node;
+  const { id, name, role, membership, since, tunnel, drained, fact, leader, encryption } = node;
   const buildExplanation = (title: string, meaning: string) => {
     return { title, of: name, meaning, fact, command: COMMANDS.nodes() };
   };
   return (
     <>
       <h1>
-        <UserText text={name} /> <State is={NODE_CONDITION[state]}>{state}</State>
+        <UserText text={name} /> <VerdictText condition={node.condition} state={node.state} />
       </h1>
-      {problem !== undefined && (
-        <p class="problem-notice">
-          <State is="degraded">{problem}</State>
-        </p>
-      )}
+      <Findings all={findings} />
       <dl class="facts">
         <dt>Role</dt>
         <dd>
@@ -112,7 +89,7 @@ function NodeSummary({ node, addresses, versions }: NodeView) {
         </dd>
         {since !== undefined && (
           <>
-            <dt>{state} for</dt>
+            <dt>{membership} for</dt>
             <dd>
               <Value explanation={buildExplanation("State duration", "The time since the last observed state change.")}>
                 <Age at={since} />

@@ -1,6 +1,7 @@
 import type { Condition, NodePath, NodeRow, NodeState } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
+import { stateColumn } from "../findings.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
@@ -8,7 +9,7 @@ import { Age } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
-export const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
+const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
   alive: "ok",
   remembered: "unknown",
   unreachable: "failing",
@@ -19,6 +20,7 @@ export const NODE_CONDITION: Readonly<Record<NodeState, Condition>> = {
 const COLUMNS: readonly Column<NodeRow>[] = [
   {
     head: "Node",
+    sort: "name",
     cell: ({ name, self, leader }) => (
       <>
         <UserText text={name} />
@@ -29,22 +31,21 @@ const COLUMNS: readonly Column<NodeRow>[] = [
     meaning: "The name that the node reports.",
   },
   {
-    head: "State",
-    cell: ({ state, since, problem }) => (
-      <State is={state === "alive" && problem !== undefined ? "degraded" : NODE_CONDITION[state]}>
-        {state}
-        {state !== "alive" && since !== undefined && (
-          <span class="faint">
-            {" "}
+    ...stateColumn(
+      "The node's gossip state, or the most severe finding about the node. The state “remembered” means that this agent has not contacted the node since the agent restarted. The state “left” means that the node announced its departure.",
+    ),
+    cell: ({ condition, state, membership, since }) => (
+      <State is={condition}>
+        <UserText text={state} />
+        {membership !== "alive" && since !== undefined && (
+          <span class="faint unbroken">
             <Age at={since} />
           </span>
         )}
       </State>
     ),
-    meaning:
-      "The node's gossip state. The state “remembered” means that this agent has not contacted the node since the agent restarted. The state “left” means that the node announced its departure.",
   },
-  { head: "Address", cell: ({ address }) => address, kind: "code", meaning: "The primary underlay address." },
+  { head: "Address", cell: ({ address }) => address, kind: "code", sort: "address", meaning: "The primary underlay address." },
   {
     head: "Subnets",
     cell: ({ subnets }) => <TruncatedList texts={subnets} maxItems={2} />,
@@ -54,6 +55,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   },
   {
     head: "Tasks",
+    sort: "tasks",
     cell: ({ tasks }) => tasks.toLocaleString(),
     kind: "number",
     meaning: "The number of tasks on the node, from all sources.",
@@ -74,6 +76,7 @@ const COLUMNS: readonly Column<NodeRow>[] = [
   },
   {
     head: "Version",
+    sort: "version",
     cell: ({ version }) => version,
     kind: "extra",
     meaning: "The node's dcos-net version.",
@@ -102,8 +105,9 @@ function selectColumns(rows: readonly NodeRow[]): readonly Column<NodeRow>[] {
   return COLUMNS.flatMap((column) => (column.head === "Tunnel" ? [column, ENCRYPTION_COLUMN] : column));
 }
 
-function Path({ condition, sent = 0, lost = 0, delayMs, full, silentSince }: Partial<NodePath>) {
+function Path({ condition, sent = 0, lost = 0, delayMs, full, silentSince, dropsPings }: Partial<NodePath>) {
   if (condition === undefined) return <span class="none">–</span>;
+  if (dropsPings) return <State is={condition}>connects; pings are dropped</State>;
   if (silentSince !== undefined)
     return (
       <State is={condition}>
@@ -141,7 +145,8 @@ function Body({ address, answers }: ViewProps) {
       </h1>
       <Pager rows={nodes} path={["nodes"]} query={address.query} noun="nodes" />
       <Table
-        caption="Cluster nodes, problems first"
+        caption="Cluster nodes"
+        sorting={address}
         rows={nodes.rows}
         columns={selectColumns(nodes.rows)}
         keyOf={({ id }) => id}

@@ -2,7 +2,8 @@ import type { ComponentChildren } from "preact";
 import type { AttentionItem, Condition, OverviewView, Problem } from "../../api/ui/shape.ts";
 import { linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { Command, type Explanation, Value } from "../explain.tsx";
+import { type Explanation, Value } from "../explain.tsx";
+import { Findings } from "../findings.tsx";
 import { State, StatusIcon, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { Age } from "../time.tsx";
@@ -10,34 +11,26 @@ import type { View, ViewProps } from "../view.ts";
 import { Changes } from "./history.tsx";
 import { nodeLink } from "./nodes.tsx";
 
-const SEVERITY: Readonly<Record<Problem["severity"], Condition>> = {
-  failing: "failing",
-  degraded: "degraded",
-  notice: "unknown",
-};
-
-function Body({ answers }: ViewProps) {
+function Body({ address, answers }: ViewProps) {
   const view = answers.of(createSubscription("now"));
   if (view === undefined) return null;
   const { problems, attentionItems, recent } = view;
+  const selected = address.query.get("finding");
   return (
     <>
       <HealthSummary {...view} />
-      {problems.length > 0 && (
-        <ol class="problems">
-          {problems.map((problem) => (
-            <ProblemItem key={`${problem.kind} ${problem.object}`} {...problem} />
-          ))}
-        </ol>
+      {selected !== null && !problems.some(({ key }) => key === selected) && (
+        <p class="empty">The selected finding is no longer reported.</p>
       )}
+      <Findings all={problems} selected={selected} />
       <Totals {...view} />
       <div class="beside">
         {attentionItems.length > 0 && (
           <section>
             <h2>Needs attention</h2>
-            <ol class="attentionItems">
+            <ol class="attention">
               {attentionItems.map((item) => (
-                <AttentionRow key={item.link} {...item} />
+                <AttentionRow key={`${item.kind} ${item.link}`} {...item} />
               ))}
             </ol>
           </section>
@@ -60,7 +53,8 @@ function HealthSummary({ problems, attentionItems, leader, updatedAt }: Overview
   const [failing, degraded] = [countProblems("failing"), countProblems("degraded")];
   const attentionText =
     attentionItems.length === 1 ? "1 item needs attention" : `${attentionItems.length} items need attention`;
-  const condition = failing > 0 ? "failing" : degraded + attentionItems.length > 0 ? "degraded" : "ok";
+  const isFailing = failing > 0 || attentionItems.some((item) => item.condition === "failing");
+  const condition = isFailing ? "failing" : degraded + attentionItems.length > 0 ? "degraded" : "ok";
   const counts = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
   return (
     <div>
@@ -80,7 +74,7 @@ function HealthSummary({ problems, attentionItems, leader, updatedAt }: Overview
   );
 }
 
-const KIND: Readonly<Record<AttentionItem["kind"], string>> = { node: "Node", vip: "Virtual IP", task: "Task" };
+const KIND: Readonly<Record<AttentionItem["kind"], string>> = { node: "Node", network: "Network", vip: "Virtual IP", hostname: "Layer 7", task: "Task" };
 
 function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
   return (
@@ -91,7 +85,7 @@ function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
         <a href={`#/${link}`}>
           <UserText text={object} />
         </a>{" "}
-        {text}
+        <UserText text={text} />
       </span>
     </li>
   );
@@ -108,50 +102,21 @@ function Leader({ id, name }: NonNullable<OverviewView["leader"]>) {
   );
 }
 
-function ProblemItem({ severity, object, cause, remedy, impact, since }: Problem) {
-  return (
-    <li>
-      <State is={SEVERITY[severity]}>{severity}</State>
-      <div>
-        <p>
-          <strong>
-            <UserText text={object} />
-          </strong>{" "}
-          <UserText text={cause} />
-          <span class="faint">
-            {" "}
-            for <Age at={Date.parse(since)} />
-          </span>
-        </p>
-        {impact !== undefined && <p>{impact}</p>}
-        <Remedy text={remedy} />
-      </div>
-    </li>
-  );
-}
-
-/** Renders text in backticks as copyable commands. */
-function Remedy({ text }: { readonly text: string }) {
-  return (
-    <p class="remedy">
-      {text.split("`").map((part, index) => (index % 2 === 1 ? <Command key={part} text={part} /> : part))}
-    </p>
-  );
-}
-
 /** Shows totals as tiles that link to their views. */
-function Totals({ nodes, tasks, vips, dns, networks, sources }: OverviewView) {
+function Totals({ nodes, tasks, vips, dns, networks, sources, failingNodes }: OverviewView) {
   const failingSources = sources.filter(({ problem }) => problem !== undefined).length;
   return (
     <ul class="numbers">
       <Tile label="Nodes" link={["nodes"]} number={nodes.alive} word="alive">
         <ProblemCount is="failing" number={nodes.unreachable + nodes.unknown} word="unreachable" />
+        <ProblemCount is="failing" number={failingNodes} word="failing" />
         <ProblemCount is="unknown" number={nodes.remembered} word="not contacted yet" />
         <ProblemCount is="unknown" number={nodes.left} word="left" />
       </Tile>
-      <Tile label="Tasks" link={["tasks"]} number={tasks.running} word="running">
-        <ProblemCount is="failing" number={tasks.unhealthy} word="unhealthy" />
-        <ProblemCount is="unknown" number={tasks.lost} word="unreachable" />
+      <Tile label="Tasks" link={["tasks"]} number={tasks.ok} word="ok">
+        <ProblemCount is="failing" number={tasks.failing} word="failing" />
+        <ProblemCount is="degraded" number={tasks.degraded} word="degraded" />
+        <ProblemCount is="unknown" number={tasks.unknown} word="unreachable" />
         <ProblemCount is="degraded" number={failingSources} word="sources failing" />
       </Tile>
       {vips !== undefined && (
@@ -160,7 +125,10 @@ function Totals({ nodes, tasks, vips, dns, networks, sources }: OverviewView) {
           <ProblemCount is="degraded" number={vips.degraded} word="degraded" />
         </Tile>
       )}
-      <Tile label="Networks" link={["networks"]} number={networks} word="in use" />
+      <Tile label="Networks" link={["networks"]} number={networks.ok} word="ok">
+        <ProblemCount is="failing" number={networks.failing} word="failing" />
+        <ProblemCount is="degraded" number={networks.degraded} word="degraded" />
+      </Tile>
       {dns !== undefined && (
         <Tile label="DNS" link={["names"]} number={dns.names} word="names">
           <ProblemCount is="degraded" number={dns.waiting} word="addresses not bound" />

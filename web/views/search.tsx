@@ -3,13 +3,17 @@ import type { Address } from "../address.ts";
 import { linkTo } from "../address.ts";
 import { UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
+import { formatDate } from "../time.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const KIND: Readonly<Record<SearchResult["kind"], string>> = {
   node: "Node",
   task: "Task",
+  ended: "Ended task",
   vip: "Virtual IP",
+  hostname: "Hostname",
+  dns: "DNS",
   network: "Network",
 };
 
@@ -18,26 +22,29 @@ const watchSearch = ({ query }: Address) => createSubscription("search", listQue
 function Body({ address, answers }: ViewProps) {
   const view = answers.of(watchSearch(address));
   const text = address.query.get("search") ?? "";
-  if (text.trim() === "") return <h1>Search for an address, task, node or virtual IP</h1>;
+  if (text.trim() === "") return <h1>Search for an address, hostname, task, node or virtual IP</h1>;
   if (view === undefined) return null;
   const { found, total } = view;
+  const name = text.trim();
   return (
     <>
       <h1>
         <span>
           {total === 0 ? "Nothing" : total.toLocaleString()} found for <UserText text={text} />
         </span>
-        {/[a-z]\.[a-z]/i.test(text) && <a href={linkTo(["names"], { name: text })}>Look up in DNS</a>}
+        {/^[\w.-]*[a-z][\w.-]*$/i.test(name) && <a href={linkTo(["names"], { name })}>Look up in DNS</a>}
+        {/^\S*\.[a-z]\S*$/i.test(name) && <a href={linkTo(["l7", name])}>Trace in layer 7</a>}
       </h1>
       <ol class="found">
-        {found.map(({ kind, name, text: about, link }) => (
-          <li key={link}>
+        {found.map(({ kind, name, text: about, link, at }) => (
+          <li key={`${kind} ${link} ${at}`}>
             <span class="faint">{KIND[kind]}</span>
             <a href={`#/${link}`}>
               <UserText text={name} />
             </a>
             <span>
               <UserText text={about} />
+              {at !== undefined && `, until ${formatDate(at)}`}
             </span>
           </li>
         ))}

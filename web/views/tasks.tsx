@@ -1,35 +1,28 @@
 import type { Rows, TaskRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
-import { State, TruncatedList, UserText } from "../state.tsx";
+import { stateColumn } from "../findings.tsx";
+import { TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
-/** Returns the label for a task's state. */
-function stateLabel({ lost, health, state }: TaskRow): string {
-  if (lost) return "node unreachable";
-  if (state === "running") return health === "unknown" ? "running" : health;
-  return state === "killing" ? "stopping" : "starting";
-}
-
 const COLUMNS: readonly Column<TaskRow>[] = [
-  { head: "Task", cell: ({ name }) => <UserText text={name} />, meaning: "The task name assigned by the framework." },
-  {
-    head: "State",
-    cell: (task) => <State is={task.condition}>{stateLabel(task)}</State>,
-    meaning:
-      "The state reported by the runtime and the health check. A task on an unreachable node may still be running.",
-  },
+  { head: "Task", cell: ({ name }) => <UserText text={name} />, sort: "name", meaning: "The task name assigned by the framework." },
+  stateColumn(
+    "The state reported by the runtime and the health check, and the findings about the task or the path to it. A task on an unreachable node may still be running.",
+  ),
   {
     head: "Node",
+    sort: "node",
     cell: ({ node }) => <UserText text={node} />,
     link: ({ nodeId }) => linkTo(["nodes", nodeId]),
     meaning: "The node that runs the task.",
   },
   {
     head: "Addresses",
+    sort: "address",
     cell: ({ addresses }) =>
       addresses.length === 0 ? (
         <span class="none">host network</span>
@@ -57,6 +50,7 @@ const COLUMNS: readonly Column<TaskRow>[] = [
   },
   {
     head: "Framework",
+    sort: "framework",
     cell: ({ framework }) => <UserText text={framework} />,
     kind: "extra",
     meaning: "The framework that started the task.",
@@ -68,10 +62,12 @@ export function TaskTable({
   tasks,
   caption,
   without,
+  address,
 }: {
   readonly tasks: Rows<TaskRow>;
   readonly caption: string;
   readonly without?: string;
+  readonly address: Address;
 }) {
   return (
     <Table
@@ -84,62 +80,26 @@ export function TaskTable({
       commandOf={({ name }) => COMMANDS.tasks(name)}
       linkOf={({ key }) => linkTo(["tasks", key])}
       empty="No tasks."
+      sorting={address}
     />
   );
 }
 
 const readNetwork = ({ query }: Address): string | undefined => query.get("network") ?? undefined;
 
-const watchTasks = (address: Address) => {
-  const [key] = address.parts;
-  return createSubscription("tasks", { ...listQuery(address.query), key, network: readNetwork(address) });
-};
+const watchTasks = (address: Address) =>
+  createSubscription("tasks", { ...listQuery(address.query), network: readNetwork(address) });
 
 function Body({ address, answers }: ViewProps) {
   const tasks = answers.of(watchTasks(address));
-  const [key] = address.parts;
   if (tasks === undefined) return null;
-  const [only] = tasks.rows;
-  if (key !== undefined) return only === undefined ? <TaskNotFound /> : <TaskDetails task={only} />;
   const network = readNetwork(address);
   const scope = network === undefined ? "in the cluster" : `in network ${network}`;
   return (
     <>
       <h1>Tasks</h1>
       <Pager rows={tasks} path={["tasks"]} query={address.query} noun="tasks" />
-      <TaskTable tasks={tasks} caption={`Tasks ${scope}, problems first`} />
-    </>
-  );
-}
-
-function TaskNotFound() {
-  return (
-    <p class="empty">
-      This task has ended or has not been reported yet. <a href={linkTo(["history"])}>Recent changes</a>
-    </p>
-  );
-}
-
-function TaskDetails({ task }: { readonly task: TaskRow }) {
-  const { name, networks, vips, condition } = task;
-  return (
-    <>
-      <h1>
-        <UserText text={name} /> <State is={condition}>{stateLabel(task)}</State>
-      </h1>
-      <TaskTable tasks={{ rows: [task], from: 0, total: 1 }} caption="Task details" />
-      <p class="links">
-        {networks.map((network) => (
-          <a key={network} href={linkTo(["networks", network])}>
-            Network <UserText text={network} />
-          </a>
-        ))}
-        {vips.map((vip) => (
-          <a key={vip} href={linkTo(["vips"], { search: vip.replace(/^\/|:\d+$/g, "") })}>
-            Virtual IP <UserText text={vip} />
-          </a>
-        ))}
-      </p>
+      <TaskTable tasks={tasks} address={address} caption={`Tasks ${scope}`} />
     </>
   );
 }

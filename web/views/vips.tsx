@@ -2,6 +2,7 @@ import type { BackendRow, Condition, Hop, VipRowView } from "../../api/ui/shape.
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command, Value } from "../explain.tsx";
+import { Findings, stateColumn, VerdictText } from "../findings.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
@@ -18,6 +19,7 @@ const CONDITION_TEXT: Readonly<Record<Condition, string>> = {
 const COLUMNS: readonly Column<VipRowView>[] = [
   {
     head: "Virtual IP",
+    sort: "name",
     cell: ({ vip, protocol }) => (
       <>
         <ShortName name={vip} />
@@ -28,29 +30,30 @@ const COLUMNS: readonly Column<VipRowView>[] = [
     command: ({ vip }) => COMMANDS.vip(vip),
   },
   {
-    head: "State",
-    cell: ({ condition, state }) => <State is={condition}>{state}</State>,
-    meaning: "The most severe condition found in the local kernel, the local DNS server or the backends.",
+    ...stateColumn("The most severe problem in the local kernel, the local DNS server, the backends or the paths to them."),
     command: ({ vip }) => COMMANDS.trace(vip),
   },
   {
     head: "Backends",
+    sort: "backends",
     cell: ({ ready, backends }) => (
       <>
         {ready} <span class="faint">of {backends}</span>
       </>
     ),
     kind: "number",
-    meaning: "The number of backends that accept new connections, out of the total.",
+    meaning: "The number of tasks that accept new connections and have no known fault, out of the total.",
   },
   {
     head: "Connections",
+    sort: "connections",
     cell: ({ connections }) => connections?.toLocaleString() ?? <span class="none">–</span>,
     kind: "extra number",
     meaning: "The number of active connections from clients on this node.",
   },
   {
     head: "Address",
+    sort: "address",
     cell: ({ addresses }) => <TruncatedList texts={addresses} maxItems={1} />,
     kind: "extra code",
     meaning: "The address that the name resolves to on every node.",
@@ -101,7 +104,8 @@ function ListBody({ address, answers }: ViewProps) {
       </h1>
       <Pager rows={vips} path={["vips"]} query={address.query} noun="virtual IPs" />
       <Table
-        caption="Virtual IPs on this node, problems first"
+        caption="Virtual IPs on this node"
+        sorting={address}
         rows={vips.rows}
         columns={COLUMNS}
         keyOf={({ vip, protocol }) => `${protocol} ${vip}`}
@@ -120,17 +124,7 @@ const watchVip = ({ parts: [vip = "", protocol = "tcp"] }: Address) => createSub
 
 const BACKEND_COLUMNS: readonly Column<BackendRow>[] = [
   { head: "Backend", cell: ({ address }) => address, kind: "code", meaning: "The backend's address and port." },
-  {
-    head: "State",
-    cell: ({ tasks: [task], weight }) => {
-      if (task === undefined) return <State is="unknown">unknown</State>;
-      if (task.lost) return <State is="failing">node unreachable</State>;
-      if (task.drain !== undefined)
-        return <State is={task.drain === "unhealthy" ? "failing" : "degraded"}>{task.drain}, no new connections</State>;
-      return <State is={weight > 0 ? "ok" : "degraded"}>{task.health === "unknown" ? task.state : task.health}</State>;
-    },
-    meaning: "The task's health, or the reason it receives no new connections.",
-  },
+  stateColumn("The task's health, the findings about it, or the reason it receives no new connections."),
   { head: "Weight", cell: ({ weight }) => weight, kind: "number", meaning: "The relative share of new connections." },
   {
     head: "Connections",
@@ -163,8 +157,9 @@ function DetailBody({ address, answers }: ViewProps) {
         <span>
           <ShortName name={name} />
         </span>
-        {vip === undefined ? <State is="failing">not found</State> : <State is={vip.condition}>{vip.state}</State>}
+        {vip === undefined ? <State is="failing">not found</State> : <VerdictText condition={vip.condition} state={vip.state} />}
       </h1>
+      <Findings all={view.findings} />
       {problems.map((problem) => (
         <p class="problem-notice" key={problem}>
           <State is="degraded">{problem}</State>

@@ -1,0 +1,4 @@
+/** Returns the path of a view within the web UI, such as `nodes/n1-0b5c`. */
+export function buildLink(...segments: readonly string[]): string {
+  return segments.map(encodeURIComponent).join("/");
+}

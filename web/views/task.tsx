@@ -1,0 +1,138 @@
+import type { EndedTask, TaskView } from "../../api/ui/shape.ts";
+import { type Address, linkTo } from "../address.ts";
+import { COMMANDS } from "../commands.ts";
+import { Command } from "../explain.tsx";
+import { Findings, VerdictText } from "../findings.tsx";
+import { LinkList, State, TruncatedList, UserText } from "../state.tsx";
+import { createSubscription } from "../stream.ts";
+import { Age, formatDate } from "../time.tsx";
+import type { View, ViewProps } from "../view.ts";
+import { Changes } from "./history.tsx";
+
+const MAX_LISTED = 50;
+
+const watchTask = ({ parts: [key = ""] }: Address) => createSubscription("task", { key });
+
+function Body({ address, answers }: ViewProps) {
+  const view = answers.of(watchTask(address));
+  if (view === undefined) return null;
+  const { task, ended, changes } = view;
+  if (task === undefined && ended === undefined)
+    return (
+      <p class="empty">
+        This task has ended or has not been reported yet. <a href={linkTo(["history"])}>Recent changes</a>
+      </p>
+    );
+  return (
+    <>
+      {task !== undefined && <Details task={task} />}
+      {ended !== undefined && <Ended task={ended} />}
+      <section>
+        <h2>Recent changes</h2>
+        <Changes entries={changes} />
+      </section>
+    </>
+  );
+}
+
+function Details({ task }: { readonly task: NonNullable<TaskView["task"]> }) {
+  const { name, id, framework, node, nodeId, mode, addresses, networks, ports, services, names, labels } = task;
+  return (
+    <>
+      <h1>
+        <UserText text={name} /> <VerdictText condition={task.condition} state={task.state} />
+      </h1>
+      <Findings all={task.findings} />
+      <dl class="facts" aria-label="Task details">
+        <dt>ID</dt>
+        <dd class="code">
+          <UserText text={id} />
+        </dd>
+        <dt>Framework</dt>
+        <dd>
+          <UserText text={framework} />
+        </dd>
+        <dt>Node</dt>
+        <dd>
+          <a href={linkTo(["nodes", nodeId])}>
+            <UserText text={node} />
+          </a>
+        </dd>
+        <dt>Network mode</dt>
+        <dd>{mode}</dd>
+        <dt>Networks</dt>
+        <dd>
+          <LinkList links={networks.map((text) => ({ text, link: `networks/${encodeURIComponent(text)}` }))} />
+        </dd>
+        <dt>Addresses</dt>
+        <dd class="code">
+          <TruncatedList texts={addresses} maxItems={MAX_LISTED} />
+        </dd>
+        <dt>Ports</dt>
+        <dd class="code">
+          <TruncatedList texts={ports} maxItems={MAX_LISTED} />
+        </dd>
+        <dt>Backend of</dt>
+        <dd class="lines">
+          {services.length === 0 && <span class="none">–</span>}
+          {services.map(({ text, link, condition }) => (
+            <State key={link} is={condition}>
+              <a href={`#/${link}`}>
+                <UserText text={text} />
+              </a>
+            </State>
+          ))}
+        </dd>
+        <dt>DNS names</dt>
+        <dd class="code lines">
+          <LinkList links={names.map((text) => ({ text, link: `names?${new URLSearchParams({ name: text })}` }))} />
+        </dd>
+        <dt>Labels</dt>
+        <dd class="code lines">
+          <TruncatedList texts={labels} maxItems={MAX_LISTED} />
+        </dd>
+        {task.drained !== undefined && (
+          <>
+            <dt>Drained for</dt>
+            <dd>
+              <Age at={task.drained} />
+            </dd>
+          </>
+        )}
+        <dt>Last update</dt>
+        <dd>
+          <Age at={task.fact.at} /> ago, from <UserText text={task.fact.ownerName} />
+        </dd>
+      </dl>
+      <p>
+        <Command text={COMMANDS.tasks(name)} />
+      </p>
+    </>
+  );
+}
+
+function Ended({ task: { name, id, addresses, where, at } }: { readonly task: EndedTask }) {
+  return (
+    <>
+      <h1>
+        <UserText text={name} /> <State is="unknown">ended {formatDate(at)}</State>
+      </h1>
+      <dl class="facts">
+        <dt>ID</dt>
+        <dd class="code">
+          <UserText text={id} />
+        </dd>
+        <dt>Node</dt>
+        <dd>
+          <UserText text={where} />
+        </dd>
+        <dt>Last addresses</dt>
+        <dd class="code">
+          <TruncatedList texts={addresses} maxItems={MAX_LISTED} />
+        </dd>
+      </dl>
+    </>
+  );
+}
+
+export const TASK: View = { title: "Task", subscriptions: (address) => [watchTask(address)], Body };
