@@ -46,6 +46,10 @@ function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): Fi
   }
 }
 
+export function historyPath(runDir: string): string {
+  return `${runDir}/history.json`;
+}
+
 function pidPath(runDir: string): string {
   return `${runDir}/agent.pid`;
 }

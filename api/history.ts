@@ -159,13 +159,25 @@ export class History {
     this.#record("routine", "ok", () => change);
     const { id, name, addresses } = fact.body;
     const where = change.where ?? "an unknown node";
-    this.#ended.push({ key: fact.key, id, name, addresses: addresses.map(({ address }) => address), where, at: this.#now() });
+    this.#ended.push({
+      key: fact.key,
+      id,
+      name,
+      addresses: addresses.map(({ address }) => address),
+      where,
+      at: this.#now(),
+    });
     // Trim in batches, because a busy cluster ends many tasks per second.
     if (this.#ended.length > MAX_ENDED_TASKS * 1.1) this.#ended = this.#ended.slice(-MAX_ENDED_TASKS);
   }
 
   /** Counts a change and stores it if the minute's quota allows. Calls `change` only for stored entries. */
-  #record(kind: "routine" | "notable", condition: Condition, change: () => Omit<Change, "condition">, at?: number): void {
+  #record(
+    kind: "routine" | "notable",
+    condition: Condition,
+    change: () => Omit<Change, "condition">,
+    at?: number,
+  ): void {
     const minute = at === undefined ? this.#getCurrentMinute() : this.#getMinute(at);
     this.#version += 1;
     minute.changes += 1;

@@ -1,4 +1,3 @@
-import { lookUpExternal } from "./forward/lookup.ts";
 import type { FactView, Snapshot } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Prefix, parseIp } from "../lib/address.ts";
@@ -11,6 +10,7 @@ import { type Alias, resolveLocalRecords } from "./answer.ts";
 import { DnsReconciler } from "./apply.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
+import { lookUpExternal } from "./forward/lookup.ts";
 import { type ForwardZone, rejectSelfForwarding } from "./forward/route.ts";
 import { startForwarder } from "./forwarding.ts";
 import { InterfaceEndpoints } from "./interface-endpoints.ts";

@@ -123,7 +123,13 @@ function TableRow<Row>({ row, isGone, ...table }: TableProps<Row> & { readonly r
         if (link !== undefined || column.hasLinks)
           return (
             <td class={column.kind} key={column.head} data-label={column.head}>
-              {link === undefined ? content : <a href={link} tabIndex={-1}>{content}</a>}
+              {link === undefined ? (
+                content
+              ) : (
+                <a href={link} tabIndex={-1}>
+                  {content}
+                </a>
+              )}
             </td>
           );
         return (

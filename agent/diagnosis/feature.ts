@@ -21,7 +21,11 @@ export const diagnosisFeature: Feature = {
       encryption: () => context.find(wireguardFeature)?.routing(),
     });
     context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
-    const changes = new RunningHistory(source, context.state, new HistoryFile(context.files, context.config.run_dir, context.log));
+    const changes = new RunningHistory(
+      source,
+      context.state,
+      new HistoryFile(context.files, context.config.run_dir, context.log),
+    );
     return {
       state: { findings: () => diagnosis.findings(), paths: () => diagnosis.paths(), history: () => changes.history },
       ready: () => diagnosis.expire(),

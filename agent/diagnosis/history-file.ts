@@ -5,6 +5,7 @@ import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { validateJson } from "../../lib/schema.ts";
+import { historyPath } from "../run-dir.ts";
 
 const time = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
 
@@ -50,7 +51,7 @@ export class HistoryFile {
 
   constructor(files: Files, runDir: string, log: Log) {
     this.#files = files;
-    this.#path = `${runDir}/history.json`;
+    this.#path = historyPath(runDir);
     this.#log = log;
   }
 

@@ -30,7 +30,9 @@ export function parseAddressQuery(text: string): AddressQuery | undefined {
 export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], query: AddressQuery): SearchResult[] {
   const snapshot = state.facts();
   const address = formatIp(query.ip);
-  const results = getTaskIndex(state).sorted.flatMap(({ fact }) => matchTask(fact, address, query.port, snapshot) ?? []);
+  const results = getTaskIndex(state).sorted.flatMap(
+    ({ fact }) => matchTask(fact, address, query.port, snapshot) ?? [],
+  );
   const served = vips.filter(({ rows }) => rows.some(({ service }) => equalIp(service.ip, query.ip)));
   const onPort = served.filter(({ rows }) => rows[0]?.service.port === query.port);
   for (const vip of onPort.length > 0 ? onPort : served)

@@ -15,7 +15,7 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { buildLink } from "./link.ts";
 import { indexTasksById, toProblems } from "./problems.ts";
-import type { L7Row, L7RouteView, L7View, OptionalLink, ServerRow } from "./shape.ts";
+import type { L7RouteView, L7Row, L7View, OptionalLink, ServerRow } from "./shape.ts";
 import {
   type Assessment,
   assessAs,
@@ -55,7 +55,12 @@ export function l7View(state: ApiState, query: URLSearchParams): L7View {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const verdicts = new Verdicts(state);
   const found = listApplications(state, verdicts).filter(({ row: { backend, pool, routes }, servers }) =>
-    hasWords(window.words, [backend, pool, ...routes.map(({ text }) => text), ...servers.map(({ entry }) => entry.task)]),
+    hasWords(window.words, [
+      backend,
+      pool,
+      ...routes.map(({ text }) => text),
+      ...servers.map(({ entry }) => entry.task),
+    ]),
   );
   const sorted = sortRows(found, window, {
     name: ({ row }) => row.backend,
@@ -124,8 +129,11 @@ function traceRoute(state: ApiState, url: string): ReturnType<typeof buildL7Trac
 function toApplication(pool: PoolReport, backend: BackendEntry, state: ApiState, verdicts: Verdicts): Application {
   const servers = backend.servers.map((entry): Server => {
     const candidates = indexTasksById(state.facts().tasks).get(entry.task) ?? [];
-    const fact = candidates.find(({ body }) => body.addresses.some(({ address }) => address === entry.ip)) ?? candidates[0];
-    const own = isServing(entry) ? OK : assessAs(entry.health === "down" ? "failing" : "degraded", explainServer(entry));
+    const fact =
+      candidates.find(({ body }) => body.addresses.some(({ address }) => address === entry.ip)) ?? candidates[0];
+    const own = isServing(entry)
+      ? OK
+      : assessAs(entry.health === "down" ? "failing" : "degraded", explainServer(entry));
     return { entry, fact, assessment: combine(fact === undefined ? OK : verdicts.assessBackend(fact), own) };
   });
   const routes = backend.reachedBy.map(toRoute);

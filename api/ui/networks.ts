@@ -144,7 +144,8 @@ export function networkView(state: ApiState, query: URLSearchParams): NetworkVie
   const params = readQuery(query, [...WINDOW_KEYS, "name"]);
   const window = readWindow(params);
   const network = listNetworks(state, new Verdicts(state)).find(({ row }) => row.name === params.name);
-  const listSubnets = ({ overlay }: Subnet): string[] => [overlay.subnet, overlay.subnet6].flatMap((each) => each ?? []);
+  const listSubnets = ({ overlay }: Subnet): string[] =>
+    [overlay.subnet, overlay.subnet6].flatMap((each) => each ?? []);
   const found = (network?.subnets ?? [])
     .filter((subnet) => hasWords(window.words, [subnet.node, subnet.fact.key, ...listSubnets(subnet)]))
     .sort((a, b) => rankCondition(a.assessment) - rankCondition(b.assessment) || compareText(a.node, b.node));

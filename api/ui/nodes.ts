@@ -14,7 +14,17 @@ import type { NodePath, NodeRow, NodeState, NodesView, NodeView } from "./shape.
 import { getTaskIndex } from "./task-index.ts";
 import { nodeKeys } from "./task-node.ts";
 import { findDrain } from "./tasks.ts";
-import { type Assessment, assessAs, assessFindings, combine, isSilent, OK, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
+import {
+  type Assessment,
+  assessAs,
+  assessFindings,
+  combine,
+  isSilent,
+  OK,
+  rankCondition,
+  toVerdict,
+  Verdicts,
+} from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, toSortKey, WINDOW_KEYS } from "./window.ts";
 
 /** Sort order, most urgent first. */

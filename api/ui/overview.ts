@@ -46,7 +46,9 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   const items: AttentionItem[] = [
     ...nodes.map(({ id, name, assessment }) => toItem("node", name, buildLink("nodes", id), assessment)),
     ...networks.map((network) => toItem("network", network.name, buildLink("networks", network.name), network)),
-    ...vips.filter(({ condition }) => condition !== "unknown").map((vip) => toItem("vip", vip.label, linkVip(vip), vip)),
+    ...vips
+      .filter(({ condition }) => condition !== "unknown")
+      .map((vip) => toItem("vip", vip.label, linkVip(vip), vip)),
     ...listApplications(state, verdicts).map(({ row }) => {
       const name = row.routes.find(({ link }) => link !== undefined)?.text ?? row.backend;
       return toItem("hostname", name, buildLink("l7", row.pool, row.backend), row);
@@ -59,7 +61,8 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   return {
     problems: toProblems(state.findings(), state),
     nodes: countStates(nodes),
-    failingNodes: nodes.filter(({ state, assessment }) => state === "alive" && assessment.condition === "failing").length,
+    failingNodes: nodes.filter(({ state, assessment }) => state === "alive" && assessment.condition === "failing")
+      .length,
     attentionItems: items.sort((a, b) => rankCondition(a) - rankCondition(b)).slice(0, MAX_ATTENTION_ITEMS),
     ...(leader && { leader }),
     tasks: countConditions(tasks),
@@ -74,7 +77,12 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   };
 }
 
-function toItem(kind: AttentionItem["kind"], object: string, link: string, { condition, state }: Verdict): AttentionItem {
+function toItem(
+  kind: AttentionItem["kind"],
+  object: string,
+  link: string,
+  { condition, state }: Verdict,
+): AttentionItem {
   return { kind, condition, object, text: state, link };
 }
 

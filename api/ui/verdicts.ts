@@ -17,7 +17,7 @@ export interface Assessment {
 export const OK: Assessment = { condition: "ok", state: "ok", findings: [] };
 
 /** Findings that interrupt or impair container traffic between this node and each node that they name. */
-const PATH_KINDS = /^(?:tunnel-|canary-(?:peer|path)|detour$|dropped$|cut-off$|link-dead$|overlay-failing$)/;
+const PATH_KINDS = /^(?:tunnel-|detour$|dropped$|cut-off$|link-dead$|overlay-failing$)/;
 
 /** Returns the most severe assessment, with the findings of all. The earlier assessment wins a tie. */
 export function combine(...all: readonly Assessment[]): Assessment {
@@ -135,7 +135,10 @@ export class Verdicts {
   #assessPeer(node: string): Assessment {
     const isAboutPath = ({ kind, severity, area }: Finding): boolean =>
       PATH_KINDS.test(kind) || (kind === "elsewhere" && area === "network" && severity === "failing");
-    const remote = this.about("node", node).filter(isAboutPath);
+    // The canary names a peer only if the check of that peer fails. Its other checks concern this node alone.
+    const isPeerCheck = ({ kind, subjects }: Finding): boolean =>
+      kind === "traffic-fails" && subjects.every(({ type }) => type === "node");
+    const remote = this.about("node", node).filter((finding) => isAboutPath(finding) || isPeerCheck(finding));
     const local = this.about("node", this.#self).filter(
       (finding) => isAboutPath(finding) && finding.subjects.length === 1,
     );
@@ -148,7 +151,7 @@ export class Verdicts {
     const isCut = condition === "failing";
     if (condition !== "ok") return { condition, state: `path to ${name} ${isCut ? "fails" : "is impaired"}`, findings };
     const faults = local.filter(({ severity }) => severity === "failing");
-    return faults.length === 0 ? OK : { condition: "degraded", state: "this node's network fails", findings: faults };
+    return faults.length === 0 ? OK : { condition: "degraded", state: "network fault on this node", findings: faults };
   }
 }
 

@@ -49,5 +49,7 @@ function historyView(state: ApiState, query: URLSearchParams): HistoryView {
   const { until, ...params } = readQuery(query, [...WINDOW_KEYS, "until"]);
   const { words, limit } = readWindow(params);
   const seconds = readNumber("until", until, { min: 0, max: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
-  return state.history().view(seconds * 1000, limit, ({ object, text, where = "" }) => hasWords(words, [object, text, where]));
+  return state
+    .history()
+    .view(seconds * 1000, limit, ({ object, text, where = "" }) => hasWords(words, [object, text, where]));
 }

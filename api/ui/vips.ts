@@ -15,7 +15,16 @@ import { toProblems } from "./problems.ts";
 import type { BackendRow, Condition, Hop, VipRowView, VipsView, VipView } from "./shape.ts";
 import { findTaskNode } from "./task-node.ts";
 import { assessReportedState } from "./tasks.ts";
-import { type Assessment, assessAs, assessBackends, assessFindings, combine, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
+import {
+  type Assessment,
+  assessAs,
+  assessBackends,
+  assessFindings,
+  combine,
+  rankCondition,
+  toVerdict,
+  Verdicts,
+} from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Connection counters, keyed by service and backend. */
@@ -100,7 +109,13 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const vips = requireVips(state.vips());
   const all = listLocalVips(state, new Verdicts(state));
-  const listSearchTerms = (vip: ListedVip): string[] => [vip.name, vip.label, vip.protocol, vip.state, ...groupAddresses(vip)];
+  const listSearchTerms = (vip: ListedVip): string[] => [
+    vip.name,
+    vip.label,
+    vip.protocol,
+    vip.state,
+    ...groupAddresses(vip),
+  ];
   const found = window.words.length === 0 ? all : all.filter((vip) => hasWords(window.words, listSearchTerms(vip)));
   const counters = readCounters(vips);
   const { kind, reason } = vips.dataplane;
@@ -228,7 +243,13 @@ function assessEndpoint({ members: [member], weight }: VipBackend, verdicts: Ver
   return combine(own, verdicts.assessBackend(fact));
 }
 
-function toBackendRow(backend: VipBackend, row: VipRow, state: ApiState, verdicts: Verdicts, counters: CounterMap): BackendRow {
+function toBackendRow(
+  backend: VipBackend,
+  row: VipRow,
+  state: ApiState,
+  verdicts: Verdicts,
+  counters: CounterMap,
+): BackendRow {
   const snapshot = state.facts();
   const connections = getActiveConnections(row, backend, counters);
   return {

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { holdRunDir } from "../../agent/run-dir.ts";
+import { historyPath, holdRunDir } from "../../agent/run-dir.ts";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { rejectInDcosMode } from "../../host/cleanup/dcos-mode.ts";
 import { stateResources } from "../../host/cleanup/files.ts";
@@ -87,6 +87,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
     record(removeAll(files, membership).map((what) => ({ what, did: "removed" })));
     // Remove the status file, or `dcos-net status` would report that the agent has failed.
     files.remove(statusPath(config.run_dir));
+    files.remove(historyPath(config.run_dir));
     for (const resource of stateResources(config)) record(await cleanUp([resource], { dryRun: false, force }));
   } finally {
     lock.release();

@@ -8,7 +8,12 @@ import type { Forwarding } from "./forwarder.ts";
 export interface ExternalAnswer {
   /** The response code, such as `NXDOMAIN`. */
   readonly status: string;
-  readonly records: readonly { readonly name: Name; readonly type: string; readonly ttl: number; readonly data: string }[];
+  readonly records: readonly {
+    readonly name: Name;
+    readonly type: string;
+    readonly ttl: number;
+    readonly data: string;
+  }[];
   /** The extended DNS error text of a response that this server generated. */
   readonly reason?: string;
 }

@@ -41,7 +41,9 @@ function Body({ address, answers }: ViewProps) {
           <input
             type="search"
             value={search}
-            onInput={({ currentTarget }) => navigate(linkTo(["history"], { until: until / 1000, search: currentTarget.value }), true)}
+            onInput={({ currentTarget }) =>
+              navigate(linkTo(["history"], { until: until / 1000, search: currentTarget.value }), true)
+            }
           />
         </label>
       </div>
@@ -50,7 +52,11 @@ function Body({ address, answers }: ViewProps) {
         <a href={linkAt((until || last) - MINUTE_MS)}>Previous minute</a>
         {until > 0 && <a href={linkAt(until + MINUTE_MS)}>Next minute</a>}
         {until > 0 && <a href={linkAt(0)}>Now</a>}
-        {total > entries.length && <span class="faint">the latest {entries.length} of {total.toLocaleString()}</span>}
+        {total > entries.length && (
+          <span class="faint">
+            the latest {entries.length} of {total.toLocaleString()}
+          </span>
+        )}
         {omitted > 0 && <span class="faint">{omitted.toLocaleString()} more changes not listed</span>}
       </p>
       <Changes entries={entries} />
@@ -90,7 +96,12 @@ function groupEntries(entries: readonly HistoryEntry[]): HistoryEntry[][] {
   for (const entry of entries) {
     const group = groups.at(-1);
     const first = group?.[0];
-    if (first?.text === entry.text && first.kind === entry.kind && first.condition === entry.condition && first.at - entry.at < GROUP_WINDOW_MS)
+    if (
+      first?.text === entry.text &&
+      first.kind === entry.kind &&
+      first.condition === entry.condition &&
+      first.at - entry.at < GROUP_WINDOW_MS
+    )
       group?.push(entry);
     else groups.push([entry]);
   }
@@ -135,7 +146,9 @@ function Change({ group }: { readonly group: readonly HistoryEntry[] }) {
 }
 
 /** A bar chart of changes per minute, with problems at the bottom of each bar. Each bar links to its minute. */
-function Chart(props: Pick<HistoryView, "minutes" | "last"> & { readonly until: number; readonly linkAt: (time: number) => string }) {
+function Chart(
+  props: Pick<HistoryView, "minutes" | "last"> & { readonly until: number; readonly linkAt: (time: number) => string },
+) {
   const { minutes, until, last, linkAt } = props;
   const known = new Map(minutes.map((minute) => [minute.at, minute]));
   const peak = Math.max(1, ...minutes.map(({ changes }) => changes));

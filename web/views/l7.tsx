@@ -10,7 +10,12 @@ import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const COLUMNS: readonly Column<L7Row>[] = [
-  { head: "Application", cell: ({ backend }) => <UserText text={backend} />, sort: "name", meaning: "The HAProxy backend name." },
+  {
+    head: "Application",
+    cell: ({ backend }) => <UserText text={backend} />,
+    sort: "name",
+    meaning: "The HAProxy backend name.",
+  },
   stateColumn("The most severe problem in HAProxy, the certificates, the tasks or the paths to them."),
   {
     head: "Routes",
@@ -38,7 +43,13 @@ const COLUMNS: readonly Column<L7Row>[] = [
     kind: "extra",
     meaning: "The tasks that serve requests.",
   },
-  { head: "Pool", cell: ({ pool }) => <UserText text={pool} />, kind: "extra", sort: "pool", meaning: "The load balancer pool." },
+  {
+    head: "Pool",
+    cell: ({ pool }) => <UserText text={pool} />,
+    kind: "extra",
+    sort: "pool",
+    meaning: "The load balancer pool.",
+  },
 ];
 
 const watchL7 = ({ query }: Address) => createSubscription("l7", listQuery(query));

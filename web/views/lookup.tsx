@@ -73,7 +73,9 @@ export function Lookup({ name, type }: Question) {
       {suggestions.length > 0 && (
         <p class="lines">
           Did you mean:
-          <LinkList links={suggestions.map((text) => ({ text, link: `names?${new URLSearchParams({ name: text })}` }))} />
+          <LinkList
+            links={suggestions.map((text) => ({ text, link: `names?${new URLSearchParams({ name: text })}` }))}
+          />
         </p>
       )}
     </>
@@ -92,7 +94,12 @@ function ExternalRecords({ status, records, name, type }: NonNullable<LookupView
       columns={[
         { head: "Answer", cell: ({ data }) => <UserText text={data} />, kind: "code", meaning: "The record data." },
         { head: "Type", cell: (record) => record.type, meaning: "The DNS record type." },
-        { head: "Name", cell: (record) => <UserText text={record.name} />, kind: "code", meaning: "The record's name." },
+        {
+          head: "Name",
+          cell: (record) => <UserText text={record.name} />,
+          kind: "code",
+          meaning: "The record's name.",
+        },
         { head: "TTL", cell: ({ ttl }) => `${ttl} s`, kind: "number", meaning: "The remaining cache time." },
       ]}
       keyOf={(record) => `${record.name} ${record.type} ${record.data}`}

@@ -96,7 +96,11 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type, f
   return (
     <section>
       <p class="summary">
-        {status === "FORWARDED" ? <span>Forwarded to the upstream resolvers</span> : <State is={status === "NOERROR" ? "ok" : "failing"}>{status}</State>}
+        {status === "FORWARDED" ? (
+          <span>Forwarded to the upstream resolvers</span>
+        ) : (
+          <State is={status === "NOERROR" ? "ok" : "failing"}>{status}</State>
+        )}
         {status === "FORWARDED" && <Upstreams all={upstreams} />}
         {zone !== undefined && <span class="faint">in the local zone {zone}</span>}
         {name !== asked && (
@@ -116,7 +120,9 @@ function Answer({ asked, name, status, zone, records, upstreams, reason, type, f
           nameOf={({ data }) => data}
           factOf={({ origins: [origin] }) => origin?.fact}
           commandOf={() => COMMANDS.name(asked, type)}
-          empty={status === "NOERROR" ? `The name exists but has no ${type} record.` : EMPTY[status] ?? "No such name."}
+          empty={
+            status === "NOERROR" ? `The name exists but has no ${type} record.` : (EMPTY[status] ?? "No such name.")
+          }
         />
       )}
       {records.length === 0 && <Lookup name={asked} type={type} />}

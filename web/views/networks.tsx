@@ -2,7 +2,7 @@ import type { NetworkRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
 import { COMMANDS } from "../commands.ts";
 import { Findings, stateColumn, VerdictText } from "../findings.tsx";
-import { Pool, POOLS_COLUMN, UsageMeter } from "../pools.tsx";
+import { POOLS_COLUMN, Pool, UsageMeter } from "../pools.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
@@ -101,8 +101,12 @@ function Body({ address, answers }: ViewProps) {
   return (
     <>
       <h1>
-        <UserText text={name} /> 
-{network === undefined ? <State is="unknown">not in use</State> : <VerdictText condition={network.condition} state={network.state} />}
+        <UserText text={name} />
+        {network === undefined ? (
+          <State is="unknown">not in use</State>
+        ) : (
+          <VerdictText condition={network.condition} state={network.state} />
+        )}
       </h1>
       <Findings all={view.findings} />
       <p class="summary">
@@ -123,7 +127,12 @@ function Body({ address, answers }: ViewProps) {
             sorting={address}
             rows={view.rows}
             columns={[
-              { head: "Node", cell: ({ node }) => <UserText text={node} />, sort: "name", meaning: "The node that owns the subnet." },
+              {
+                head: "Node",
+                cell: ({ node }) => <UserText text={node} />,
+                sort: "name",
+                meaning: "The node that owns the subnet.",
+              },
               stateColumn("The overlay status that the node reports, its free addresses, and the path to it."),
               {
                 head: "Subnets",

@@ -45,7 +45,13 @@ const COLUMNS: readonly Column<NodeRow>[] = [
       </State>
     ),
   },
-  { head: "Address", cell: ({ address }) => address, kind: "code", sort: "address", meaning: "The primary underlay address." },
+  {
+    head: "Address",
+    cell: ({ address }) => address,
+    kind: "code",
+    sort: "address",
+    meaning: "The primary underlay address.",
+  },
   {
     head: "Subnets",
     cell: ({ subnets }) => <TruncatedList texts={subnets} maxItems={2} />,

@@ -74,7 +74,13 @@ function HealthSummary({ problems, attentionItems, leader, updatedAt }: Overview
   );
 }
 
-const KIND: Readonly<Record<AttentionItem["kind"], string>> = { node: "Node", network: "Network", vip: "Virtual IP", hostname: "Layer 7", task: "Task" };
+const KIND: Readonly<Record<AttentionItem["kind"], string>> = {
+  node: "Node",
+  network: "Network",
+  vip: "Virtual IP",
+  hostname: "Layer 7",
+  task: "Task",
+};
 
 function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
   return (

@@ -9,7 +9,12 @@ import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
 const COLUMNS: readonly Column<TaskRow>[] = [
-  { head: "Task", cell: ({ name }) => <UserText text={name} />, sort: "name", meaning: "The task name assigned by the framework." },
+  {
+    head: "Task",
+    cell: ({ name }) => <UserText text={name} />,
+    sort: "name",
+    meaning: "The task name assigned by the framework.",
+  },
   stateColumn(
     "The state reported by the runtime and the health check, and the findings about the task or the path to it. A task on an unreachable node may still be running.",
   ),

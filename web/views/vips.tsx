@@ -30,7 +30,9 @@ const COLUMNS: readonly Column<VipRowView>[] = [
     command: ({ vip }) => COMMANDS.vip(vip),
   },
   {
-    ...stateColumn("The most severe problem in the local kernel, the local DNS server, the backends or the paths to them."),
+    ...stateColumn(
+      "The most severe problem in the local kernel, the local DNS server, the backends or the paths to them.",
+    ),
     command: ({ vip }) => COMMANDS.trace(vip),
   },
   {
@@ -157,7 +159,11 @@ function DetailBody({ address, answers }: ViewProps) {
         <span>
           <ShortName name={name} />
         </span>
-        {vip === undefined ? <State is="failing">not found</State> : <VerdictText condition={vip.condition} state={vip.state} />}
+        {vip === undefined ? (
+          <State is="failing">not found</State>
+        ) : (
+          <VerdictText condition={vip.condition} state={vip.state} />
+        )}
       </h1>
       <Findings all={view.findings} />
       {problems.map((problem) => (

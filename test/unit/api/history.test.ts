@@ -66,7 +66,10 @@ describe("the change history", () => {
     history.recordFindings([finding]);
     history.recordFindings([finding]);
     history.recordFindings([]);
-    expect(reported()).to.deep.equal(["/var resolved: it is full", "/var it is full", "n2.example drained"]);
+    expect(reported()).to.deep.equal(["/var it is full", "/var it is full", "n2.example drained"]);
+    const [resolved, raised] = history.view(undefined, 2, () => true).entries;
+    expect(resolved).to.include({ condition: "ok" });
+    expect(raised).to.include({ condition: "failing", link: "now?finding=disk+%2Fvar" });
   });
 
   it("returns the changes up to a given time", () => {
@@ -81,17 +84,38 @@ describe("the change history", () => {
     ]);
   });
 
-  it("retains one hour with a bounded number of entries", () => {
-    for (let minute = 0; minute < 90; minute++) {
-      for (let index = 0; index < 200; index++)
+  it("keeps a change for 24 hours, and moves the chart to the selected time", () => {
+    view.apply([{ type: "put", fact: taskFact("n1", sampleTask()) }]);
+    now += 23 * 60 * MINUTE;
+    expect(history.view(START, 10, () => true)).to.deep.include({ last: START + 30 * MINUTE, total: 1 });
+    expect(history.view(undefined, 10, () => true)).to.deep.include({ last: now, minutes: [] });
+    now += 2 * 60 * MINUTE;
+    expect(reported()).to.deep.equal([]);
+  });
+
+  it("files a change that is detected late under the time at which it occurred", () => {
+    now += MINUTE;
+    view.apply([{ type: "put", fact: taskFact("n1", sampleTask()) }]);
+    history.add({ kind: "repair", object: "Overlay", text: "repaired", condition: "degraded", at: now - 1000 });
+    expect(reported(START)).to.deep.equal(["Overlay repaired"]);
+    expect(reported()).to.deep.equal(["app started n1.example", "Overlay repaired"]);
+  });
+
+  it("retains a bounded number of entries and ended tasks", () => {
+    for (let minute = 0; minute < 150; minute++) {
+      for (let index = 0; index < 20; index++) {
         view.apply([{ type: "put", fact: taskFact("n1", sampleTask({ id: `${minute}.${index}` })) }]);
-      if (minute === 80) view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
+        view.apply([{ type: "remove", owner: "n1", name: `task/F-0000/${minute}.${index}` }]);
+      }
+      if (minute === 140) view.apply([{ type: "owner", owner: "n2", liveness: "unreachable" }]);
       now += MINUTE;
     }
     const { minutes, total, omitted, entries } = history.view(undefined, 5000, () => true);
-    expect(minutes).to.have.lengthOf(61);
-    expect(total).to.be.at.most(61 * 60);
-    expect(total + omitted).to.equal(61 * 200 + 1);
+    expect(minutes).to.have.lengthOf(60);
+    expect(total).to.be.at.most(4000 + 60);
+    expect(total + omitted).to.equal(150 * 40 + 1);
+    expect(history.endedTasks()).to.have.lengthOf(2000);
+    expect(history.endedTasks()[0]).to.include({ id: "149.19", where: "n1.example" });
     // Routine changes must not displace notable ones.
     expect(entries.filter(({ kind }) => kind === "node").map(({ text }) => text)).to.deep.equal(["unreachable"]);
   });
