@@ -57,7 +57,8 @@ export function listNodes(state: ApiState, verdicts: Verdicts): ListedNode[] {
   return Array.from(ids, (id) => {
     const name = nodes.get(id)?.fact.body.name ?? id;
     const membership = members.get(id)?.status ?? "unknown";
-    const listed = { id, name, state: membership, assessment: assessNode(id, membership, failures.get(id), verdicts) };
+    const assessment = assessNode(id, membership, failures.get(id), verdicts);
+    const listed: ListedNode = { id, name, state: membership, assessment };
     return { listed, rank: nodeSortRank(listed), sortable: toSortKey(name) };
   })
     .sort((a, b) => a.rank - b.rank || compareText(a.sortable, b.sortable))
