@@ -42,14 +42,25 @@ describeLab("operator tasks in the web UI", function () {
     await run(2, "cart", ...exposed("cart"), "--", "sleep", "1h");
     await run(2, "web", ...exposed("web"), "--publish", "8080:80", ...SERVE);
     authority = new TestAuthority();
-    for (const [name, days] of [["late", 80], ["soon", 5], ["spare", 90]] as const) {
+    for (const [name, days] of [
+      ["late", 80],
+      ["soon", 5],
+      ["spare", 90],
+    ] as const) {
       const { certificate, key } = authority.issue([`${name}.test`], { days });
       writeFileSync(certificatePath(name), certificate + key);
     }
     const netns = lab.path(1, "netns");
     upstream = Bun.spawn([
       ...["nsenter", `--net=${netns}`, "dnsmasq", "--keep-in-foreground", "--conf-file=/dev/null", "--pid-file="],
-      ...["--no-resolv", "--no-hosts", "--bind-interfaces", `--listen-address=${UPSTREAM}`, "--port=5353", "--user=root"],
+      ...[
+        "--no-resolv",
+        "--no-hosts",
+        "--bind-interfaces",
+        `--listen-address=${UPSTREAM}`,
+        "--port=5353",
+        "--user=root",
+      ],
       ...["--local=/#/", "--host-record=real.example,192.0.2.7", "--cname=www.example,real.example"],
     ]);
     lab.configure(1, { ...lab.config(1), dns_upstreams: `${UPSTREAM}:5353` });
@@ -85,13 +96,19 @@ describeLab("operator tasks in the web UI", function () {
 
   async function search(text: string, pattern: RegExp): Promise<string> {
     await page.locator("#search").fill(text);
-    await main().locator("h1", { hasText: `found for ${text}` }).waitFor();
+    await main()
+      .locator("h1", { hasText: `found for ${text}` })
+      .waitFor();
     return shows(pattern);
   }
 
   async function capture(name: string): Promise<void> {
     if (SCREENSHOTS === undefined) return;
-    for (const [colorScheme, width] of [["dark", 1280], ["light", 390], ["light", 1280]] as const) {
+    for (const [colorScheme, width] of [
+      ["dark", 1280],
+      ["light", 390],
+      ["light", 1280],
+    ] as const) {
       await page.emulateMedia({ colorScheme });
       await page.setViewportSize({ width, height: 720 });
       await page.screenshot({ path: join(SCREENSHOTS, `${name}-${colorScheme}-${width}.png`), fullPage: true });
@@ -242,7 +259,13 @@ describeLab("operator tasks in the web UI", function () {
     };
     await onSwitch("table bridge site { chain c { type filter hook forward priority 0; udp dport 64000 drop; }; }");
     try {
-      for (const [tab, name] of [["Virtual IPs", "web.lab"], ["Layer 7", "web"], ["Networks", "dcos"], ["Nodes", "n2"], ["Tasks", "web"]] as const) {
+      for (const [tab, name] of [
+        ["Virtual IPs", "web.lab"],
+        ["Layer 7", "web"],
+        ["Networks", "dcos"],
+        ["Nodes", "n2"],
+        ["Tasks", "web"],
+      ] as const) {
         await openTab(tab);
         await main().locator("h1", { hasText: tab }).waitFor();
         await row(name).locator("a .state.failing").waitFor();

@@ -14,7 +14,18 @@ import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 /** The URL fragment of every view. */
-const VIEWS = ["now", "nodes", "tasks", "networks", "networks/dcos", "vips/web.lab.l4lb.thisdcos.directory%3A80/tcp", "vips", "names", "history", "search?search=web"];
+const VIEWS = [
+  "now",
+  "nodes",
+  "tasks",
+  "networks",
+  "networks/dcos",
+  "vips/web.lab.l4lb.thisdcos.directory%3A80/tcp",
+  "vips",
+  "names",
+  "history",
+  "search?search=web",
+];
 const OPEN_MS = 1000 * Number(process.env["PAGE_SECONDS"] ?? byLevel(0, 60));
 const CLUSTER = "dcos.example.com";
 /** Names that could inject markup or break the page. */
