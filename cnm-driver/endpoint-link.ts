@@ -46,9 +46,10 @@ export function ensurePair(kernel: Kernel, spec: VethSpec): boolean {
   return true;
 }
 
-/** Returns true if `link` is the host end of the endpoint's veth pair and is an active port of `bridge`. */
+/** Returns true if `link` is the host end of the endpoint's veth pair and is an active hairpin port of `bridge`. */
 export function isAttached(endpoint: string, link: Link | undefined, bridge: Link | undefined): boolean {
-  return link?.alias === endpointAlias(endpoint) && link.up && bridge !== undefined && link.master === bridge.index;
+  if (link?.alias !== endpointAlias(endpoint) || !link.up) return false;
+  return bridge !== undefined && link.master === bridge.index && link.bridgePort?.hairpin !== false;
 }
 
 /** Returns true if the veth pair exists, even if its container end has moved to another namespace. */

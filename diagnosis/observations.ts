@@ -160,8 +160,10 @@ export interface PathObservation {
   readonly delayMs?: number;
   /** Duration of the current outage. Omitted while the peer responds. */
   readonly silentMs?: number;
-  /** Set if pings are dropped but connections succeed. */
+  /** Set if pings are dropped but TCP probes succeed. */
   readonly dropsPings?: true;
+  /** Set if the peer answers pings but no TCP probes, so that ping losses may come from a filter for pings only. */
+  readonly isUnconfirmed?: true;
   /** Time since the last probe from the peer. Used to detect one-way failures. */
   readonly lastProbeAgeMs?: number;
   /** The peer's wall clock minus the local wall clock. */

@@ -32,7 +32,7 @@ const MSG_DONTWAIT = 0x40;
 const REPLY = 0;
 const REQUEST = 8;
 const ICMP_HEADER = 8;
-const IP_HEADER = 20;
+export const IP_HEADER = 20;
 /** Enough for the headers and `content`. The rest of a large packet is padding. */
 const RECEIVE_BYTES = 256;
 /** Size of a struct cmsghdr with a struct timespec, in 32-bit words. */
@@ -76,22 +76,12 @@ export class EchoSocket {
    */
   static open(from: Ip, dev?: string): EchoSocket {
     const tried = "send pings";
-    const fd = systemCall(tried, "socket", AF_INET, SOCK_RAW | SOCK_CLOEXEC, IPPROTO_ICMP);
-    try {
-      const set = (level: number, option: number, value: number): void => {
-        systemCall(tried, "setsockopt", fd, level, option, new Uint8Array(Int32Array.of(value).buffer), 4);
-      };
-      set(SOL_IP, IP_MTU_DISCOVER, IP_PMTUDISC_PROBE);
-      set(SOL_SOCKET, SO_TIMESTAMPNS, 1);
+    const fd = openProbeSocket(tried, IPPROTO_ICMP, from, (socket) => {
+      systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_TIMESTAMPNS, encodeInteger(1), 4);
       if (dev !== undefined)
-        systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_BINDTODEVICE, cString(dev), dev.length + 1);
-      const address = encodeSocketAddress(from);
-      systemCall(tried, "bind", fd, address, address.length);
-      return new EchoSocket(fd);
-    } catch (error) {
-      trySystemCall("close", fd);
-      throw error;
-    }
+        systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_BINDTODEVICE, cString(dev), dev.length + 1);
+    });
+    return new EchoSocket(fd);
   }
 
   /**
@@ -131,6 +121,25 @@ export class EchoSocket {
   }
 }
 
+/** Opens a raw IPv4 socket whose packets are never fragmented. `configure` runs before the socket is bound. */
+export function openProbeSocket(tried: string, protocol: number, from: Ip, configure: (fd: number) => void): number {
+  const fd = systemCall(tried, "socket", AF_INET, SOCK_RAW | SOCK_CLOEXEC, protocol);
+  try {
+    systemCall(tried, "setsockopt", fd, SOL_IP, IP_MTU_DISCOVER, encodeInteger(IP_PMTUDISC_PROBE), 4);
+    configure(fd);
+    const address = encodeSocketAddress(from);
+    systemCall(tried, "bind", fd, address, address.length);
+    return fd;
+  } catch (error) {
+    trySystemCall("close", fd);
+    throw error;
+  }
+}
+
+function encodeInteger(value: number): Uint8Array {
+  return new Uint8Array(Int32Array.of(value).buffer);
+}
+
 function decodeEcho(packet: Uint8Array, at: number): Echo | undefined {
   const start = ((packet[0] ?? 0) & 0xf) * 4;
   const type = packet[start];
@@ -142,7 +151,7 @@ function decodeEcho(packet: Uint8Array, at: number): Echo | undefined {
 }
 
 /** struct sockaddr_in, without a port. */
-function encodeSocketAddress(ip: Ip): Uint8Array {
+export function encodeSocketAddress(ip: Ip): Uint8Array {
   const bytes = new Uint8Array(16);
   bytes[0] = AF_INET;
   bytes.set(ipBytes(ip), 4);
@@ -150,7 +159,7 @@ function encodeSocketAddress(ip: Ip): Uint8Array {
 }
 
 /** Computes the Internet checksum (RFC 1071). */
-function checksum(message: Uint8Array): number {
+export function checksum(message: Uint8Array): number {
   let sum = 0;
   for (let index = 0; index < message.length; index += 2)
     sum += ((message[index] ?? 0) << 8) | (message[index + 1] ?? 0);

@@ -3,30 +3,29 @@ import type { LocalNetwork } from "./cni-config.ts";
 import { isOverlayBridge } from "./guard/bridges.ts";
 
 /**
- * Reattaches containers to their overlay bridge, for example after the bridge was deleted and recreated. Finds
- * host-side veths by the alias `dcos-net <network> <container> <interface>`, where the network is the overlay name. A
- * veth on another bridge is assumed to be there on purpose.
+ * Reattaches containers to their overlay bridge, for example after the bridge was deleted and recreated, and restores
+ * the hairpin mode of its ports. Finds host-side veths by the alias `dcos-net <network> <container> <interface>`, where
+ * the network is the overlay name. A veth on another bridge is assumed to be there on purpose.
  * `links` is the observed state, so the bridges may not exist yet.
  */
 export function planPorts(networks: readonly LocalNetwork[], links: readonly Link[]): Operation[] {
-  const detached = links.filter(({ kind, master }) => kind === "veth" && master === undefined);
-  if (detached.length === 0) return [];
-  const nonBridgeNames = new Set(links.filter(({ kind }) => kind !== "bridge").map(({ name }) => name));
-  return networks
-    .filter(({ bridge, isDockerOnly }) => !isDockerOnly && !nonBridgeNames.has(bridge))
-    .flatMap(({ name, bridge }) =>
-      detached
-        .filter(({ alias }) => alias?.startsWith(`dcos-net ${name} `))
-        .flatMap(({ name: dev }) => planAttachment(dev, bridge)),
-    );
-}
-
-/** Enables hairpin mode, as the CNI configuration does, so that a container can reach its own host ports. */
-function planAttachment(dev: string, bridge: string): Operation[] {
-  return [
-    { do: "link.set", dev, set: { master: bridge } },
-    { do: "port.set", dev, set: { hairpin: true } },
-  ];
+  const drifted = links.filter(
+    ({ kind, master, bridgePort }) => kind === "veth" && (master === undefined || bridgePort?.hairpin === false),
+  );
+  if (drifted.length === 0) return [];
+  const byName = new Map(links.map((link) => [link.name, link]));
+  return networks.flatMap(({ name, bridge, isDockerOnly }) => {
+    const existing = byName.get(bridge);
+    if (isDockerOnly || (existing !== undefined && existing.kind !== "bridge")) return [];
+    return drifted
+      .filter(({ alias }) => alias?.startsWith(`dcos-net ${name} `))
+      .flatMap(({ name: dev, master }): Operation[] => {
+        // As in the CNI configuration, hairpin mode lets a container reach its own host ports and virtual IPs.
+        const hairpin = { do: "port.set", dev, set: { hairpin: true } } as const;
+        if (master === undefined) return [{ do: "link.set", dev, set: { master: bridge } }, hairpin];
+        return master === existing?.index ? [hairpin] : [];
+      });
+  });
 }
 
 export interface NarrowPort {

@@ -47,7 +47,6 @@ function countFindings(area: Area, name: string, help: string): Metric {
 }
 
 function classifyPath(path: PathObservation): (typeof STATES)[number] {
-  if (path.dropsPings === true) return "good";
   if (path.silentMs !== undefined) return "silent";
   if (lossRatio(path) >= LOSSY_THRESHOLD) return "lossy";
   return path.full?.passes === false ? "narrow" : "good";

@@ -37,7 +37,7 @@ import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findPortHolder } from "./port-holder.ts";
-import { ConnectionProbes, classifyPaths, limitProbeSize, Probes } from "./tunnel-probes.ts";
+import { ConfirmedProbes, ConnectionProbes, limitProbeSize, Probes } from "./tunnel-probes.ts";
 
 /** Interval between kernel and host checks. */
 const POLL_INTERVAL_MS = 2000;
@@ -74,9 +74,8 @@ export interface DiagnosisDependencies {
 /** Monitors the health of a running agent. */
 export class RunningDiagnosis {
   readonly #dependencies: DiagnosisDependencies;
-  readonly #tunnelPings: Probes;
+  readonly #tunnelPings: ConfirmedProbes;
   readonly #underlayPings: Probes;
-  readonly #tunnelTcpProbes: ConnectionProbes;
   readonly #underlayTcpProbes: ConnectionProbes;
   readonly #foreignRules: ForeignRules;
   readonly #pathMtus = new PathMtuTracker();
@@ -97,9 +96,11 @@ export class RunningDiagnosis {
   constructor(dependencies: DiagnosisDependencies) {
     const { kernel, config, features, state } = dependencies;
     this.#dependencies = dependencies;
-    this.#tunnelPings = new Probes(kernel);
+    this.#tunnelPings = new ConfirmedProbes(
+      kernel,
+      (node) => (state.gossip() && listGossipPorts(state.members()).get(node)) ?? config.gossip_port,
+    );
     this.#underlayPings = new Probes(kernel);
-    this.#tunnelTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#foreignRules = new ForeignRules(kernel);
     this.#findingTracker = new FindingTracker(
@@ -128,7 +129,7 @@ export class RunningDiagnosis {
 
   /** Returns the tunnel probe results for each node. */
   paths(): readonly PathObservation[] {
-    return this.#classify(this.#tunnelPings.report());
+    return this.#tunnelPings.report();
   }
 
   /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
@@ -140,17 +141,11 @@ export class RunningDiagnosis {
     return this.#dependencies.encryption?.() !== undefined;
   }
 
-  #classify(paths: readonly PathObservation[]): PathObservation[] {
-    const { state } = this.#dependencies;
-    if (state.gossip() === undefined) return classifyPaths(paths, this.#tunnelTcpProbes);
-    return classifyPaths(paths, this.#tunnelTcpProbes, (node) => listGossipPorts(state.members()).get(node));
-  }
-
   #collectObservations(state: ApiState): Observations {
     const { source, features } = this.#dependencies;
     // If all paths are healthy, skip the per-node ping report, which is expensive to build in a large cluster.
     const allPathsHealthy = this.#tunnelPings.areAllHealthy && this.#pathMtus.mtus.size === 0;
-    const paths = this.#classify(allPathsHealthy ? [] : this.#tunnelPings.report());
+    const paths = allPathsHealthy ? [] : this.#tunnelPings.report();
     this.#pathMtus.update(paths);
     const host: HostObservations = {
       hasDefaultRoute: this.#hasDefaultRoute,

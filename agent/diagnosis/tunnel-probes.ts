@@ -1,11 +1,14 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
+import { confirmPath, needsConfirmation } from "../../diagnosis/paths/confirm.ts";
+import { SynPort } from "../../diagnosis/paths/syn-port.ts";
+import { SynSocket } from "../../kernel/syn.ts";
 import { PathProber, type Peer } from "../../diagnosis/paths/prober.ts";
 import type { Config } from "../../host/config.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { isNoRoute, probe } from "../../l4lb/probe.ts";
-import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { equalIp, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { DEFAULT_MTU } from "../../overlay/mtu.ts";
 
@@ -66,7 +69,7 @@ export class Probes {
   }
 }
 
-/** TCP probes that distinguish a broken path from a host that only drops pings. */
+/** Connection attempts that distinguish a stopped agent from a firewall. */
 export class ConnectionProbes {
   readonly #kernel: Kernel;
   readonly #port: number;
@@ -88,11 +91,6 @@ export class ConnectionProbes {
     return cached?.result;
   }
 
-  /** Discards the result for every address that is not in `addresses`. */
-  keep(addresses: ReadonlySet<string>): void {
-    for (const address of this.#results.keys()) if (!addresses.has(address)) this.#results.delete(address);
-  }
-
   async #runProbe(address: string, port: number): Promise<void> {
     if (this.#running.has(address)) return;
     this.#running.add(address);
@@ -108,24 +106,62 @@ export class ConnectionProbes {
   }
 }
 
-/**
- * Combines ping and TCP results so that a host that drops pings is not reported as unreachable. `portOf` returns a
- * node's gossip port, which can differ from this node's port.
- */
-export function classifyPaths(
-  paths: readonly PathObservation[],
-  connections: ConnectionProbes,
-  portOf?: (node: string) => number | undefined,
-): PathObservation[] {
-  const silent = paths.filter(({ silentMs }) => silentMs !== undefined);
-  connections.keep(new Set(silent.map(({ endpoint }) => endpoint)));
-  return paths.map((path) => {
-    if (path.silentMs === undefined) return path;
-    const result = connections.resultOf(path.endpoint, portOf?.(path.node));
-    // A TCP reset also proves that the tunnel works.
-    if (result === "connected" || result === "ECONNREFUSED") return { ...path, dropsPings: true };
-    if (result !== undefined) return path;
-    const { silentMs: _, ...rest } = path;
-    return rest;
-  });
+/** Pings the peers' tunnel endpoints, and repeats the measurement over TCP for each peer whose pings show a problem. */
+export class ConfirmedProbes {
+  readonly #kernel: Kernel;
+  readonly #pings: Probes;
+  readonly #portOf: (node: string) => number;
+  #source: { readonly from: Ip; readonly full: number } | undefined;
+  #tcp: { readonly socket: SynSocket; readonly prober: PathProber } | undefined;
+  /** The nodes that get TCP probes, by tunnel endpoint. */
+  #suspects = new Map<string, string>();
+
+  /** `portOf` returns a node's gossip port, which its firewall is the most likely to allow. */
+  constructor(kernel: Kernel, portOf: (node: string) => number) {
+    this.#kernel = kernel;
+    this.#pings = new Probes(kernel);
+    this.#portOf = portOf;
+  }
+
+  /** Sets the peers, as {@link Probes.follow} does, and starts or stops their TCP probes. Call it periodically. */
+  follow(from: Ip, full: number, peers: readonly Peer[]): void {
+    if (this.#source !== undefined && (!equalIp(this.#source.from, from) || this.#source.full !== full))
+      this.#stopTcp();
+    this.#source = { from, full };
+    this.#pings.follow(from, full, peers);
+    const suspects = this.#pings.areAllHealthy ? [] : this.#pings.report().filter(needsConfirmation);
+    this.#suspects = new Map(suspects.map(({ endpoint, node }) => [endpoint, node]));
+    if (suspects.length === 0) {
+      this.#stopTcp();
+      return;
+    }
+    this.#tcp ??= this.#startTcp(from, full);
+    this.#tcp.prober.setPeers(peers.filter(({ endpoint }) => this.#suspects.has(formatIp(endpoint))));
+  }
+
+  get areAllHealthy(): boolean {
+    return this.#pings.areAllHealthy;
+  }
+
+  report(): PathObservation[] {
+    const tcp = new Map(this.#tcp?.prober.report().map((path) => [path.node, path]));
+    return this.#pings.report().map((path) => confirmPath(path, tcp.get(path.node)));
+  }
+
+  stop(): void {
+    this.#pings.stop();
+    this.#stopTcp();
+  }
+
+  #startTcp(from: Ip, full: number) {
+    const socket = this.#kernel.enter(() => SynSocket.open(from));
+    const port = new SynPort(socket, systemClock, (ip) => this.#portOf(this.#suspects.get(formatIp(ip)) ?? ""));
+    return { socket, prober: new PathProber({ port, clock: systemClock, random: Math.random, full, isUrgent: true }) };
+  }
+
+  #stopTcp(): void {
+    this.#tcp?.prober.stop();
+    this.#tcp?.socket.close();
+    this.#tcp = undefined;
+  }
 }

@@ -1,11 +1,11 @@
-import { contains, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
+import { contains, equalIp, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Flow, NftObject } from "./ruleset.ts";
 
 /** Whether a packet matches a condition, or undefined if only the kernel can evaluate the condition. */
 export type MatchResult = boolean | undefined;
 
-/** Headers that are absent from an IPv4 packet unless the packet uses that protocol. */
+/** Headers that are absent from a packet unless the packet uses that protocol. */
 const EXCLUSIVE_HEADERS = new Set([
   "tcp",
   "udp",
@@ -19,13 +19,17 @@ const EXCLUSIVE_HEADERS = new Set([
   "ah",
   "comp",
   "gre",
+  "ip",
   "ip6",
 ]);
+/** The connection status bits that the first packet of an untranslated connection never has. */
+const ABSENT_STATUS: ReadonlySet<unknown> = new Set(["dnat", "snat", "seen-reply", "assured"]);
 
 /** Evaluates an nft JSON `match` statement against a packet. */
 export function evaluateMatch(match: unknown, flow: Flow): MatchResult {
   const { op, left, right } = (match ?? {}) as NftObject;
   if (needsOtherProtocol(left, flow) || needsConnection(left, flow)) return false;
+  if (op === "in" && isAbsentStatus(left, right)) return false;
   // A list of flags is a list of alternatives only for the `in` operator. For other operators, the list is a single bit
   // mask, which this module does not evaluate.
   if (Array.isArray(right) && op !== "in") return undefined;
@@ -36,7 +40,16 @@ export function evaluateMatch(match: unknown, flow: Flow): MatchResult {
   return undefined;
 }
 
-export function negate(result: MatchResult): MatchResult {
+export function getIpHeader({ to }: Flow): "ip" | "ip6" {
+  return to?.includes(":") ? "ip6" : "ip";
+}
+
+function isAbsentStatus(left: unknown, right: unknown): boolean {
+  const { ct } = (left ?? {}) as { readonly ct?: NftObject };
+  return ct?.key === "status" && [right].flat().every((bit) => ABSENT_STATUS.has(bit));
+}
+
+function negate(result: MatchResult): MatchResult {
   return result === undefined ? undefined : !result;
 }
 
@@ -49,7 +62,7 @@ function needsOtherProtocol(expression: unknown, flow: Flow): boolean {
   const { payload } = expression;
   if (isObject(payload)) {
     const { protocol } = payload;
-    return protocol !== flow.protocol && EXCLUSIVE_HEADERS.has(String(protocol));
+    return protocol !== flow.protocol && protocol !== getIpHeader(flow) && EXCLUSIVE_HEADERS.has(String(protocol));
   }
   // Concatenations and bitwise operations list their operands.
   return Object.values(expression)
@@ -71,7 +84,8 @@ function readField(expression: unknown, flow: Flow): string | undefined {
   if (ct !== undefined) return ct.key === "state" ? (flow.state ?? "new") : undefined;
   if (payload === undefined) return undefined;
   const { protocol, field } = payload;
-  if (protocol === "ip") return { saddr: flow.from, daddr: flow.to, protocol: flow.protocol }[String(field)];
+  if (protocol === getIpHeader(flow))
+    return { saddr: flow.from, daddr: flow.to, protocol: flow.protocol, nexthdr: flow.protocol }[String(field)];
   const isTransport = protocol === flow.protocol || protocol === "th";
   return isTransport ? { dport: flow.port, sport: flow.sourcePort }[String(field)]?.toString() : undefined;
 }
@@ -87,11 +101,9 @@ function readMeta(key: string, flow: Flow): string | undefined {
     case "l4proto":
       return flow.protocol;
     case "nfproto":
-      return "ipv4";
+      return getIpHeader(flow) === "ip" ? "ipv4" : "ipv6";
     case "protocol":
-      return "ip";
-    case "mark":
-      return "0";
+      return getIpHeader(flow);
     default:
       return undefined;
   }
@@ -115,6 +127,8 @@ function matchesValue(value: string, right: unknown): MatchResult {
 /** Returns undefined for a named set (`@name`), because the elements of named sets are not loaded. */
 function matchesString(value: string, text: string): MatchResult {
   if (text.startsWith("@")) return undefined;
+  const [ip, other] = [tryParseIp(value), tryParseIp(text)];
+  if (ip !== undefined && other !== undefined) return equalIp(ip, other);
   return text.endsWith("*") ? value.startsWith(text.slice(0, -1)) : value === text;
 }
 
@@ -126,7 +140,7 @@ function isWithin(value: string, prefix: string): MatchResult {
 function isBetween(value: string, [min, max]: readonly unknown[]): MatchResult {
   const numbers = [value, min, max].map((each) => {
     const ip = typeof each === "string" ? tryParseIp(each) : undefined;
-    return ip === undefined ? toNumber(each) : Number(ip.value);
+    return ip === undefined ? toNumber(each) : ip.value;
   });
   const [actual = Number.NaN, lowest = 0, highest = 0] = numbers;
   return numbers.some(Number.isNaN) ? undefined : actual >= lowest && actual <= highest;

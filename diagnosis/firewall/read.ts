@@ -1,22 +1,24 @@
+import { readDormantTables } from "../../kernel/nft/default-deny.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
 import type { Chain, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
 /** Matches the tables that dcos-net owns. */
 const OWN_TABLE = /^dcos/;
 const HOOKS: ReadonlySet<unknown> = new Set<Flow["hook"]>(["input", "forward", "output"]);
-const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "inet"]);
+const FAMILIES: ReadonlySet<unknown> = new Set(["ip", "ip6", "inet"]);
 /**
  * The maximum number of chains to read, so that a large ruleset, such as Kubernetes creates, cannot stall the agent.
  */
 const MAX_CHAINS = 200;
 
-/** Reads the IPv4 filter rules of other programs in the calling thread's network namespace. */
+/** Reads the filter rules of other programs in the calling thread's network namespace. */
 export function readForeignRules(): Ruleset {
+  const dormant = readDormantTables();
   const listing = NftListing.open();
   try {
     const baseChains = extractChains(listing.json("chains")).filter(
       ({ family, table, hook, type }) =>
-        FAMILIES.has(family) && HOOKS.has(hook) && type === "filter" && !OWN_TABLE.test(String(table)),
+        FAMILIES.has(family) && HOOKS.has(hook) && type === "filter" && !OWN_TABLE.test(String(table)) && !dormant.has(`${family} ${table}`),
     );
     const chains: Chain[] = [];
     const queue = baseChains.map(chainSpec);

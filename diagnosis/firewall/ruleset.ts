@@ -28,12 +28,13 @@ export interface Rule {
   readonly text: string;
 }
 
-/** The packet fields that rules can match. Omitted fields are unknown. */
+/** The first packet of a connection that NAT does not translate. Omitted fields are unknown. */
 export interface Flow {
   readonly hook: "input" | "forward" | "output";
   readonly incoming?: string;
   readonly outgoing?: string;
   readonly from?: string;
+  /** Determines the address family, which defaults to IPv4. */
   readonly to?: string;
   readonly protocol: "tcp" | "udp";
   readonly port?: number;

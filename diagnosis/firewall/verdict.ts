@@ -1,4 +1,4 @@
-import { evaluateMatch, type MatchResult } from "./match.ts";
+import { evaluateMatch, getIpHeader, type MatchResult } from "./match.ts";
 import type { Chain, DropRule, Flow, NftObject, Rule, Ruleset } from "./ruleset.ts";
 
 /** The result of evaluating a ruleset for one packet. */
@@ -26,8 +26,7 @@ const MAX_DEPTH = 16;
  */
 export function evaluateRuleset(ruleset: Ruleset, flow: Flow): Verdict {
   const evaluator = new RulesetEvaluator(ruleset, flow);
-  // `ip` tables never see IPv6 packets. `ip6` tables are not evaluated.
-  const families = flow.to?.includes(":") ? ["inet"] : ["ip", "inet"];
+  const families = [getIpHeader(flow), "inet"];
   const baseChains = ruleset.chains
     .filter(({ family, hook }) => hook === flow.hook && families.includes(family))
     .sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0));
@@ -42,6 +41,10 @@ class RulesetEvaluator {
   dropper: DropRule | undefined;
   /** False if an earlier rule may have accepted or diverted the packet. */
   #isCertain = true;
+  /** True if a rule may have rewritten the packet. Unlike a verdict, this also affects later base chains. */
+  #isRewritten = false;
+  /** Counts the rules that may have accepted or diverted the packet. */
+  #escapes = 0;
 
   constructor(ruleset: Ruleset, flow: Flow) {
     this.#ruleset = ruleset;
@@ -70,6 +73,10 @@ class RulesetEvaluator {
     for (const statement of rule.statements) {
       const step = classifyStatement(statement, rule, this.#flow);
       if (step === undefined) continue;
+      if ("rewrites" in step) {
+        this.#isRewritten = true;
+        continue;
+      }
       if ("map" in step) return this.#evaluateMap(chain, rule, step.map, matches, depth);
       if ("verdict" in step) return this.#applyVerdict(chain, rule, step.verdict, matches, depth);
       if (step.truth === false) return "next";
@@ -88,14 +95,18 @@ class RulesetEvaluator {
   ): Outcome | "return" {
     const pairs = ((data ?? {}) as NftObject).set;
     if (!Array.isArray(pairs)) {
-      this.#isCertain = false;
+      this.#recordEscape();
       return "next";
     }
-    for (const [element, verdict] of pairs as [unknown, NftObject][]) {
+    // The catch-all element applies only if no other element matches.
+    const ordered = (pairs as [unknown, NftObject][]).toSorted(([a], [b]) => Number(a === "*") - Number(b === "*"));
+    let isReached = matches;
+    for (const [element, verdict] of ordered) {
       const truth = evaluateMatch({ op: "==", left: key, right: element }, this.#flow);
       if (truth === false) continue;
       const [[kind, value] = ["", undefined]] = Object.entries(verdict);
-      const outcome = this.#applyVerdict(chain, rule, [kind, value], truth === true ? matches : undefined, depth);
+      const outcome = this.#applyVerdict(chain, rule, [kind, value], truth && isReached, depth);
+      isReached = undefined;
       if (outcome !== "next" || truth === true) return outcome;
     }
     return "next";
@@ -117,7 +128,7 @@ class RulesetEvaluator {
     }
     if (kind === "jump" || kind === "goto") return this.#followJump(chain, kind, value, matches, depth);
     // If this rule may have accepted or diverted the packet, all later verdicts are uncertain.
-    if (matches !== true) this.#isCertain = false;
+    if (matches !== true) this.#recordEscape();
     if (matches !== true || kind === "continue") return "next";
     return kind === "return" ? "return" : "accept";
   }
@@ -134,49 +145,59 @@ class RulesetEvaluator {
       (each) => each.name === name && each.table === table && each.family === family,
     );
     if (next === undefined || depth === MAX_DEPTH) {
-      this.#isCertain = false;
+      this.#recordEscape();
       return "next";
     }
     const wasCertain = this.#isCertain;
     this.#isCertain &&= matches === true;
+    const escapes = this.#escapes;
     const outcome = this.#evaluateChain(next, depth + 1);
     if (matches !== true) {
-      // The jump may not be taken, so the result stays certain only if the target chain reached no verdict.
-      this.#isCertain = wasCertain && outcome === "next" && this.#isCertain;
+      // If the rule may not match, later verdicts are certain only if the packet reaches them either way.
+      this.#isCertain = wasCertain;
+      if (kind === "goto" || outcome !== "next" || this.#escapes !== escapes) this.#recordEscape();
       return "next";
     }
     return outcome === "next" && kind === "goto" ? "return" : outcome;
   }
 
+  #recordEscape(): void {
+    this.#isCertain = false;
+    this.#escapes += 1;
+  }
+
   #recordDrop({ family, table, name: chain }: Chain, rule: Rule | undefined): void {
     const dropper = { family, table, chain, ...(rule && { handle: rule.handle }), text: rule?.text ?? "policy drop" };
-    if (this.#isCertain) this.dropper = dropper;
+    if (this.#isCertain && !this.#isRewritten) this.dropper = dropper;
     else this.suspects.push(dropper);
   }
 }
 
-/** Stateful statements that match only some packets. */
-const CONDITIONS = new Set(["limit", "quota", "ct count"]);
+/** Statements and iptables targets that always continue and change no field that the evaluator reads. */
+const NEUTRAL = new Set(["counter", "log", "LOG", "NFLOG", "MARK", "CONNMARK", "TCPMSS"]);
+/** Statements that can end the rule for some packets, such as `add @flood { ip saddr limit rate over 5/second }`. */
+const CONDITIONS = new Set(["limit", "quota", "ct count", "meter", "set"]);
 const VERDICTS = new Set(["accept", "drop", "reject", "jump", "goto", "return", "continue", "queue"]);
 
-/**
- * Classifies a statement as a condition, a verdict or a verdict map. Returns undefined for any other statement, such as
- * a counter.
- */
-function classifyStatement(
-  statement: unknown,
-  { text }: Rule,
-  flow: Flow,
-): { readonly truth: MatchResult } | { readonly verdict: VerdictStatement } | { readonly map: NftObject } | undefined {
+type Step =
+  | { readonly truth: MatchResult }
+  | { readonly verdict: VerdictStatement }
+  | { readonly map: NftObject }
+  | { readonly rewrites: true };
+
+/** Returns undefined for a neutral statement. An unknown statement may do anything to the packet. */
+function classifyStatement(statement: unknown, { text }: Rule, flow: Flow): Step | undefined {
   const [[kind, value] = ["", undefined]] = Object.entries((statement ?? {}) as NftObject);
+  const { type, name, key } = (value ?? {}) as NftObject;
   if (kind === "match") return { truth: evaluateMatch(value, flow) };
   if (kind === "vmap") return { map: value as NftObject };
   if (VERDICTS.has(kind)) return { verdict: [kind, value] };
   if (CONDITIONS.has(kind)) return { truth: undefined };
-  if (kind !== "xt") return undefined;
-  const { type, name } = value as NftObject;
-  if (type === "match") return { truth: evaluateExtension(String(name), text, flow) };
-  return name === "REJECT" ? { verdict: ["reject", undefined] } : undefined;
+  if (kind === "xt" && type === "match") return { truth: evaluateExtension(String(name), text, flow) };
+  if (kind === "xt" && name === "REJECT") return { verdict: ["reject", undefined] };
+  // Setting a mark changes no header, but computing its value can end the rule.
+  if (kind === "mangle" && JSON.stringify(key).includes('"mark"')) return { truth: undefined };
+  return NEUTRAL.has(kind === "xt" ? String(name) : kind) ? undefined : { rewrites: true };
 }
 
 /** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */
@@ -184,5 +205,7 @@ function evaluateExtension(name: string, text: string, { state }: Flow): MatchRe
   if (name === "comment") return true;
   const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=) )?([\w,]+)/.exec(text) : undefined;
   if (states === undefined || states === null) return undefined;
-  return states[2]?.split(",").includes(state ?? "new") === (states[1] === undefined);
+  if (states[2]?.split(",").includes(state ?? "new") !== (states[1] === undefined)) return false;
+  // The match may have further options, such as --ctorigdstport.
+  return text.match(/\bct /g)?.length === 1 ? true : undefined;
 }

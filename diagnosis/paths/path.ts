@@ -9,6 +9,8 @@ const LOSS_WINDOW = 40;
 const OUTAGE_THRESHOLD = 4;
 /** Number of consecutive full-size losses that indicates an MTU problem, provided that small probes succeed. */
 const MTU_LOSS_THRESHOLD = 3;
+/** The threshold on a path that also loses small probes, where a few consecutive losses happen by chance. */
+const LOSSY_MTU_LOSS_THRESHOLD = 12;
 /**
  * Common MTUs of tunnel, VPN and PPPoE paths, minus the VXLAN overhead. If full-size packets are lost, the prober tries
  * all of these sizes at once.
@@ -31,6 +33,7 @@ interface PendingProbe {
 /** Probe statistics for one peer. Performs no I/O; callers pass the monotonic time in milliseconds. */
 export class Path {
   readonly #tunnelMtu: number;
+  readonly #isUrgent: boolean;
   readonly #pending = new Map<number, PendingProbe>();
   #sequence = 0;
   /** Sequence number of the last small probe that got a reply, or 0 if none has. */
@@ -46,9 +49,10 @@ export class Path {
   #searches = 0;
   #lastPeerProbe: { readonly at: number; readonly clockMs: number } | undefined;
 
-  /** `full` is the tunnel MTU in bytes. */
-  constructor(full: number) {
+  /** `full` is the tunnel MTU in bytes. If `isUrgent` is set, the path requests extra probes until it has enough. */
+  constructor(full: number, isUrgent = false) {
     this.#tunnelMtu = full;
+    this.#isUrgent = isUrgent;
   }
 
   get full(): number {
@@ -57,7 +61,8 @@ export class Path {
 
   /** True if extra probes are needed to confirm packet loss or recovery. */
   get needsExtraProbes(): boolean {
-    return this.#smallOutcomes.includes(false) && this.#lostInRow < 3 * OUTAGE_THRESHOLD;
+    const lacksSamples = this.#isUrgent && this.#smallOutcomes.length < LOSS_WINDOW;
+    return (lacksSamples || this.#smallOutcomes.includes(false)) && this.#lostInRow < 3 * OUTAGE_THRESHOLD;
   }
 
   /** True if small probes succeed and the full-size result is still unknown. */
@@ -104,7 +109,7 @@ export class Path {
     } else if (bytes >= MIN_SIZE) this.#pathMtu = Math.max(this.#pathMtu ?? 0, bytes);
     else {
       this.#forgetOutage(sequence);
-      this.#lastReturned = sequence;
+      this.#lastReturned = Math.max(this.#lastReturned, sequence);
       this.#recordOutcome(true);
       this.#lostInRow = 0;
       this.#silentSince = undefined;
@@ -123,7 +128,7 @@ export class Path {
       if (now - at < PROBE_TIMEOUT_MS) return;
       this.#pending.delete(sequence);
       if (bytes === this.#tunnelMtu) this.#recordFullSizeLoss();
-      else if (bytes < MIN_SIZE) this.#recordSmallLoss(at);
+      else if (bytes < MIN_SIZE) this.#recordSmallLoss(sequence, at);
     }
   }
 
@@ -152,20 +157,23 @@ export class Path {
   }
 
   /**
-   * Resets the loss statistics when the first reply arrives or an outage ends. `returned` is the sequence number of the
-   * probe that got the reply. Earlier probes that are still pending are discarded too, because their timeouts would
-   * report the outage again a second after recovery.
+   * Removes the losses of an outage from the statistics when the outage ends or the first reply arrives. Earlier losses
+   * stay, because a lossy path has short outages by chance. `returned` is the sequence number of the probe that got the
+   * reply. Earlier probes that are still pending are discarded too, because their timeouts would report the outage
+   * again a second after recovery.
    */
   #forgetOutage(returned: number): void {
     const skipped = [...this.#pending].filter(([sequence]) => sequence > this.#lastReturned && sequence < returned);
     const inRow = this.#lostInRow + skipped.filter(([, { bytes }]) => bytes < MIN_SIZE).length;
     if (inRow < OUTAGE_THRESHOLD && this.#lastReturned > 0) return;
-    this.#smallOutcomes = [];
+    this.#smallOutcomes = this.#smallOutcomes.slice(0, Math.max(0, this.#smallOutcomes.length - this.#lostInRow));
     for (const [sequence] of skipped) this.#pending.delete(sequence);
   }
 
-  #recordSmallLoss(at: number): void {
+  #recordSmallLoss(sequence: number, at: number): void {
     this.#recordOutcome(false);
+    // The reply to a later probe shows that this loss is not part of an outage.
+    if (sequence < this.#lastReturned) return;
     this.#lostInRow += 1;
     this.#silentSince ??= at;
   }
@@ -174,7 +182,8 @@ export class Path {
   #recordFullSizeLoss(): void {
     if (this.#lostInRow > 0) return;
     this.#fullLostInRow += 1;
-    if (this.#fullLostInRow >= MTU_LOSS_THRESHOLD) this.#fullPassed = false;
+    const threshold = this.#smallOutcomes.includes(false) ? LOSSY_MTU_LOSS_THRESHOLD : MTU_LOSS_THRESHOLD;
+    if (this.#fullLostInRow >= threshold) this.#fullPassed = false;
     else if (this.#fullPassed === true) this.#fullPassed = undefined;
   }
 

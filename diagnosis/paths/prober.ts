@@ -23,7 +23,7 @@ export interface Peer {
   readonly endpoint: Ip;
 }
 
-/** Sends and receives ICMP echo messages. */
+/** Sends probes and receives their replies, as ICMP echo messages do. */
 export interface EchoPort {
   send(to: Ip, identifier: number, content: Uint8Array, bytes: number): string | undefined;
   receive(): readonly Echo[];
@@ -36,6 +36,8 @@ export interface ProberOptions {
   readonly random: () => number;
   /** The tunnel MTU in bytes. */
   readonly full: number;
+  /** Probes each new peer at a higher rate until its loss ratio is known. */
+  readonly isUrgent?: boolean;
 }
 
 interface ProbeTarget {
@@ -93,13 +95,13 @@ export class PathProber {
 
   /** Replaces the set of peers. Peers that stay in the set keep their statistics. */
   setPeers(peers: readonly Peer[]): void {
-    const { full } = this.#options;
+    const { full, isUrgent } = this.#options;
     if (peers === this.#peers) return;
     this.#peers = peers;
     this.#targets = peers.map((peer) => {
       const endpoint = formatIp(peer.endpoint);
       const known = this.#byEndpoint.get(endpoint);
-      return { peer, endpoint, path: known?.peer.node === peer.node ? known.path : new Path(full) };
+      return { peer, endpoint, path: known?.peer.node === peer.node ? known.path : new Path(full, isUrgent) };
     });
     this.#byEndpoint = new Map(this.#targets.map((each) => [each.endpoint, each]));
     this.#activeTargets = new Set(this.#targets.filter(({ path }) => !path.isIdle));

@@ -11,6 +11,8 @@ const MIN_PROBES = 20;
 /** The inbound direction counts as working if a probe from the peer arrived within this period. */
 const RECENT_PROBE_MS = 15_000;
 
+const UNCONFIRMED = " (measured only with pings, because TCP probes get no reply)";
+
 /** Rules for connectivity to other nodes. */
 export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObservations>[] = [
   {
@@ -73,7 +75,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
         encryption?.mode === "required" ? "WireGuard port (UDP 64001 by default)" : "VXLAN port (UDP 64000 by default)";
       const explanation = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
       for (const path of paths) {
-        if (path.silentMs === undefined || path.dropsPings) continue;
+        if (path.silentMs === undefined) continue;
         const inboundWorks = path.lastProbeAgeMs !== undefined && path.lastProbeAgeMs < RECENT_PROBE_MS;
         yield {
           object: `tunnel to ${path.name}`,
@@ -94,17 +96,17 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     *find({ paths = [], droppers = [] }) {
       for (const path of paths) {
         const lossRatio = path.lost / path.sent;
-        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded || path.dropsPings) continue;
+        if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded) continue;
         yield {
           object: `tunnel to ${path.name}`,
           ...withSuspect(
             {
-              cause: `${path.lost} of the last ${path.sent} probes were lost`,
+              cause: `${path.lost} of the last ${path.sent} probes were lost${path.isUnconfirmed ? UNCONFIRMED : ""}`,
               remedy: `check both hosts for interface errors with \`ip -s link\`, and run \`dcos-net status\` on ${path.name} to check for a blocking rule`,
             },
             droppers,
           ),
-          ...(lossRatio >= LOSS.failing && {
+          ...(lossRatio >= LOSS.failing && !path.isUnconfirmed && {
             severity: "failing",
             impact: `connections to containers on ${path.name} are slow or fail`,
           }),
@@ -117,7 +119,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     kind: "tunnel-narrow",
     severity: "failing",
     *find({ paths = [], droppers = [] }) {
-      for (const { name, node, full } of paths) {
+      for (const { name, node, full, isUnconfirmed } of paths) {
         // Once the path MTU is known, the agent sets it on the routes and clients are unaffected.
         if (full === undefined || full.passes || full.pathMtu !== undefined) continue;
         const { bytes } = full;
@@ -125,13 +127,30 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
           object: `tunnel to ${name}`,
           ...withSuspect(
             {
-              cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU`,
+              cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU${isUnconfirmed ? UNCONFIRMED : ""}`,
               remedy:
                 "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster, or dcos_overlay_mtu in DC/OS's config.yaml in the DC/OS mode; then restart the containers to apply the new MTU",
             },
             droppers,
           ),
-          impact: `connections to containers on ${name} open but hang on large responses`,
+          ...(isUnconfirmed
+            ? { severity: "degraded" }
+            : { impact: `connections to containers on ${name} open but hang on large responses` }),
+          scope: node,
+        };
+      }
+    },
+  },
+  {
+    kind: "mtu-unconfirmed",
+    severity: "notice",
+    *find({ paths = [] }) {
+      for (const { name, node, full, isUnconfirmed } of paths) {
+        if (full?.pathMtu === undefined || !isUnconfirmed) continue;
+        yield {
+          object: `tunnel to ${name}`,
+          cause: `the agent lowered the route MTU to ${full.pathMtu}, because larger packets are lost${UNCONFIRMED}`,
+          remedy: `allow large pings, or TCP to the gossip port, on the tunnel devices of this node and ${name}`,
           scope: node,
         };
       }

@@ -3,8 +3,11 @@ import { type Attributes, forEachAttribute, MessageWriter, readAttributes, readU
 import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
+const GETTABLE = (10 << 8) | 1;
 const GETCHAIN = (10 << 8) | 4;
 const GETRULE = (10 << 8) | 7;
+const TABLE = { name: 1, flags: 2 } as const;
+const DORMANT = 1;
 const CHAIN = { table: 1, name: 3, hook: 4, policy: 5, type: 7 } as const;
 const RULE = { table: 1, chain: 2, expressions: 4 } as const;
 const HOOK_NUMBER = 1;
@@ -17,8 +20,8 @@ const DROP = 0;
 const FAMILY_HEADER = 4;
 const FAMILIES: Readonly<Record<number, string>> = { 1: "inet", 2: "ip", 10: "ip6" };
 const HOOKS: Readonly<Record<number, DefaultDenyChain["hook"]>> = { 1: "input", 2: "forward" };
-/** Expressions that neither inspect the packet nor issue a verdict. */
-const NEUTRAL_EXPRESSIONS = new Set(["counter", "log", "limit"]);
+/** Expressions that let every packet continue. A `limit` is a condition, so it is not one of them. */
+const NEUTRAL_EXPRESSIONS = new Set(["counter", "log"]);
 
 /** A default-deny chain: its policy is drop, or its last rule unconditionally drops or rejects. */
 export interface DefaultDenyChain {
@@ -31,23 +34,42 @@ export interface DefaultDenyChain {
 
 /** Lists the default-deny chains in the namespace that `enter` switches to. */
 export function readDefaultDenyChains(enter: <T>(action: () => T) => T): DefaultDenyChain[] {
+  const dormant = enter(readDormantTables);
   const socket = enter(() => Netlink.open(NETLINK_NETFILTER));
-  const dump = <T>(type: number, decode: (attributes: Attributes, family: string) => T | undefined): T[] => {
-    const message = new MessageWriter(type, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
-    return socket.dump({ message, tried: () => "list all nftables" }, ({ payload }) => {
-      const family = FAMILIES[payload[0] ?? 0];
-      return family === undefined ? undefined : decode(readAttributes(payload, FAMILY_HEADER), family);
-    });
-  };
   try {
-    const chains = dump(GETCHAIN, decodeBaseChain);
+    const chains = dump(socket, GETCHAIN, decodeBaseChain);
     const lastRuleDrops = new Map(
-      dump(GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
+      dump(socket, GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
     );
-    return chains.filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true).map(({ found }) => found);
+    return chains
+      .filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true)
+      .map(({ found }) => found)
+      .filter(({ family, table }) => !dormant.has(`${family} ${table}`));
   } finally {
     socket.close();
   }
+}
+
+/** Returns `family name` for each table in the current namespace whose chains are disabled. */
+export function readDormantTables(): ReadonlySet<string> {
+  const socket = Netlink.open(NETLINK_NETFILTER);
+  try {
+    return new Set(
+      dump(socket, GETTABLE, (table, family) =>
+        ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
+      ),
+    );
+  } finally {
+    socket.close();
+  }
+}
+
+function dump<T>(socket: Netlink, type: number, decode: (object: Attributes, family: string) => T | undefined): T[] {
+  const message = new MessageWriter(type, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
+  return socket.dump({ message, tried: () => "list all nftables" }, ({ payload }) => {
+    const family = FAMILIES[payload[0] ?? 0];
+    return family === undefined ? undefined : decode(readAttributes(payload, FAMILY_HEADER), family);
+  });
 }
 
 function decodeBaseChain(chain: Attributes, family: string) {

@@ -288,6 +288,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { paths: [{ ...PATH, lost: 8 }], droppers: [{ ...DROP_POLICY, isCertain: false }] },
   ],
+  "mtu-unconfirmed": [
+    { paths: [{ ...PATH, isUnconfirmed: true, full: { bytes: 1450, passes: false, pathMtu: 1000 } }] },
+  ],
   "tunnel-narrow": [{ paths: [{ ...PATH, full: { bytes: 1450, passes: false } }] }],
   clock: [
     { paths: [{ ...PATH, clockMs: 86_400_000 }] },

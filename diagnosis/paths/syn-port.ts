@@ -1,0 +1,39 @@
+import type { Echo } from "../../kernel/echo.ts";
+import { SYN_PORTS, type SynSocket } from "../../kernel/syn.ts";
+import { equalIp, type Ip } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
+import type { EchoPort } from "./prober.ts";
+
+/** Carries the prober's probes in TCP SYN segments. An answer has no payload, so its port identifies the probe. */
+export class SynPort implements EchoPort {
+  readonly #socket: Pick<SynSocket, "send" | "receive">;
+  readonly #clock: Clock;
+  readonly #portOf: (peer: Ip) => number;
+  /** The unanswered probes by source port. */
+  readonly #sent = new Map<number, Pick<Echo, "from" | "identifier" | "content">>();
+  #count = 0;
+
+  constructor(socket: Pick<SynSocket, "send" | "receive">, clock: Clock, portOf: (peer: Ip) => number) {
+    this.#socket = socket;
+    this.#clock = clock;
+    this.#portOf = portOf;
+  }
+
+  send(to: Ip, identifier: number, content: Uint8Array, bytes: number): string | undefined {
+    const sourcePort = SYN_PORTS.first + (this.#count % SYN_PORTS.count);
+    this.#count += 1;
+    this.#sent.set(sourcePort, { from: to, identifier, content });
+    // Like the kernel's initial sequence numbers, this one grows with time, so conntrack accepts a reused port.
+    const sequence = (this.#clock.now() * 250) % 2 ** 32;
+    return this.#socket.send(to, sourcePort, this.#portOf(to), sequence, bytes);
+  }
+
+  receive(): Echo[] {
+    return this.#socket.receive().flatMap(({ from, sourcePort }) => {
+      const probe = this.#sent.get(sourcePort);
+      if (probe === undefined || !equalIp(probe.from, from)) return [];
+      this.#sent.delete(sourcePort);
+      return { ...probe, type: "reply", at: this.#clock.now() };
+    });
+  }
+}

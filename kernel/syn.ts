@@ -1,0 +1,94 @@
+import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { trySendDatagram } from "./datagram.ts";
+import { checksum, encodeSocketAddress, IP_HEADER, openProbeSocket } from "./echo.ts";
+import { errnoName } from "./errno.ts";
+import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
+
+const IPPROTO_TCP = 6;
+const SOL_SOCKET = 1;
+const SO_ATTACH_FILTER = 26;
+const MSG_DONTWAIT = 0x40;
+const TCP_HEADER = 20;
+const PSEUDO_HEADER = 12;
+const SYN = 0x02;
+const RST = 0x04;
+/** Enough for an IP header with options and the TCP ports. */
+const RECEIVE_BYTES = 64;
+
+/** The source ports of the probes. They lie above the kernel's default ephemeral range. */
+export const SYN_PORTS = { first: 61_000, count: 1000 } as const;
+
+/**
+ * A classic BPF program that keeps only SYN and RST segments for {@link SYN_PORTS}. Without it, the socket would get a
+ * copy of all TCP traffic to its address. Each row is `code, jt, jf, k`.
+ */
+const FILTER = [
+  [0xb1, 0, 0, 0], // x = IP header length
+  [0x48, 0, 0, 2], // a = destination port
+  [0x35, 0, 4, SYN_PORTS.first],
+  [0x35, 3, 0, SYN_PORTS.first + SYN_PORTS.count],
+  [0x50, 0, 0, 13], // a = flags
+  [0x45, 0, 1, SYN | RST],
+  [0x06, 0, 0, RECEIVE_BYTES],
+  [0x06, 0, 0, 0],
+] as const;
+/** The kernel reads the program through a pointer, so it must stay alive. */
+const PROGRAM = new Uint8Array(new ArrayBuffer(FILTER.length * 8));
+new Uint32Array(PROGRAM.buffer).set(FILTER.flatMap(([code, jt, jf, k]) => [code | (jt << 16) | (jf << 24), k]));
+
+/**
+ * A raw socket that sends TCP SYN segments of any size. The destination's kernel answers with SYN-ACK or RST and
+ * ignores the padding. The local kernel resets the half-open connection, so no program ever accepts it.
+ */
+export class SynSocket {
+  readonly #fd: number;
+  readonly #from: Ip;
+
+  private constructor(fd: number, from: Ip) {
+    this.#fd = fd;
+    this.#from = from;
+  }
+
+  /** Opens the socket in the current namespace. Throws a NetError if `from` is not a local IPv4 address. */
+  static open(from: Ip): SynSocket {
+    const tried = "send TCP probes";
+    const fd = openProbeSocket(tried, IPPROTO_TCP, from, (socket) => {
+      // struct sock_fprog
+      const program = new Uint8Array(BigUint64Array.of(BigInt(FILTER.length), BigInt(bufferAddress(PROGRAM))).buffer);
+      systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_ATTACH_FILTER, program, program.length);
+    });
+    return new SynSocket(fd, from);
+  }
+
+  /** Sends a SYN that is zero-padded to an IP packet size of `bytes`. Returns an errno name on failure. */
+  send(to: Ip, sourcePort: number, port: number, sequence: number, bytes: number): string | undefined {
+    const length = Math.max(TCP_HEADER, bytes - IP_HEADER);
+    const summed = new Uint8Array(PSEUDO_HEADER + length);
+    summed.set([...ipBytes(this.#from), ...ipBytes(to), 0, IPPROTO_TCP, length >> 8, length & 0xff]);
+    const header = new DataView(summed.buffer, PSEUDO_HEADER);
+    header.setUint16(0, sourcePort);
+    header.setUint16(2, port);
+    header.setUint32(4, sequence);
+    header.setUint16(12, ((TCP_HEADER / 4) << 12) | SYN);
+    header.setUint16(14, 0xffff);
+    header.setUint16(16, checksum(summed));
+    const result = trySendDatagram(this.#fd, summed.slice(PSEUDO_HEADER), encodeSocketAddress(to));
+    return result < 0 ? errnoName(-result) : undefined;
+  }
+
+  /** Returns the answers received since the last call, each with the source port of its probe. */
+  receive(): { readonly from: Ip; readonly sourcePort: number }[] {
+    const answers = [];
+    const packet = new Uint8Array(new ArrayBuffer(RECEIVE_BYTES));
+    while (trySystemCall("recvfrom", this.#fd, packet, packet.length, MSG_DONTWAIT, null, null) > 0) {
+      const start = ((packet[0] ?? 0) & 0xf) * 4;
+      const sourcePort = new DataView(packet.buffer).getUint16(start + 2);
+      answers.push({ from: ipFromBytes(packet.subarray(12, 16)), sourcePort });
+    }
+    return answers;
+  }
+
+  close(): void {
+    trySystemCall("close", this.#fd);
+  }
+}
