@@ -1,5 +1,6 @@
 import type { PendingRetry } from "../lib/retries.ts";
 import type { ErrorSummary } from "./error-summary.ts";
+import type { DnsDrop } from "./firewall/dns.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
 
 /**
@@ -209,10 +210,10 @@ export interface BlockingRule extends DropRule {
   readonly bridges: readonly string[];
 }
 
-export interface DnsBlockingRule extends DropRule, Pick<BlockingRule, "program"> {
-  /** True if the rule drops the responses instead of the queries. */
-  readonly isOutgoing: boolean;
-  /** The links through which containers reach this host: the overlay bridges and the tunnel, or their patterns. */
+export interface DnsBlockingRule extends DnsDrop, Pick<BlockingRule, "program"> {
+  /** True if the rule affects containers' UDP queries to the first DNS address, so that they resolve no names. */
+  readonly isOutage: boolean;
+  /** The links to allow: the overlay bridges and the tunnel, their patterns, or the loopback link. */
   readonly links: readonly string[];
 }
 

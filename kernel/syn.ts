@@ -80,7 +80,7 @@ export class SynSocket {
   receive(): { readonly from: Ip; readonly sourcePort: number }[] {
     const answers = [];
     const packet = new Uint8Array(new ArrayBuffer(RECEIVE_BYTES));
-    while (trySystemCall("recvfrom", this.#fd, packet, packet.length, MSG_DONTWAIT, null, null) > 0) {
+    while (trySystemCall("recvfrom", this.#fd, packet, packet.length, MSG_DONTWAIT, null) > 0) {
       const start = ((packet[0] ?? 0) & 0xf) * 4;
       const sourcePort = new DataView(packet.buffer).getUint16(start + 2);
       answers.push({ from: ipFromBytes(packet.subarray(12, 16)), sourcePort });

@@ -1,3 +1,5 @@
+import { type DnsRoute, findDnsDrops, HOST_LINK } from "../../diagnosis/firewall/dns.ts";
+import { memoLast } from "../../lib/memo.ts";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../../diagnosis/firewall/ruleset.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
@@ -5,15 +7,12 @@ import type { BlockingRule, DnsBlockingRule } from "../../diagnosis/observations
 import type { DnsSettings } from "../../dns/settings.ts";
 import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { equalIp, formatIp, halves, type Prefix } from "../../lib/address.ts";
+import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 import { vtepName } from "../../overlay/tunnel-devices.ts";
-
-/** A port in the kernel's default ephemeral range. */
-const SAMPLE_CLIENT_PORT = 40_000;
 
 /** A flow that the firewall must allow for the node to work. */
 interface RequiredFlow {
@@ -27,6 +26,8 @@ export class ForeignRules {
   readonly #kernel: Kernel;
   #generation: number | undefined;
   #ruleset: Ruleset = { chains: [] };
+  /** Takes the routes as JSON, so that equal routes reuse the previous result. */
+  readonly #findDnsDrops = memoLast((ruleset: Ruleset, routes: string) => findDnsDrops(ruleset, JSON.parse(routes)));
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
@@ -44,7 +45,7 @@ export class ForeignRules {
       const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
       const isOutgoing = flow.hook === "output";
       const recordRule = (rule: DropRule, isCertain: boolean): void => {
-        const key = `${traffic} ${rule.family} ${rule.table} ${rule.chain} ${rule.handle}`;
+        const key = `${traffic} ${isCertain} ${rule.family} ${rule.table} ${rule.chain} ${rule.handle}`;
         if (found.has(key)) return;
         const program = identifyFirewall(this.#ruleset, rule);
         found.set(key, {
@@ -58,37 +59,35 @@ export class ForeignRules {
         });
       };
       if (dropper !== undefined) recordRule(dropper, true);
-      for (const suspect of suspects) recordRule(suspect, false);
+      // Only the tunnel has a loss measurement that can give weight to an uncertain verdict.
+      if (traffic === "tunnel") for (const suspect of suspects) recordRule(suspect, false);
     }
     return [...found.values()];
   }
 
-  /** Finds rules that drop the UDP queries of local containers to this node's DNS server, or its responses. */
+  /** Finds rules that drop the queries of local clients to this node's DNS server, or its responses. */
   dnsDroppers(cluster: Cluster, self: string, dns: DnsServer): DnsBlockingRule[] {
     this.#refresh();
     if (this.#ruleset.chains.length === 0) return [];
     const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
     const hasLink = createLinkTest(this.#kernel);
-    const containers = cluster.overlays.flatMap(({ name }) => {
-      const subnet = subnets?.get(name)?.v4;
-      if (subnet === undefined) return [];
-      return overlayBridges(hasLink, name).map(({ bridge, half }) => ({
-        bridge,
-        ip: sampleAddress(subnet, half),
-      }));
-    });
-    const existingLinks = [...containers.map(({ bridge }) => bridge), vtepName(cluster.vni)];
-    const found = new Map<string, DnsBlockingRule>();
-    for (const flow of containers.flatMap(({ bridge, ip }) => listDnsFlows(bridge, ip, dns))) {
-      const { dropper } = evaluateRuleset(this.#ruleset, flow);
-      if (dropper === undefined) continue;
-      const program = identifyFirewall(this.#ruleset, dropper);
+    const containers = cluster.overlays.flatMap(({ name }) =>
+      overlayBridges(hasLink, name).flatMap(({ bridge, half }) =>
+        [subnets?.get(name)?.v4, subnets?.get(name)?.v6].flatMap((subnet) =>
+          subnet === undefined ? [] : { link: bridge, family: subnet.ip.family, client: sampleAddress(subnet, half) },
+        ),
+      ),
+    );
+    const hasIpv6 = this.#kernel.sysctl("net/ipv6/conf/all/disable_ipv6") === "0";
+    const routes = listDnsRoutes(containers, dns, hasIpv6);
+    const existingLinks = [...new Set(containers.map(({ link }) => link)), vtepName(cluster.vni)];
+    return this.#findDnsDrops(this.#ruleset, JSON.stringify(routes)).map((drop) => {
+      const program = identifyFirewall(this.#ruleset, drop);
+      if (drop.clientLinks.includes(HOST_LINK)) return { ...drop, program, isOutage: false, links: [HOST_LINK] };
       // Patterns also cover the bridges that are created later.
       const links = program === "nftables" ? CONTAINER_LINKS : existingLinks;
-      const key = `${dropper.family} ${dropper.table} ${dropper.chain} ${dropper.handle}`;
-      found.set(key, { ...dropper, program, isOutgoing: flow.hook === "output", links });
-    }
-    return [...found.values()];
+      return { ...drop, program, isOutage: drop.protocol === "udp" && drop.server === routes[0]?.server, links };
+    });
   }
 
   #refresh(): void {
@@ -109,23 +108,24 @@ function createLinkTest(kernel: Kernel): LinkTest {
 
 type DnsServer = Pick<DnsSettings, "addresses" | "port" | "untracked">;
 
-/** Lists a container's query to the first IPv4 DNS address and, unless connection tracking admits it, the response. */
-function listDnsFlows(bridge: string, container: string, { addresses, port, untracked }: DnsServer): Flow[] {
-  const address = addresses.find(({ family }) => family === 4);
-  if (address === undefined) return [];
-  const server = formatIp(address);
-  const query = { hook: "input", incoming: bridge, from: container, to: server, protocol: "udp", port } as const;
-  if (!untracked.some((ip) => equalIp(ip, address))) return [query];
-  const response = { hook: "output", outgoing: bridge, from: server, to: container, protocol: "udp" } as const;
-  return [
-    { ...query, state: "untracked" },
-    { ...response, sourcePort: port, port: SAMPLE_CLIENT_PORT, state: "untracked" },
-  ];
+/** Lists the routes to every DNS address, IPv4 first. Resolvers try the addresses in this order. */
+function listDnsRoutes(
+  containers: readonly { readonly link: string; readonly family: Family; readonly client: string }[],
+  { addresses, port, untracked }: DnsServer,
+  hasIpv6: boolean,
+): DnsRoute[] {
+  const usable = addresses.filter(({ family }) => family === 4 || hasIpv6).toSorted((a, b) => a.family - b.family);
+  return usable.flatMap((address) => {
+    const server = formatIp(address);
+    const isUntracked = untracked.some((ip) => equalIp(ip, address));
+    const clients = [...containers.filter(({ family }) => family === address.family), { link: HOST_LINK, client: server }];
+    return clients.map(({ link, client }) => ({ link, client, server, port, isUntracked }));
+  });
 }
 
 /** Returns the first container address in one half of a node's subnet. */
 function sampleAddress(subnet: Prefix, half: 0 | 1): string {
-  return formatIp({ family: 4, value: halves(subnet)[half].ip.value + 2n });
+  return formatIp({ family: subnet.ip.family, value: halves(subnet)[half].ip.value + 2n });
 }
 
 interface Tunnel {
@@ -202,7 +202,7 @@ function listContainerFlows(
 
 function identifyFirewall({ chains }: Ruleset, { family, table, chain }: DropRule): BlockingRule["program"] {
   if (table === "firewalld") return "firewalld";
-  const isIptablesChain = family === "ip" && table === "filter" && /^(?:[A-Z]|ufw-)/.test(chain);
+  const isIptablesChain = family !== "inet" && table === "filter" && /^(?:[A-Z]|ufw6?-)/.test(chain);
   if (!isIptablesChain) return "nftables";
   return chains.some(({ name }) => name.startsWith("ufw-")) ? "ufw" : "iptables";
 }

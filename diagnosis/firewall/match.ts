@@ -22,8 +22,8 @@ const EXCLUSIVE_HEADERS = new Set([
   "ip",
   "ip6",
 ]);
-/** The connection status bits that the first packet of an untranslated connection never has. */
-const ABSENT_STATUS: ReadonlySet<unknown> = new Set(["dnat", "snat", "seen-reply", "assured"]);
+/** The connection status bits that an untranslated connection never has. */
+const ABSENT_STATUS: ReadonlySet<unknown> = new Set(["dnat", "snat"]);
 
 /** Evaluates an nft JSON `match` statement against a packet. */
 export function evaluateMatch(match: unknown, flow: Flow): MatchResult {

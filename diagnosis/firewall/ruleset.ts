@@ -28,7 +28,7 @@ export interface Rule {
   readonly text: string;
 }
 
-/** The first packet of a connection that NAT does not translate. Omitted fields are unknown. */
+/** A packet of a connection that NAT does not translate. Omitted fields are unknown. */
 export interface Flow {
   readonly hook: "input" | "forward" | "output";
   readonly incoming?: string;
@@ -40,7 +40,7 @@ export interface Flow {
   readonly port?: number;
   readonly sourcePort?: number;
   /** The connection tracking state. Defaults to `new`, because almost all firewalls accept established connections. */
-  readonly state?: "untracked";
+  readonly state?: "new" | "established" | "untracked";
 }
 
 /** A rule or chain policy that drops, or may drop, a packet. */

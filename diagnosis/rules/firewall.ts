@@ -1,6 +1,7 @@
+import { HOST_LINK } from "../firewall/dns.ts";
 import type { DropRule } from "../firewall/ruleset.ts";
-import type { BlockingRule, DnsBlockingRule } from "../observations.ts";
-import type { DiagnosisRule } from "../rule.ts";
+import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
+import type { DiagnosisRule, RuleMatch } from "../rule.ts";
 
 const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {
   tunnel: {
@@ -25,18 +26,20 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
     kind: "dropped",
     severity: "failing",
     suppresses: ["tunnel-silent", "tunnel-lossy", "node-missing", "cut-off"],
-    *find({ droppers = [] }) {
-      for (const blockingRule of droppers) {
-        if (!blockingRule.isCertain) continue;
-        const { traffic, port } = blockingRule;
-        const { description, impact } =
-          traffic === "tunnel" && blockingRule.isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
-        yield {
-          object: "firewall",
-          cause: `${describeRule(blockingRule)} drops ${description}${port === undefined ? "" : ` on port ${port}`}`,
-          remedy: `allow the traffic: ${buildAllowCommand(blockingRule)}${buildSaveHint(blockingRule)}`,
-          impact,
-        };
+    *find(observations) {
+      for (const rule of observations.droppers ?? []) {
+        if (rule.isCertain && !isSeenWorking(rule, observations)) yield describeDrop(rule);
+      }
+    },
+  },
+  {
+    kind: "drop-predicted",
+    severity: "degraded",
+    *find(observations) {
+      for (const rule of observations.droppers ?? []) {
+        if (!rule.isCertain || !isSeenWorking(rule, observations)) continue;
+        const { object, cause, remedy } = describeDrop(rule);
+        yield { object, cause: `${cause} according to a simulation, but existing traffic still passes`, remedy };
       }
     },
   },
@@ -44,18 +47,47 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
     kind: "dns-dropped",
     severity: "failing",
     *find({ dnsDroppers = [] }) {
-      for (const rule of dnsDroppers) {
-        const traffic = rule.isOutgoing ? "DNS responses to local containers" : "DNS queries from local containers";
-        yield {
-          object: "firewall",
-          cause: `${describeRule(rule)} drops ${traffic}`,
-          remedy: `allow traffic between containers and this host: ${buildAllowHostCommand(rule)}${buildSaveHint(rule)}`,
-          impact: "local containers cannot resolve names",
-        };
-      }
+      for (const rule of dnsDroppers) yield describeDnsDrop(rule);
     },
   },
 ];
+
+/**
+ * Returns true if real traffic contradicts the simulation. The simulation covers only new connections, so such a rule
+ * can still block a node that joins or restarts.
+ */
+function isSeenWorking({ traffic }: BlockingRule, { cluster, missing = [], paths = [] }: Observations): boolean {
+  if (cluster?.isSettled !== true || missing.length >= cluster.others) return false;
+  if (traffic === "tunnel") return paths.every(({ silentMs }) => silentMs === undefined);
+  // A host that is down, or whose agent is stopped, is missing for another reason.
+  if (traffic === "gossip") return missing.every(({ answersPings, port }) => !answersPings || port === "ECONNREFUSED");
+  return false;
+}
+
+function describeDrop(rule: BlockingRule): RuleMatch {
+  const { traffic, port, isOutgoing } = rule;
+  const { description, impact } = traffic === "tunnel" && isOutgoing ? OUTGOING_TUNNEL : TRAFFIC[traffic];
+  return {
+    object: "firewall",
+    cause: `${describeRule(rule)} drops ${description}${port === undefined ? "" : ` on port ${port}`}`,
+    remedy: `allow the traffic: ${buildAllowCommand(rule)}${buildSaveHint(rule)}`,
+    impact,
+  };
+}
+
+function describeDnsDrop(rule: DnsBlockingRule): RuleMatch {
+  const { isResponse, isOutage, protocol, server, needsTracking, clientLinks } = rule;
+  const isHost = clientLinks.includes(HOST_LINK);
+  const traffic = `DNS ${isResponse ? "responses to" : "queries from"} ${isHost ? "this host" : "local containers"}`;
+  const detail = isOutage ? "" : ` (${protocol.toUpperCase()}, server ${server})`;
+  const reason = needsTracking ? ", because dns_notrack exempts DNS from connection tracking" : "";
+  return {
+    object: "firewall",
+    cause: `${describeRule(rule)} drops ${traffic}${detail}${reason}`,
+    remedy: `allow ${isHost ? "loopback traffic" : "traffic between containers and this host"}: ${buildAllowHostCommand(rule)}${buildSaveHint(rule)}`,
+    ...(isOutage ? { impact: "local containers cannot resolve names" } : { severity: "degraded" }),
+  };
+}
 
 function describeRule({ family, table, chain, handle, text }: DropRule): string {
   const rule = handle === undefined ? "the policy" : `rule \`${text}\``;
@@ -71,7 +103,8 @@ function buildSaveHint({ program }: Pick<BlockingRule, "program">): string {
  * Allows the container links rather than only the DNS port, as the agent does in the firewalls that it manages. A chain
  * that drops DNS also drops connections to backends in the host's network namespace, and tunnel probes.
  */
-function buildAllowHostCommand({ program, family, table, chain, isOutgoing, links }: DnsBlockingRule): string {
+function buildAllowHostCommand({ program, family, table, chain, hook, links }: DnsBlockingRule): string {
+  const isOutgoing = hook === "output";
   const join = (commands: readonly string[]) => `\`${commands.join(" && ")}\``;
   // Zones in firewalld apply only to incoming traffic.
   switch (isOutgoing && program === "firewalld" ? "nftables" : program) {
@@ -80,7 +113,7 @@ function buildAllowHostCommand({ program, family, table, chain, isOutgoing, link
     case "ufw":
       return join(links.map((link) => `ufw allow ${isOutgoing ? "out" : "in"} on ${link}`));
     case "iptables":
-      return join(links.map((link) => `iptables -I ${chain} ${isOutgoing ? "-o" : "-i"} ${link} -j ACCEPT`));
+      return join(links.map((link) => `${family === "ip6" ? "ip6tables" : "iptables"} -I ${chain} ${isOutgoing ? "-o" : "-i"} ${link} -j ACCEPT`));
     default: {
       const match = isOutgoing ? "oifname" : "iifname";
       return join(links.map((link) => `nft 'insert rule ${family} ${table} ${chain} ${match} "${link}" accept'`));

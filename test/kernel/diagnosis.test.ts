@@ -155,10 +155,10 @@ describe("kernel queries for diagnosis", () => {
       host.nftables.run([
         "add table inet site",
         `add chain inet site c { type filter hook ${hook} priority 0 ; policy drop ; }`,
-        ...["ct state established,related", ...rules].map((rule) => `add rule inet site c ${rule} accept`),
+        ...["ct state established,related", `${hook === "input" ? "iif" : "oif"} lo`, ...rules].map((rule) => `add rule inet site c ${rule} accept`),
       ]);
-      const findings = (untracked = addresses) => {
-        const dns = { addresses, untracked, port: 53 };
+      const findings = (untracked = addresses, all = addresses) => {
+        const dns = { addresses: all, untracked, port: 53 };
         const dnsDroppers = new ForeignRules(host).dnsDroppers(cluster, cluster.nodes[0]?.name ?? "", dns);
         return diagnose({ dnsDroppers }, () => 0, FIREWALL_RULES);
       };
@@ -178,15 +178,28 @@ describe("kernel queries for diagnosis", () => {
     }
 
     it("accepts rules that allow only the DNS port", () => {
-      expect(openHost("dns-dport", "input", ["udp dport 53"]).findings()).to.deep.equal([]);
-      expect(openHost("dns-sport", "output", ["udp sport 53"]).findings()).to.deep.equal([]);
+      expect(openHost("dns-dport", "input", ["th dport 53"]).findings()).to.deep.equal([]);
+      expect(openHost("dns-sport", "output", ["th sport 53"]).findings()).to.deep.equal([]);
     });
 
     it("accepts a rule for new connections only if DNS is tracked", () => {
-      const { findings } = openHost("dns-new", "input", ["ct state new udp dport 53"]);
+      const { findings } = openHost("dns-new", "input", ["ct state new th dport 53"]);
       expect(findings([])).to.deep.equal([]);
-      expect(findings()).to.have.length(1);
+      expect(findings().map(({ cause }) => cause.includes("dns_notrack"))).to.deep.equal([true]);
     });
+
+    for (const [name, rule, detail] of [
+      ["TCP", "udp dport 53", "(TCP, server 198.51.100.1)"],
+      ["a second address", "ip daddr != 198.51.100.2", "(UDP, server 198.51.100.2)"],
+      ["IPv6", "meta nfproto ipv4", "(UDP, server fd01:d::c633:6401)"],
+    ] as const) {
+      it(`reports a rule that blocks only ${name} as degraded`, () => {
+        const all = [...addresses, parseIp("198.51.100.2"), parseIp("fd01:d::c633:6401")];
+        const found = openHost(`dns-${name}`, "input", [rule]).findings(all, all);
+        expect(found.map(({ severity }) => severity)).to.deep.equal(["degraded"]);
+        expect(found[0]?.cause).to.include(detail);
+      });
+    }
   });
 
   it("reads the state of an uplink that has lost its carrier and its address", () => {

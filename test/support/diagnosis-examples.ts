@@ -1,5 +1,5 @@
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
-import type { BlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
+import type { BlockingRule, DnsBlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
@@ -73,6 +73,17 @@ const DROP_POLICY: BlockingRule = {
   bridges: ["m-dcos"],
 };
 const BLOCKING_RULE: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
+const DNS_DROP: DnsBlockingRule = {
+  ...DROP_POLICY,
+  hook: "input",
+  isResponse: false,
+  protocol: "udp",
+  server: "198.51.100.1",
+  needsTracking: false,
+  isOutage: true,
+  clientLinks: ["m-dcos"],
+  links: ["vtep*", "m-*", "d-*"],
+};
 const CLUSTER = { isSettled: true, hasAssignment: true, hasDuplicateNodeId: false, others: 2 };
 const OVERLAY = { failuresInARow: 0, hasSucceeded: true, warnings: [], refusals: [], repairs: [] };
 const UPSTREAM = { upstream: "192.168.7.1:53", health: "good" as const };
@@ -194,8 +205,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   }),
   "node-copied": [{ cluster: { ...CLUSTER, hasDuplicateNodeId: true } }],
   "dns-dropped": [
-    { dnsDroppers: [{ ...DROP_POLICY, program: "nftables", isOutgoing: false, links: ["vtep*", "m-*", "d-*"] }] },
+    { dnsDroppers: [DNS_DROP] },
+    { dnsDroppers: [{ ...DNS_DROP, chain: "output", hook: "output", isResponse: true, needsTracking: true }] },
+    { dnsDroppers: [{ ...DNS_DROP, protocol: "tcp", isOutage: false }] },
   ],
+  "drop-predicted": [{ droppers: [BLOCKING_RULE], cluster: CLUSTER }],
   dropped: [
     { droppers: [BLOCKING_RULE], paths: [{ ...PATH, silentMs: 9000 }] },
     {

@@ -90,13 +90,17 @@ export function generateRuleset(random: () => number): string[] {
     ]);
     return `${key} vmap { ${first} : ${mapVerdict(chain)}, ${second} : ${mapVerdict(chain)} }`;
   };
-  const condition = (): string => pick(random() < 0.7 ? DECIDABLE_MATCHES : OPAQUE_MATCHES);
+  // nft rejects a rule that matches headers of conflicting protocols, so only the first condition may select one.
+  const conditions = (): string[] =>
+    repeat(2, () => pick(random() < 0.7 ? DECIDABLE_MATCHES : OPAQUE_MATCHES)).filter(
+      (match, index) => index === 0 || /^(?:ct|iifname|meta mark|limit|quota|fib) /.test(match),
+    );
   return ["inet first", "inet second"].slice(0, pick([1, 2])).flatMap((table, priority) => [
     ...declareTable(table, random() < 0.05 ? "flags dormant ;" : ""),
     `add chain ${table} c0 { type filter hook input priority ${priority} ; policy ${pick(["accept", "drop"])} ; }`,
     ...Array.from({ length: CHAINS - 1 }, (_, index) => `add chain ${table} c${index + 1}`),
     ...Array.from({ length: CHAINS }, (_, chain) =>
-      repeat(3, () => `add rule ${table} c${chain} ${repeat(1.9, condition).join(" ")} ${ending(chain)}`),
+      repeat(3, () => `add rule ${table} c${chain} ${conditions().join(" ")} ${ending(chain)}`),
     ).flat(),
   ]);
 }

@@ -29,6 +29,14 @@ describe("the ports of an overlay's bridge", () => {
     ]);
   });
 
+  it("get hairpin mode back, unless they are on another bridge", () => {
+    const bridge: Link = { ...LINK, index: 3, name: "m-dcos", kind: "bridge", alias: undefined };
+    const plan = (master: number, hairpin: boolean) =>
+      planPorts([DCOS], [bridge, { ...LINK, master, bridgePort: { hairpin, isolated: false, forwarding: true } }]);
+    expect(plan(3, false)).to.deep.equal([{ do: "port.set", dev: "veth0", set: { hairpin: true } }]);
+    expect([...plan(3, true), ...plan(12, false)]).to.deep.equal([]);
+  });
+
   for (const [what, changes] of [
     ["on another bridge", { master: 12 }],
     ["of a network whose name only begins alike", { alias: "dcos-net dcos6 web eth0" }],

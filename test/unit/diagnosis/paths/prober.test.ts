@@ -4,6 +4,7 @@ import { type EchoPort, PathProber } from "../../../../diagnosis/paths/prober.ts
 import type { Echo } from "../../../../kernel/echo.ts";
 import { formatIp, type Ip, parseIp } from "../../../../lib/address.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
+import { seededRandom } from "../../../support/random.ts";
 
 const FULL = 1450;
 
@@ -115,6 +116,21 @@ describe("tunnel probes", () => {
     expect(path?.sent).to.equal(40);
     expect(path?.lost).to.be.within(5, 11);
     expect(path).to.not.have.property("silentMs");
+  });
+
+  it("keep reporting random loss, and mistake it for neither an outage nor a low MTU", async () => {
+    const { clock, network, prober } = started(1);
+    const random = seededRandom(30);
+    await clock.advance(10_000);
+    network.passes = () => random() >= 0.3;
+    await clock.advance(20_000);
+    for (let second = 0; second < 600; second++) {
+      await clock.advance(1000);
+      const [path] = prober.report();
+      expect(path?.sent, `second ${second}`).to.be.at.least(20);
+      expect(path?.lost, `second ${second}`).to.be.at.least(2);
+      expect(path?.full?.passes, `second ${second}`).to.not.equal(false);
+    }
   });
 
   it("find the path MTU if full-size packets are lost", async () => {

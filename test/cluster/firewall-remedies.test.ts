@@ -1,0 +1,148 @@
+import { join } from "node:path";
+import { expect } from "chai";
+import type { Finding } from "../../diagnosis/finding.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { byLevel, IS_FULL } from "../support/level.ts";
+import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const NAME = "web.lab.l4lb.thisdcos.directory";
+/** How long a state must last. The agent needs about 10 seconds to measure a path with pings and then with TCP. */
+const WATCH_MS = byLevel(15_000, 30_000);
+const ESTABLISHED = "ct state established,related accept";
+const itAtFullLevel = IS_FULL ? it : () => {};
+
+describeLab("firewalls of other programs", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = new ClusterLab();
+
+  const shell = (host: number, script: string) => lab.onHost(host, "bash", "-c", script);
+  const filter = (host: number, hook: string, ...rules: string[]) =>
+    shell(
+      host,
+      `nft 'table inet site { chain ${hook} { type filter hook ${hook} priority 0; ${rules.join("; ")}; }; }'`,
+    );
+  const findings = async (host: number): Promise<Finding[]> =>
+    JSON.parse((await lab.tryCommand(host, "status", "--json")).stdout).findings;
+  const allFindings = async () => (await Promise.all([1, 2].map(findings))).flat();
+  const succeeds = async (container: string, ...command: string[]) =>
+    (await lab.labs.run("lab", "exec", "--name", container, "--", ...command)).status === 0;
+  const dig = (...options: string[]) => [
+    "dig",
+    `+time=${PROBE_SECONDS}`,
+    "+tries=1",
+    "@198.51.100.1",
+    NAME,
+    ...options,
+  ];
+  const fetches = async (url: string, from = "client") => succeeds(from, "curl", "-fsSo", "/dev/null", "-m", "5", url);
+  const works = async () =>
+    (await succeeds("client", ...dig())) &&
+    (await succeeds("client", ...dig("+tcp"))) &&
+    fetches(`http://${await lab.addressOf("web")}/bytes/100000`);
+  const awaitHealthy = async () => {
+    await eventually(HANG_MS, allFindings, (found) => found.length === 0);
+    await eventually(HANG_MS, works, Boolean);
+  };
+  const awaitFinding = async (host: number, cause: RegExp) => {
+    const find = async () => (await findings(host)).find((each) => cause.test(each.cause));
+    return (await eventually(HANG_MS, find, Boolean)) as Finding;
+  };
+  const apply = (host: number, { remedy }: Finding) => shell(host, /`([^`]+)`/.exec(remedy)?.[1] ?? "false");
+  const watch = async (check: () => Promise<void>) => {
+    for (const end = performance.now() + WATCH_MS; performance.now() < end; await Bun.sleep(500)) await check();
+  };
+  const lockedRoutes = async () =>
+    (await Promise.all([1, 2].map((n) => shell(n, "ip route")))).join().match(/mtu lock/g);
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up("--nodes", "2");
+    const serve = ["--", "dcos-net", "lab", "serve", "--port", "80"];
+    await lab.labs.ok(
+      "lab",
+      "run",
+      "--node",
+      "2",
+      "--name",
+      "web",
+      "--vip",
+      "/web:80",
+      "--publish",
+      "8080:80",
+      ...serve,
+    );
+    await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1d");
+  });
+  beforeEach(awaitHealthy);
+  afterEach(() => Promise.all([1, 2].map((host) => shell(host, "nft 'add table inet site; delete table inet site'"))));
+  printsLogsOfFailures(() => lab.labs.logs());
+  after(() => lab.labs.clear());
+
+  it("leaves containers with DNS and a tunnel after the fixes for a default-deny input chain", async () => {
+    await filter(1, "input", "policy drop", ESTABLISHED, "iif lo accept", "meta l4proto ipv6-icmp accept");
+    expect(await works()).to.equal(false);
+    for (const cause of [/drops incoming tunnel/, /drops gossip/, /drops DNS queries/])
+      await apply(1, await awaitFinding(1, cause));
+    await awaitHealthy();
+  });
+
+  itAtFullLevel("names dns_notrack if a stateful output chain drops the responses", async () => {
+    await filter(1, "output", "policy drop", "ct state new,established,related accept", "icmpv6 type 133-136 accept");
+    expect(await succeeds("client", ...dig())).to.equal(false);
+    await apply(1, await awaitFinding(1, /drops DNS responses to local containers, because dns_notrack/));
+    await apply(1, await awaitFinding(1, /drops DNS queries from this host .*, because dns_notrack/));
+    await awaitHealthy();
+    await lab.onHost(1, ...dig());
+  });
+
+  itAtFullLevel("does not report a failure for a rule that existing gossip traffic passes", async () => {
+    await filter(1, "input", ESTABLISHED, "udp dport 62501 drop");
+    const found = await awaitFinding(1, /drops gossip/);
+    expect(found).to.include({ kind: "drop-predicted", severity: "degraded" });
+    await apply(1, found);
+    await awaitHealthy();
+  });
+
+  itAtFullLevel("reports a rule that drops 30% of the packets until the rule is deleted", async () => {
+    await filter(2, "input", "udp dport 64000 numgen random mod 100 < 30 drop");
+    const cause = /rule `.*numgen random/;
+    const found = await awaitFinding(2, cause);
+    await watch(async () => {
+      expect((await findings(2)).map((each) => each.cause).join("\n")).to.match(cause);
+      expect(await lockedRoutes()).to.equal(null);
+    });
+    await apply(2, found);
+    await awaitHealthy();
+  });
+
+  for (const rule of [
+    "icmp type echo-request limit rate over 1/second burst 1 packets drop",
+    "icmp type echo-request meta length > 1000 drop",
+    "icmp type echo-request drop",
+  ]) {
+    itAtFullLevel(`reports nothing and keeps the route MTU with \`${rule}\``, async () => {
+      await filter(2, "input", rule);
+      await watch(async () => {
+        expect(await allFindings()).to.deep.equal([]);
+        expect(await lockedRoutes()).to.equal(null);
+      });
+      expect(await works()).to.equal(true);
+    });
+  }
+
+  itAtFullLevel("restores masquerading, host ports and hairpin mode", async () => {
+    const outside = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
+    await lab.onHost(2, ...outside, "ip", "address", "add", "10.77.0.254/24", "dev", "underlay");
+    const isIntact = async () =>
+      (await succeeds("web", "ping", "-c1", `-W${PROBE_SECONDS}`, "10.77.0.254")) &&
+      (await fetches("http://10.77.0.2:8080/")) &&
+      (await fetches("http://10.77.0.2:8080/", "web")) &&
+      !(await shell(2, "bridge -d link show | grep -A1 'master m-dcos'")).includes("hairpin off");
+    await eventually(HANG_MS, isIntact, Boolean);
+    const ports = "ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*'";
+    await shell(2, `nft flush ruleset; for port in $(${ports}); do bridge link set dev $port hairpin off; done`);
+    await eventually(HANG_MS, isIntact, Boolean);
+  });
+});
