@@ -1,5 +1,4 @@
 import { type DnsRoute, findDnsDrops, HOST_LINK } from "../../diagnosis/firewall/dns.ts";
-import { memoLast } from "../../lib/memo.ts";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../../diagnosis/firewall/ruleset.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
@@ -8,6 +7,7 @@ import type { DnsSettings } from "../../dns/settings.ts";
 import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/address.ts";
+import { memoLast } from "../../lib/memo.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
@@ -118,7 +118,10 @@ function listDnsRoutes(
   return usable.flatMap((address) => {
     const server = formatIp(address);
     const isUntracked = untracked.some((ip) => equalIp(ip, address));
-    const clients = [...containers.filter(({ family }) => family === address.family), { link: HOST_LINK, client: server }];
+    const clients = [
+      ...containers.filter(({ family }) => family === address.family),
+      { link: HOST_LINK, client: server },
+    ];
     return clients.map(({ link, client }) => ({ link, client, server, port, isUntracked }));
   });
 }

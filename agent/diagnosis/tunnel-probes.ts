@@ -1,12 +1,12 @@
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { confirmPath, needsConfirmation } from "../../diagnosis/paths/confirm.ts";
-import { SynPort } from "../../diagnosis/paths/syn-port.ts";
-import { SynSocket } from "../../kernel/syn.ts";
 import { PathProber, type Peer } from "../../diagnosis/paths/prober.ts";
+import { SynPort } from "../../diagnosis/paths/syn-port.ts";
 import type { Config } from "../../host/config.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { SynSocket } from "../../kernel/syn.ts";
 import { isNoRoute, probe } from "../../l4lb/probe.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";

@@ -18,7 +18,11 @@ export function readForeignRules(): Ruleset {
   try {
     const baseChains = extractChains(listing.json("chains")).filter(
       ({ family, table, hook, type }) =>
-        FAMILIES.has(family) && HOOKS.has(hook) && type === "filter" && !OWN_TABLE.test(String(table)) && !dormant.has(`${family} ${table}`),
+        FAMILIES.has(family) &&
+        HOOKS.has(hook) &&
+        type === "filter" &&
+        !OWN_TABLE.test(String(table)) &&
+        !dormant.has(`${family} ${table}`),
     );
     const chains: Chain[] = [];
     const queue = baseChains.map(chainSpec);

@@ -113,7 +113,12 @@ function buildAllowHostCommand({ program, family, table, chain, hook, links }: D
     case "ufw":
       return join(links.map((link) => `ufw allow ${isOutgoing ? "out" : "in"} on ${link}`));
     case "iptables":
-      return join(links.map((link) => `${family === "ip6" ? "ip6tables" : "iptables"} -I ${chain} ${isOutgoing ? "-o" : "-i"} ${link} -j ACCEPT`));
+      return join(
+        links.map(
+          (link) =>
+            `${family === "ip6" ? "ip6tables" : "iptables"} -I ${chain} ${isOutgoing ? "-o" : "-i"} ${link} -j ACCEPT`,
+        ),
+      );
     default: {
       const match = isOutgoing ? "oifname" : "iifname";
       return join(links.map((link) => `nft 'insert rule ${family} ${table} ${chain} ${match} "${link}" accept'`));

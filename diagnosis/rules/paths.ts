@@ -106,10 +106,11 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
             },
             droppers,
           ),
-          ...(lossRatio >= LOSS.failing && !path.isUnconfirmed && {
-            severity: "failing",
-            impact: `connections to containers on ${path.name} are slow or fail`,
-          }),
+          ...(lossRatio >= LOSS.failing &&
+            !path.isUnconfirmed && {
+              severity: "failing",
+              impact: `connections to containers on ${path.name} are slow or fail`,
+            }),
           scope: path.node,
         };
       }

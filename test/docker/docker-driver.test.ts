@@ -281,17 +281,16 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
   });
 
   it("restores the masquerading, host ports and hairpin mode of a running container", async () => {
+    await node.machine.script(`ip -n internet address replace ${OUTSIDE}/24 dev wan0`);
     await node.run("web", "--network", "dcos", "-p", "8080:80");
-    const rules = () => node.machine.script("nft list ruleset | grep -E 'masquerade|8080' | sort");
-    const before = await rules();
-    expect(before).to.include("masquerade").and.include("8080");
     await node.machine.script(
       "nft flush ruleset; for port in $(ls /sys/class/net/d-dcos/brif); do bridge link set dev $port hairpin off; done",
     );
     const ports = () => node.machine.script("bridge -d link show | grep -A1 'master d-dcos'");
     await node.until("hairpin mode is on", async () => !(await ports()).includes("hairpin off"));
-    await node.until("the host port is back", async () => (await rules()).includes("8080"));
-    await node.until("masquerading works", () => node.pings("web", INTERNET.v4, PROBE_SECONDS));
+    await node.until("masquerading works", () => node.pings("web", OUTSIDE, PROBE_SECONDS));
+    const curl = `ip netns exec internet curl --silent --max-time ${PROBE_SECONDS} http://${NODE.v4}:8080 || true`;
+    await node.until("the host port works", async () => (await node.machine.script(curl)).trim() === "web");
   });
 
   it("recovers after a firewall flush, a Docker restart and a policy reset", async () => {

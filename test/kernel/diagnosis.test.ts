@@ -155,7 +155,9 @@ describe("kernel queries for diagnosis", () => {
       host.nftables.run([
         "add table inet site",
         `add chain inet site c { type filter hook ${hook} priority 0 ; policy drop ; }`,
-        ...["ct state established,related", `${hook === "input" ? "iif" : "oif"} lo`, ...rules].map((rule) => `add rule inet site c ${rule} accept`),
+        ...["ct state established,related", `${hook === "input" ? "iif" : "oif"} lo`, ...rules].map(
+          (rule) => `add rule inet site c ${rule} accept`,
+        ),
       ]);
       const findings = (untracked = addresses, all = addresses) => {
         const dns = { addresses: all, untracked, port: 53 };

@@ -120,7 +120,11 @@ describe("the firewall evaluator against the kernel", function () {
 
   it("finds the reject rule behind firewalld's rule for translated connections", async () => {
     const rules = ["ct state { established, related } accept", "ct status dnat accept", "reject"];
-    load(["add table inet site", `add chain inet site c { ${INPUT} }`, ...rules.map((r) => `add rule inet site c ${r}`)]);
+    load([
+      "add table inet site",
+      `add chain inet site c { ${INPUT} }`,
+      ...rules.map((r) => `add rule inet site c ${r}`),
+    ]);
     for (const flow of FLOWS) {
       expect(evaluate(flow).dropper?.text).to.equal("reject");
       expect(await isDroppedByKernel(flow)).to.equal(true);

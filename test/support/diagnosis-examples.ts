@@ -1,5 +1,11 @@
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
-import type { BlockingRule, DnsBlockingRule, Observations, PathObservation, UnreachableNode } from "../../diagnosis/observations.ts";
+import type {
+  BlockingRule,
+  DnsBlockingRule,
+  Observations,
+  PathObservation,
+  UnreachableNode,
+} from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";

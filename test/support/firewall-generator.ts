@@ -95,12 +95,14 @@ export function generateRuleset(random: () => number): string[] {
     repeat(2, () => pick(random() < 0.7 ? DECIDABLE_MATCHES : OPAQUE_MATCHES)).filter(
       (match, index) => index === 0 || /^(?:ct|iifname|meta mark|limit|quota|fib) /.test(match),
     );
-  return ["inet first", "inet second"].slice(0, pick([1, 2])).flatMap((table, priority) => [
-    ...declareTable(table, random() < 0.05 ? "flags dormant ;" : ""),
-    `add chain ${table} c0 { type filter hook input priority ${priority} ; policy ${pick(["accept", "drop"])} ; }`,
-    ...Array.from({ length: CHAINS - 1 }, (_, index) => `add chain ${table} c${index + 1}`),
-    ...Array.from({ length: CHAINS }, (_, chain) =>
-      repeat(3, () => `add rule ${table} c${chain} ${conditions().join(" ")} ${ending(chain)}`),
-    ).flat(),
-  ]);
+  return ["inet first", "inet second"]
+    .slice(0, pick([1, 2]))
+    .flatMap((table, priority) => [
+      ...declareTable(table, random() < 0.05 ? "flags dormant ;" : ""),
+      `add chain ${table} c0 { type filter hook input priority ${priority} ; policy ${pick(["accept", "drop"])} ; }`,
+      ...Array.from({ length: CHAINS - 1 }, (_, index) => `add chain ${table} c${index + 1}`),
+      ...Array.from({ length: CHAINS }, (_, chain) =>
+        repeat(3, () => `add rule ${table} c${chain} ${conditions().join(" ")} ${ending(chain)}`),
+      ).flat(),
+    ]);
 }
