@@ -4,12 +4,12 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { IS_FULL } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const NAME = "web.lab.l4lb.thisdcos.directory";
 /** How long a state must last. The agent needs about 10 seconds to measure a path with pings and then with TCP. */
-const WATCH_MS = byLevel(15_000, 30_000);
+const WATCH_MS = 20_000;
 const ESTABLISHED = "ct state established,related accept";
 const itAtFullLevel = IS_FULL ? it : () => {};
 
