@@ -222,6 +222,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       droppers: [
         { ...BLOCKING_RULE, traffic: "gossip", port: 62_501, text: "th dport 62501 drop", program: "firewalld" },
       ],
+      missing: [UNREACHABLE_NODE],
     },
     {
       droppers: [

@@ -318,12 +318,14 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
       host.kernel.apply([
         { do: "link.add", link: { kind: "veth", name: dev, peer } },
         { do: "link.set", dev, set },
+        ...(bridge === null ? [] : [{ do: "port.set", dev, set: { hairpin: true } } as const]),
       ]);
     }
     expect(isEmpty(reconcile(cluster).plan), "with everything in place").to.equal(true);
     const damages: Operation[] = [
       { do: "link.delete", dev: "m-dcos" },
       { do: "link.set", dev: "c0", set: { master: null } },
+      { do: "port.set", dev: "c0", set: { hairpin: false } },
     ];
     for (const damage of damages) {
       host.kernel.apply([damage]);
