@@ -12,6 +12,7 @@ import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
 import { encryptionFeature } from "./encryption/feature.ts";
+import { evidenceFeature } from "./evidence/feature.ts";
 import type { Feature } from "./feature.ts";
 import { guardFeature } from "./guard/feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
@@ -60,6 +61,7 @@ export const FEATURES: readonly Feature[] = [
   cniPluginsFeature,
   cniServerFeature,
   dcosUnitsFeature,
+  evidenceFeature,
   trafficFeature,
   // These features report on the features above.
   listenersFeature,

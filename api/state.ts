@@ -1,3 +1,4 @@
+import type { CaptureOperations } from "../diagnosis/evidence/model.ts";
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
 import type { CniServerReport } from "../diagnosis/rules/cni-server.ts";
@@ -121,6 +122,8 @@ export interface FeatureState {
   readonly listeners: () => readonly ListenerReport[];
   /** The addresses whose VXLAN packets were recently dropped. */
   readonly droppedTunnelSources?: () => readonly string[];
+  /** Kernel captures of single flows. */
+  readonly captures: () => CaptureOperations;
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */
@@ -148,6 +151,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   publisher: () => undefined,
   migration: () => undefined,
   listeners: () => [],
+  captures: () => notStarted("evidence"),
   paths: () => [],
   findings: () => [],
   history: () => notStarted("diagnosis"),

@@ -395,6 +395,31 @@ paths:
       operationId: findings
       summary: List detected problems
       responses: { "200": { description: Findings in descending order of severity, content: { application/json: { schema: { type: array, items: { $ref: "#/components/schemas/Finding" } } } } }, default: { $ref: "#/components/responses/Error" } }
+  /v1/captures:
+    post:
+      operationId: startCapture
+      summary: Start a kernel capture of one flow
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              additionalProperties: false
+              required: [flow]
+              properties:
+                flow: { type: object, additionalProperties: false, required: [protocol, sourcePort], properties: { protocol: { enum: [tcp, udp, icmp] }, source: { type: string }, sourcePort: { type: integer, minimum: 1, maximum: 65535 }, destination: { type: string } } }
+                peers: { type: array, maxItems: 4, items: { type: string } }
+                clientNode: { type: string }
+                servers: { type: array, maxItems: 8, items: { type: string } }
+                durationMs: { type: integer, minimum: 100, maximum: 30000, default: 10000 }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/captures/result:
+    post:
+      operationId: finishCapture
+      summary: End a capture and explain it
+      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [id], properties: { id: { type: string } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/events:
     get:
       operationId: events

@@ -285,6 +285,19 @@ export class Netlink {
     }
   }
 
+  /** Passes up to `maxDatagrams` queued notifications to `visit`. Returns false if any were lost or remain queued. */
+  readQueued(maxDatagrams: number, visit: (message: Message) => void): boolean {
+    let isComplete = true;
+    for (let count = 0; count < maxDatagrams; count++) {
+      const length = trySystemCall("recvfrom", this.descriptor, this.buffer, this.buffer.length, MSG_DONTWAIT, null);
+      if (length === -EAGAIN) return isComplete;
+      if (length === -ENOBUFS) isComplete = false;
+      else if (length < 0) throw errnoError(-length, { tried: "read netlink notifications" });
+      else for (const message of decodeMessages(this.buffer.subarray(0, length))) visit(message);
+    }
+    return false;
+  }
+
   close(): void {
     trySystemCall("close", this.descriptor);
   }

@@ -18,7 +18,7 @@ const SO_NETNS_COOKIE = 71;
 export function openAllNetns(): OpenNetns[] {
   const found = new Map<string, OpenNetns>();
   for (const path of listNetnsPaths()) {
-    const netns = tryOpen(path);
+    const netns = tryOpenNetns(path);
     if (netns === undefined) continue;
     if (found.has(netns.id)) netns.close();
     else found.set(netns.id, netns);
@@ -26,14 +26,15 @@ export function openAllNetns(): OpenNetns[] {
   return [...found.values()];
 }
 
-function listNetnsPaths(): string[] {
+/** Lists the paths of all processes' namespaces, followed by all namespace mounts. */
+export function listNetnsPaths(): string[] {
   const processes = linuxFiles.list("/proc").filter((name) => /^\d+$/.test(name));
   const netnsMounts = listMounts().filter(({ type }) => type === "nsfs");
   return [...processes.map((pid) => `/proc/${pid}/ns/net`), ...netnsMounts.map(({ path }) => path)];
 }
 
 /** Returns undefined if the process is exiting or access is denied. */
-function tryOpen(path: string): OpenNetns | undefined {
+export function tryOpenNetns(path: string): OpenNetns | undefined {
   try {
     return openNetns(path);
   } catch (error) {

@@ -32,6 +32,8 @@ const ID_AT = 4;
 const PEER_PORT_AT = 2;
 const COOKIE_AT = 40;
 /** Offsets in struct inet_diag_msg. */
+const QUEUED_AT = 56;
+const BACKLOG_AT = 60;
 const USER_AT = 64;
 const INODE_AT = 68;
 /** Maximum destinations in a filter, which must fit in one message. With more destinations, the dump is unfiltered. */
@@ -125,6 +127,18 @@ export class SocketDiag {
   /** Lists listening TCP sockets and unconnected UDP sockets. */
   listening(): ListeningSocket[] {
     return this.#dumpAll((protocol) => LISTENING_STATES[protocol], decodeListeningSocket);
+  }
+
+  /** Lists the TCP listeners on `port` whose accept queue is full, so that the kernel ignores new connections. */
+  overflowing(port: number): (ListeningSocket & { readonly queued: number })[] {
+    return this.#dumpAll(
+      (protocol) => (protocol === "tcp" ? LISTENING_STATES.tcp : 0),
+      (message, protocol) => ({
+        ...decodeListeningSocket(message, protocol),
+        queued: readU32(message.payload, QUEUED_AT),
+        backlog: readU32(message.payload, BACKLOG_AT),
+      }),
+    ).filter((socket) => socket.port === port && socket.queued > socket.backlog);
   }
 
   #dumpAll<T>(

@@ -11,13 +11,22 @@ export interface CapturedFlow {
   readonly destination?: string | undefined;
 }
 
+export const CONDITIONS = [
+  "forwarding-off",
+  "hairpin-off",
+  "wrong-mac",
+  "accept-queue-full",
+  "no-return-route",
+  "tc-filter",
+] as const;
+
 /** A kernel state that stops the packet. It is read at the end of a capture, at the packet's last known point. */
 export interface ConditionEvent {
   readonly type: "condition";
   readonly packet: Packet;
-  readonly condition: "forwarding-off" | "hairpin-off" | "wrong-mac" | "accept-queue-full" | "no-return-route";
+  readonly condition: (typeof CONDITIONS)[number];
   readonly device?: string | undefined;
-  /** The correct MAC address, or the length of the accept queue. */
+  /** The correct MAC address, the length of the accept queue, or the priority of the device's only tc filter. */
   readonly value?: string | undefined;
 }
 
@@ -113,4 +122,10 @@ export interface CaptureRequest {
 export interface CaptureResult {
   readonly evidence: Evidence;
   readonly explanation: Explanation;
+}
+
+/** The API's view of captures. Both methods validate their input and reject with a NetError. */
+export interface CaptureOperations {
+  start(request: unknown): Promise<{ readonly id: string }>;
+  finish(request: unknown): Promise<CaptureResult>;
 }

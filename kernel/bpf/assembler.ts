@@ -38,7 +38,9 @@ const HELPER = {
   ktime_get_ns: 5,
   get_prandom_u32: 7,
   get_socket_cookie: 46,
+  probe_read_kernel: 113,
   get_netns_cookie: 122,
+  snprintf: 165,
   set_retval: 187,
 } as const;
 
@@ -64,6 +66,7 @@ const CALL = 0x80;
 const EXIT = 0x90;
 /** In the source register field of a 64-bit load, marks the immediate as a map file descriptor. */
 const PSEUDO_MAP_FD = 1;
+const PSEUDO_MAP_VALUE = 2;
 
 interface Instruction {
   readonly code: number;
@@ -116,6 +119,11 @@ export class BpfAssembler {
   /** Loads a reference to a map into dst. */
   map(dst: Register, descriptor: number): this {
     return this.#emitWideLoad(dst, PSEUDO_MAP_FD, descriptor, 0);
+  }
+
+  /** Loads the address of the value of a single-element array into dst. */
+  mapValue(dst: Register, descriptor: number): this {
+    return this.#emitWideLoad(dst, PSEUDO_MAP_VALUE, descriptor, 0);
   }
 
   /** Loads `width` bytes from base + offset into dst, zero-extended. */

@@ -1,11 +1,21 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { bufferAddress, trySystemCall } from "../ffi.ts";
-import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, openPinnedBpf, pinBpf, readBpfInfo, tryBpf } from "./syscall.ts";
+import {
+  BPF_NAME_MAX,
+  bpf,
+  bpfError,
+  encodeBpfAttribute,
+  openPinnedBpf,
+  pinBpf,
+  readBpfInfo,
+  tryBpf,
+} from "./syscall.ts";
 
 /** Map types (linux/bpf.h, enum bpf_map_type). A full `lru-hash` evicts old elements automatically. */
 const TYPE = { hash: 1, array: 2, "lru-hash": 9 } as const;
 /** Allocates elements on demand. Of the types above, only `hash` supports this flag. */
 const BPF_F_NO_PREALLOC = 1;
+const BPF_F_RDONLY_PROG = 128;
 const MAP_INFO_BYTES = 40;
 
 const ENOENT = 2;
@@ -25,6 +35,8 @@ export interface MapSpec {
   readonly valueBytes: number;
   /** Maximum number of elements. */
   readonly capacity: number;
+  /** Programs cannot write to the map. After {@link BpfMap.freeze}, the verifier treats its contents as constants. */
+  readonly isConstant?: boolean;
 }
 
 /** Packed arrays of `count` keys and values. */
@@ -92,6 +104,11 @@ export class BpfMap {
 
   pin(path: string): void {
     pinBpf(this.descriptor, path);
+  }
+
+  /** Forbids further changes by system calls. */
+  freeze(): void {
+    bpf(`freeze BPF map ${this.spec.name}`, "mapFreeze", encodeBpfAttribute({ u32: { 0: this.descriptor } }));
   }
 
   /** Returns a copy of the value, or undefined if the key does not exist. */
@@ -199,8 +216,8 @@ function readBatchCount(attribute: Uint8Array): number {
   return new DataView(attribute.buffer).getUint32(32, true);
 }
 
-function mapFlags({ type }: MapSpec): number {
-  return type === "hash" ? BPF_F_NO_PREALLOC : 0;
+function mapFlags({ type, isConstant }: MapSpec): number {
+  return (type === "hash" ? BPF_F_NO_PREALLOC : 0) | (isConstant ? BPF_F_RDONLY_PROG : 0);
 }
 
 /** struct bpf_map_info: type, id, key_size, value_size, max_entries, map_flags, name. */

@@ -1,10 +1,10 @@
-import { fromCString } from "../../lib/bytes.ts";
+import { cString, fromCString } from "../../lib/bytes.ts";
 import { bufferAddress, trySystemCall } from "../ffi.ts";
 import { withoutSignals } from "../signal.ts";
 import { BPF_NAME_MAX, bpfError, encodeBpfAttribute, readBpfInfo, tryBpf } from "./syscall.ts";
 
 /** Program types (linux/bpf.h, enum bpf_prog_type). */
-const TYPE = { classifier: 3, "cgroup-sock": 9, "cgroup-sock-addr": 18 } as const;
+const TYPE = { classifier: 3, "cgroup-sock": 9, "raw-tracepoint": 17, "cgroup-sock-addr": 18 } as const;
 
 /** The attach type (linux/bpf.h, enum bpf_attach_type) and program type of each cgroup hook. */
 const HOOK = {
@@ -17,6 +17,12 @@ const HOOK = {
   getpeername4: { attach: 29, type: TYPE["cgroup-sock-addr"] },
   getpeername6: { attach: 30, type: TYPE["cgroup-sock-addr"] },
   release: { attach: 34, type: TYPE["cgroup-sock"] },
+} as const;
+
+const PROGRAM_HOOK = {
+  ...HOOK,
+  traffic: { attach: 0, type: TYPE.classifier },
+  tracepoint: { attach: 0, type: TYPE["raw-tracepoint"] },
 } as const;
 
 /** Supported cgroup hooks, named after their system calls. `release` runs when a socket is closed. */
@@ -35,7 +41,9 @@ export interface ProgramSpec {
   /** At most 15 letters, digits, `_` and `.`. */
   readonly name: string;
   /** `traffic` is a link's ingress or egress. */
-  readonly hook: CgroupHook | "traffic";
+  readonly hook: CgroupHook | "traffic" | "tracepoint";
+  /** The license to declare. The kernel offers some helpers only to programs with a GPL-compatible license. */
+  readonly license?: string;
   readonly instructions: Uint8Array;
 }
 
@@ -63,9 +71,12 @@ export function loadProgram(spec: ProgramSpec): number {
   throw loadError(spec, -result, fromCString(log));
 }
 
-function load({ name, hook, instructions }: ProgramSpec, log: Uint8Array | undefined): number {
-  const license = Uint8Array.of(0);
-  const { attach, type } = hook === "traffic" ? { attach: 0, type: TYPE.classifier } : HOOK[hook];
+function load(
+  { name, hook, instructions, license: licenseName = "" }: ProgramSpec,
+  log: Uint8Array | undefined,
+): number {
+  const license = cString(licenseName);
+  const { attach, type } = PROGRAM_HOOK[hook];
   const attribute = encodeBpfAttribute({
     u32: {
       0: type,

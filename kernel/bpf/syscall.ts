@@ -17,6 +17,8 @@ const COMMAND = {
   programById: 13,
   objectInfo: 15,
   programQuery: 16,
+  rawTracepointOpen: 17,
+  mapFreeze: 22,
   mapLookupBatch: 24,
   mapUpdateBatch: 26,
   mapDeleteBatch: 27,

@@ -7,7 +7,7 @@ import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSele
 // linux/netfilter/nf_tables.h.
 
 const REG_VERDICT = 0;
-const CMP_EQ = 0;
+export const CMP_EQ = 0;
 const CMP_NEQ = 1;
 const CT_STATUS = 2;
 /** IPS_DST_NAT of nf_conntrack_common.h. */
@@ -185,7 +185,7 @@ function compileDnatStatus(): Write[] {
   return [status, bitwise(hostU32(STATUS_DNAT)), compare(CMP_NEQ, hostU32(0))];
 }
 
-function compare(operator: number, value: Uint8Array): Write {
+export function compare(operator: number, value: Uint8Array): Write {
   return expression("cmp", (data) => {
     u32(1, REG_1)(data);
     u32(2, operator)(data);
@@ -212,7 +212,7 @@ function lookup(set: string, target: number | undefined, inverted = false): Writ
   });
 }
 
-function immediate(value: Write): Write {
+export function immediate(value: Write): Write {
   return expression("immediate", (data) => {
     u32(1, REG_VERDICT)(data);
     data.nest(2 | NESTED, value);

@@ -27,6 +27,7 @@ type LinkId = Pick<Link, "index" | "name">;
 
 interface Filter {
   readonly handle: number;
+  readonly priority: number;
   /** Defined for managed filters. */
   readonly program: Uint8Array | undefined;
 }
@@ -75,6 +76,12 @@ export function findClsactFilters<T extends LinkId>(kernel: Kernel, links: reado
   );
 }
 
+/** Returns the priorities of other programs' classifiers, as `tc filter` shows them. */
+export function listForeignPriorities(kernel: Kernel, link: LinkId, direction: "ingress" | "egress"): number[] {
+  const filters = withSocket(kernel, (socket) => listFilters(socket, link, CLSACT[direction]));
+  return [...new Set(filters.filter(({ program }) => program === undefined).map(({ priority }) => priority))];
+}
+
 function withSocket<T>(kernel: Kernel, action: (socket: Netlink) => T): T {
   const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
   try {
@@ -93,7 +100,7 @@ function listFilters(socket: Netlink, { index, name }: LinkId, parent: number): 
     const isManaged = handle >>> 16 === FIRST_HANDLE >>> 16 && kind !== undefined && fromCString(kind) === "bpf";
     const program = isManaged && options ? readAttributes(options).get(TCA_BPF.program)?.slice() : undefined;
     // The handle 0 describes a priority, not a filter.
-    return handle === 0 ? undefined : { handle, program };
+    return handle === 0 ? undefined : { handle, priority: readU32(payload, 16) >>> 16, program };
   });
 }
 

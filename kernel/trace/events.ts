@@ -75,3 +75,8 @@ export interface DropEvent {
 }
 
 export type KernelEvent = SeenEvent | RuleEvent | DropEvent;
+
+/** Returns true for the nftables tables of dcos-net. */
+export function isOwnTable(table: string): boolean {
+  return table.startsWith("dcos_");
+}

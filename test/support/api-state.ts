@@ -175,6 +175,13 @@ export function sampleState(): SampleState {
       cniServer: () => undefined,
       listeners: () => [],
       paths: () => [],
+      captures: () => ({
+        start: async () => ({ id: "capture-1" }),
+        finish: async () => ({
+          evidence: { flow: { protocol: "tcp", source: "9.0.0.2", sourcePort: 40_000 }, nodes: [] },
+          explanation: { kind: "unseen", cause: "no node could capture the flow", notes: [] },
+        }),
+      }),
       findings: () => diagnose(observeState(sample.state), () => NOW, RULES),
       encryption: {
         status: () => undefined,

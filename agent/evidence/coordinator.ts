@@ -1,0 +1,121 @@
+import { NoResponseError, type Rpc } from "../../cluster/rpc/rpc.ts";
+import { explain } from "../../diagnosis/evidence/explain.ts";
+import type { CaptureGap, CaptureResult, NodeEvidence } from "../../diagnosis/evidence/model.ts";
+import { selectFlow } from "../../diagnosis/evidence/route.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { validate } from "../../lib/schema.ts";
+import type { NamedNamespace } from "./containers.ts";
+import { CALL_TIMEOUT_MS, captureRequest, FINISH_CAPTURE, resultRequest, START_CAPTURE } from "./protocol.ts";
+import { type CaptureSessions, RESULT_LIFETIME_MS, tooManyCapturesError, unknownCaptureError } from "./sessions.ts";
+
+const MAX_PENDING = 16;
+
+export interface CaptureNode {
+  readonly id: string;
+  readonly name: string;
+}
+
+export interface CoordinatorOptions {
+  readonly self: CaptureNode;
+  readonly rpc: Pick<Rpc, "call">;
+  readonly clock: Clock;
+  readonly sessions: CaptureSessions;
+  readonly isStatic: boolean;
+  /** Finds a node by ID or name. */
+  readonly findNode: (node: string) => CaptureNode | undefined;
+}
+
+/** A node's session ID, or the reason that it has none. */
+type Participant = CaptureNode & ({ readonly session: string } | { readonly gap: CaptureGap });
+
+/** Runs one capture on this node and its peers, and merges the results. */
+export class CaptureCoordinator {
+  readonly #pending = new Map<string, { readonly collect: () => Promise<CaptureResult>; readonly cancel: Cancel }>();
+
+  constructor(private readonly options: CoordinatorOptions) {}
+
+  /** Starts the capture on all nodes. Rejects only for an invalid request or too many pending captures. */
+  async start(body: unknown, named: readonly NamedNamespace[] = []): Promise<{ readonly id: string }> {
+    const { self, rpc, clock, sessions } = this.options;
+    const { peers, clientNode, ...request } = validate(captureRequest, body, invalidRequestError);
+    const client = clientNode === undefined ? self : this.#resolve(clientNode);
+    const nodes = new Map([client, self, ...peers.map((peer) => this.#resolve(peer))].map((node) => [node.id, node]));
+    if (this.#pending.size >= MAX_PENDING) throw tooManyCapturesError();
+    // A slow peer delays the probe, so the other peers capture for longer and this node starts last.
+    const remote = { ...request, durationMs: request.durationMs + CALL_TIMEOUT_MS };
+    const others = await Promise.all(
+      [...nodes.values()]
+        .filter(({ id }) => id !== self.id)
+        .map((node) => this.#join(node, async () => (await rpc.call(node.id, START_CAPTURE, remote)).id)),
+    );
+    const local = await this.#join(self, () => sessions.start(request, self.id, named));
+    const participants = [...nodes.keys()].map((id) => others.find((each) => each.id === id) ?? local);
+    const collect = async (): Promise<CaptureResult> => {
+      const results = await Promise.all(participants.map((participant) => this.#collect(participant)));
+      const evidence = selectFlow({ flow: request.flow, nodes: results });
+      return { evidence, explanation: explain(evidence, request.servers) };
+    };
+    const id = crypto.randomUUID();
+    const cancel = clock.schedule(request.durationMs + RESULT_LIFETIME_MS, () => this.#pending.delete(id));
+    this.#pending.set(id, { collect, cancel });
+    return { id };
+  }
+
+  async finish(body: unknown): Promise<CaptureResult> {
+    const { id } = validate(resultRequest, body, invalidRequestError);
+    const pending = this.#pending.get(id);
+    if (pending === undefined) throw unknownCaptureError();
+    this.#pending.delete(id);
+    pending.cancel();
+    return pending.collect();
+  }
+
+  /** Peers end their captures at the time limit. */
+  stop(): void {
+    for (const { cancel } of this.#pending.values()) cancel();
+    this.#pending.clear();
+  }
+
+  #resolve(node: string): CaptureNode {
+    const found = this.options.findNode(node);
+    if (found !== undefined) return found;
+    throw new NetError("not-found", { tried: "start a capture", said: `node ${JSON.stringify(node)} is unknown` });
+  }
+
+  async #join(node: CaptureNode, start: () => Promise<string>): Promise<Participant> {
+    try {
+      return { id: node.id, name: node.name, session: await start() };
+    } catch (error) {
+      return { id: node.id, name: node.name, gap: this.#describeGap(error) };
+    }
+  }
+
+  async #collect(participant: Participant): Promise<NodeEvidence> {
+    const empty = { node: participant.name, namespaces: [], limits: [] };
+    if ("gap" in participant) return { ...empty, gap: participant.gap };
+    try {
+      // This node's result also passes the response schema, which removes control characters.
+      return {
+        ...empty,
+        ...(await this.options.rpc.call(participant.id, FINISH_CAPTURE, { id: participant.session })),
+      };
+    } catch (error) {
+      return { ...empty, gap: this.#describeGap(error) };
+    }
+  }
+
+  #describeGap(error: unknown): CaptureGap {
+    if (!(error instanceof NetError)) return { state: "failed", cause: messageOf(error) };
+    const cause = error.said ?? error.message;
+    if (error.code === "unsupported" && !this.options.isStatic)
+      return { state: "older-release", cause: "the node runs a release without captures" };
+    if (error instanceof NoResponseError || error.code === "unavailable" || error.code === "timeout")
+      return { state: "unreachable", cause: `its agent does not respond (${cause})` };
+    return { state: error.code === "busy" ? "busy" : "failed", cause };
+  }
+}
+
+function invalidRequestError(said: string): NetError {
+  return new NetError("invalid", { tried: "read the capture request", said });
+}

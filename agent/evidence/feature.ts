@@ -1,0 +1,24 @@
+import { post } from "../../api/route-builders.ts";
+import { removeUnused } from "../../host/cleanup/resource.ts";
+import { messageOf } from "../../lib/error.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+import { RunningEvidence } from "./start.ts";
+import { listTraceTables } from "./tables.ts";
+
+/** Captures the kernel's verdicts on single flows, for `trace` and the canary. Does nothing between captures. */
+export const evidenceFeature: Feature<RunningEvidence> = {
+  name: "evidence",
+  async start(context) {
+    const { kernel, log } = context;
+    await removeUnused(listTraceTables(kernel), log).catch((error: unknown) =>
+      log.warn("a capture's table could not be removed", { error: messageOf(error) }),
+    );
+    return new RunningEvidence(context, context.get(clusterFeature).source);
+  },
+  resources: async ({ kernel }) => listTraceTables(kernel),
+  routes: (state) => [
+    post("/v1/captures", (body) => state.captures().start(body)),
+    post("/v1/captures/result", (body) => state.captures().finish(body)),
+  ],
+};

@@ -1,0 +1,163 @@
+import { isOwnTable, type RuleEvent, type SeenEvent, type TracedProtocol } from "../../kernel/trace/events.ts";
+import type { Located } from "./route.ts";
+import { type Conclusion, describePacket, describePlace, formatEndpoint, quoteWord, suggest } from "./wording.ts";
+
+// Explains the verdicts of firewall rules.
+
+const SAVE_HINT = "; also update the firewall's configuration file";
+/** The bridges and tunnels of dcos-net. */
+const CLUSTER_LINK = /^(?:[md]-[\w.-]+|vtep\d+|dcos-wg)$/;
+/** Names that are safe in a command without quoting, for both the shell and nft. */
+const PLAIN_NAME = /^[A-Za-z_][\w./-]*$/;
+/** The final rule of a default-deny chain. Removing it would open the host, so the traffic is allowed instead. */
+const UNCONDITIONAL = /^(?:counter |log(?: prefix "[^"]*")? )*(?:drop|reject|xt target "?REJECT)\b/;
+const IPTABLES_TABLES = ["filter", "raw", "mangle", "security", "nat"];
+
+/** The job of each table of dcos-net that drops packets, and the command that shows more. */
+const OWN_TABLES: readonly (readonly [prefix: string, name: string, remedy: string])[] = [
+  ["dcos_policy", "network policy", "find the policy with `dcos-net policy denials`"],
+  ["dcos_l4lb", "the layer 4 load balancer", "check the virtual IP and its backends with `dcos-net trace vip`"],
+  ["dcos_overlay", "network isolation", "check the networks of both containers with `dcos-net network ls`"],
+  ["dcos_tunnel", "the tunnel's source filter", "check the sender's address with `dcos-net status`"],
+  ["dcos_encryption", "overlay encryption", "check the peer with `dcos-net encryption status`"],
+];
+
+export function explainRule(at: Located<RuleEvent>, protocol: TracedProtocol): Conclusion {
+  const { event } = at;
+  const rule = toRule(event);
+  const packet = describePacket(event.packet, protocol);
+  if (rule.isOwn) {
+    const [, name = "dcos-net", remedy] = OWN_TABLES.find(([prefix]) => event.table.startsWith(prefix)) ?? [];
+    const cause = `${name} (${describeChain(event)}) ${describePlace(at)} refuses ${packet}`;
+    return { kind: "rule", rule, cause, ...(remedy !== undefined && { remedy }) };
+  }
+  const isReject = /\breject\b/i.test(withoutStrings(rule.text));
+  const verb = event.verdict === "queue" ? "hands a program" : isReject ? "rejects" : "drops";
+  const suffix = event.verdict === "queue" ? ", which is not seen again" : "";
+  const cause = `${describeRule(event)} ${describePlace(at)} ${verb} ${packet}${suffix}`;
+  return { kind: "rule", rule, cause, ...suggestRuleFix(at, protocol) };
+}
+
+export function explainDiversion(at: Located<RuleEvent>, protocol: TracedProtocol): Conclusion {
+  const { event } = at;
+  const target = event.target && formatEndpoint(event.target.address, event.target.port, protocol);
+  const packet = describePacket(event.packet, protocol);
+  return {
+    kind: "diverted",
+    rule: toRule(event),
+    cause: `${describeRule(event)} ${describePlace(at)} redirects ${packet} to ${target}`,
+    ...(hasPlainNames(event) && suggest(at, "if the rule is stale, remove it", [buildRemoval(event)])),
+  };
+}
+
+/** Explains a packet that entered an iptables-legacy table and did not leave it. */
+export function explainLegacy(at: Located<SeenEvent>, protocol: TracedProtocol): Conclusion {
+  const { hook, legacyTable = "filter", packet } = at.event;
+  const program = packet.source.includes(":") ? "ip6tables-legacy" : "iptables-legacy";
+  const chain = hook.toUpperCase();
+  const commands = buildIptablesCommands(program, legacyTable, chain, listMatches(at.event, protocol));
+  const dropped = describePacket(packet, protocol);
+  return {
+    kind: "drop",
+    reason: "iptables-legacy",
+    cause: `chain ${chain} of ${program} table ${legacyTable} ${describePlace(at)} drops ${dropped}`,
+    ...suggest(at, "allow the traffic", commands, SAVE_HINT),
+  };
+}
+
+function toRule({ family, table, chain, handle, text }: RuleEvent): NonNullable<Conclusion["rule"]> {
+  const fallback = handle === undefined ? "policy drop" : `handle ${handle}`;
+  const isOwn = isOwnTable(table);
+  return { family, table, chain, ...(handle !== undefined && { handle }), text: text ?? fallback, isOwn };
+}
+
+function describeChain({ family, table, chain }: RuleEvent): string {
+  return `chain ${chain} of table ${family} ${table}`;
+}
+
+function describeRule({ family, table, chain, handle, text }: RuleEvent): string {
+  const rule = text === undefined ? `the rule with handle ${handle}` : `rule \`${text}\``;
+  return `${handle === undefined ? "the policy" : rule} of chain ${chain} (table ${family} ${table})`;
+}
+
+function withoutStrings(text: string): string {
+  return text.replaceAll(/(?:comment|prefix) "[^"]*"/g, "");
+}
+
+function hasPlainNames({ table, chain }: RuleEvent): boolean {
+  return PLAIN_NAME.test(table) && PLAIN_NAME.test(chain);
+}
+
+function buildRemoval({ family, table, chain, handle }: RuleEvent): string {
+  return `nft delete rule ${family} ${table} ${chain} handle ${handle}`;
+}
+
+function suggestRuleFix(at: Located<RuleEvent>, protocol: TracedProtocol): Pick<Conclusion, "remedy" | "command"> {
+  const { event } = at;
+  const { family, table, chain, handle, text = "" } = event;
+  if (!hasPlainNames(event)) return { remedy: `allow the traffic in that chain on node ${at.node}` };
+  const matches = listMatches(event, protocol);
+  // firewalld owns its table, and its zones apply only to traffic that enters the host.
+  const firewalld = table === "firewalld" ? buildFirewalldCommands(event, matches) : undefined;
+  if (firewalld !== undefined) return suggest(at, "allow the traffic", firewalld);
+  if (handle !== undefined && !UNCONDITIONAL.test(text))
+    return suggest(at, "remove the rule", [buildRemoval(event)], SAVE_HINT);
+  // iptables refuses to work on a table that contains rules in nft's own format.
+  const isIptables = ["ip", "ip6"].includes(family) && IPTABLES_TABLES.includes(table) && /^(?:[A-Z]|ufw)/.test(chain);
+  const commands = isIptables
+    ? buildIptablesCommands(family === "ip" ? "iptables-nft" : "ip6tables-nft", table, chain, matches)
+    : matches.map((match) => `nft insert rule ${family} ${table} ${chain} ${formatNftMatch(match)} accept`);
+  return suggest(at, "allow the traffic", commands, SAVE_HINT);
+}
+
+type Match =
+  | { readonly side: "in" | "out"; readonly link: string }
+  | { readonly side: "sport" | "dport"; readonly protocol: "tcp" | "udp"; readonly port: number }
+  | { readonly side: "icmp"; readonly protocol: "icmp" | "ipv6-icmp" };
+
+/**
+ * Describes the class of traffic that the packet belongs to. Allowing only the probe would hide the fault from the
+ * canary and leave the containers cut off.
+ */
+function listMatches(
+  { hook, incoming, outgoing, packet, family }: RuleEvent | SeenEvent,
+  flow: TracedProtocol,
+): Match[] {
+  const link = [incoming, outgoing].filter((name) => name !== undefined && CLUSTER_LINK.test(name)).sort()[0];
+  if (packet.isTunnel) return [{ side: "dport", protocol: "udp", port: packet.destinationPort }];
+  if (link !== undefined && family !== "bridge") {
+    const sides = hook === "forward" ? (["in", "out"] as const) : ([link === outgoing ? "out" : "in"] as const);
+    // Replies pass the same chain, and enter it from another of the cluster's links.
+    const links =
+      hook === "forward" || hook === "input" || hook === "output" ? [link] : ["m-*", "d-*", "vtep*", "dcos-wg"];
+    return links.flatMap((name) => sides.map((side) => ({ side, link: name })));
+  }
+  if (flow === "icmp") return [{ side: "icmp", protocol: packet.source.includes(":") ? "ipv6-icmp" : "icmp" }];
+  const isRequest = packet.direction === "request";
+  const port = isRequest ? packet.destinationPort : packet.sourcePort;
+  const isOneWay = hook === "input" || hook === "output";
+  const sides = isOneWay ? ([isRequest ? "dport" : "sport"] as const) : (["dport", "sport"] as const);
+  return sides.map((side) => ({ side, protocol: flow, port }));
+}
+
+function formatNftMatch(match: Match): string {
+  if ("link" in match) return `${match.side === "in" ? "iifname" : "oifname"} ${quoteWord(`"${match.link}"`)}`;
+  return "port" in match ? `${match.protocol} ${match.side} ${match.port}` : `meta l4proto ${match.protocol}`;
+}
+
+function buildIptablesCommands(program: string, table: string, chain: string, matches: readonly Match[]): string[] {
+  const format = (match: Match): string => {
+    if ("link" in match) return `${match.side === "in" ? "-i" : "-o"} ${match.link.replace("*", "+")}`;
+    return `-p ${match.protocol}${"port" in match ? ` --${match.side} ${match.port}` : ""}`;
+  };
+  const option = table === "filter" ? "" : ` -t ${table}`;
+  return matches.map((match) => `${program}${option} -I ${chain} ${format(match)} -j ACCEPT`);
+}
+
+function buildFirewalldCommands({ hook, incoming }: RuleEvent, [match]: readonly Match[]): string[] | undefined {
+  const save = "firewall-cmd --runtime-to-permanent";
+  if (incoming !== undefined && CLUSTER_LINK.test(incoming))
+    return [`firewall-cmd --zone=trusted --change-interface=${incoming}`, save];
+  if (hook !== "input" || match?.side !== "dport") return undefined;
+  return [`firewall-cmd --add-port=${match.port}/${match.protocol}`, save];
+}

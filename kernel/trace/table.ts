@@ -1,0 +1,105 @@
+import type { Request } from "../netlink.ts";
+import { encodeCommands, encodeRule, encodeTable } from "../nft/batch.ts";
+import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "../nft/expression.ts";
+import { CMP_EQ, compare, immediate, verdict } from "../nft/rule.ts";
+import type { Hook, SeenEvent } from "./events.ts";
+import type { PacketPattern } from "./headers.ts";
+
+// The temporary table of a capture. It sets `meta nftrace` and never changes a packet's fate. It does not use
+// connection tracking, because a `ct` expression would enable tracking in the whole namespace.
+
+/** Constants from linux/netfilter/nf_tables.h. */
+const META_NFTRACE = 12;
+const META_L4PROTO = 16;
+const TRANSPORT_HEADER = 2;
+
+/** Each rule marks at most this many packets per second, so that tracing a busy flow stays cheap. */
+const MAX_PACKETS_PER_SECOND = 200;
+/** Surrounds the priorities of all other chains, except for the kernel's first and last hook functions. */
+const EDGE_PRIORITY = 2_000_000_000;
+const HOOKS: readonly Hook[] = ["prerouting", "input", "forward", "output", "postrouting"];
+
+/** The iptables-legacy tables that can drop packets (linux/netfilter_ipv4.h). */
+const LEGACY_TABLES: Readonly<Record<string, { readonly priority: number; readonly hooks: readonly Hook[] }>> = {
+  raw: { priority: -300, hooks: ["prerouting", "output"] },
+  mangle: { priority: -150, hooks: HOOKS },
+  filter: { priority: 0, hooks: ["input", "forward", "output"] },
+  security: { priority: 50, hooks: ["input", "forward", "output"] },
+};
+
+/** A base chain. Its policy produces a trace event for each marked packet that passes. */
+export interface Checkpoint extends Pick<SeenEvent, "hook" | "position" | "legacyTable"> {
+  readonly chain: string;
+  readonly priority: number;
+}
+
+/**
+ * Lists a checkpoint at the start and end of each hook. iptables-legacy produces no trace events, so a checkpoint on
+ * each side of its tables shows which table a packet did not leave.
+ */
+export function listCheckpoints(legacyTables: readonly string[]): Checkpoint[] {
+  const edges = HOOKS.flatMap((hook): Checkpoint[] => [
+    { chain: `${hook}_start`, hook, position: "start", priority: -EDGE_PRIORITY },
+    { chain: `${hook}_end`, hook, position: "end", priority: EDGE_PRIORITY },
+  ]);
+  const legacy = Object.entries(LEGACY_TABLES).flatMap(([legacyTable, { priority, hooks }]) =>
+    (legacyTables.includes(legacyTable) ? hooks : []).flatMap((hook): Checkpoint[] => [
+      { chain: `${hook}_before_${legacyTable}`, hook, position: "before-legacy", legacyTable, priority: priority - 1 },
+      { chain: `${hook}_after_${legacyTable}`, hook, position: "after-legacy", legacyTable, priority: priority + 1 },
+    ]),
+  );
+  return [...edges, ...legacy];
+}
+
+/** A marking rule jumps to this empty chain. The jump's trace event thus identifies the pattern. */
+export function patternChain(index: number): string {
+  return `pattern_${index}`;
+}
+
+export interface TraceTable {
+  readonly family: "inet" | "bridge";
+  readonly name: string;
+  readonly flags: number;
+  readonly checkpoints: readonly Checkpoint[];
+  readonly patterns: readonly PacketPattern[];
+}
+
+/** Marks packets at every hook, because veth pairs and tunnels clear the mark. */
+export function encodeTraceTable({ family, name, flags, checkpoints, patterns }: TraceTable): Request[] {
+  const chains = [
+    ...patterns.map((_, index) => `add chain ${family} ${name} ${patternChain(index)}`),
+    ...checkpoints.map(
+      ({ chain, hook, priority }) =>
+        `add chain ${family} ${name} ${chain} { type filter hook ${hook} priority ${priority}; }`,
+    ),
+  ];
+  const rules = checkpoints
+    .filter(({ position }) => position === "start")
+    .flatMap(({ chain }) => patterns.map((each, index) => encodeRule(family, name, chain, compileMarker(each, index))));
+  return [encodeTable(family, name, flags), ...(encodeCommands(chains, () => undefined) ?? []), ...rules];
+}
+
+function compileMarker({ protocol, fields }: PacketPattern, index: number): Write[] {
+  return [
+    integerExpression("meta", [REG_1, META_L4PROTO]),
+    compare(CMP_EQ, Uint8Array.of(protocol)),
+    ...fields.flatMap(({ offset, bytes, value }) => [
+      integerExpression("payload", [REG_1, TRANSPORT_HEADER, offset, bytes]),
+      compare(CMP_EQ, bytes === 1 ? Uint8Array.of(value) : Uint8Array.of(value >> 8, value)),
+    ]),
+    expression("limit", (data) => {
+      data.attribute(1, Uint8Array.of(0, 0, 0, 0, 0, 0, 0, MAX_PACKETS_PER_SECOND));
+      data.attribute(2, Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1));
+      u32(3, MAX_PACKETS_PER_SECOND)(data);
+    }),
+    expression("immediate", (data) => {
+      u32(1, REG_1)(data);
+      data.nest(2 | NESTED, (value) => value.attribute(1, Uint8Array.of(1)));
+    }),
+    expression("meta", (data) => {
+      u32(2, META_NFTRACE)(data);
+      u32(3, REG_1)(data);
+    }),
+    immediate(verdict("goto", patternChain(index))),
+  ];
+}
