@@ -70,7 +70,7 @@ const hookFields = {
   packet,
   traceId: v.number(),
   family: v.picklist(["inet", "ip", "ip6", "bridge", "netdev", "unknown"]),
-  hook: v.picklist(["prerouting", "input", "forward", "output", "postrouting"]),
+  hook: v.picklist(["ingress", "prerouting", "input", "forward", "output", "postrouting"]),
   incoming: v.optional(text),
   outgoing: v.optional(text),
 };

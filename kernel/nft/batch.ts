@@ -27,7 +27,7 @@ export const TABLE_IS_PERSISTENT = 0x4;
 const SET_IS_MAP = 0x8;
 const VERDICT_TYPE = 0xffffff00;
 
-const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, bridge: 7, ip6: 10 };
+const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, netdev: 5, bridge: 7, ip6: 10 };
 const HOOK: Readonly<Record<string, number>> = { prerouting: 0, input: 1, forward: 2, output: 3, postrouting: 4 };
 
 /** Key and data types. `data` is undefined for a plain set and `"verdict"` for a verdict map. */
@@ -136,6 +136,17 @@ function addChain(ref: ObjectRef, rest: string): Uint8Array | undefined {
       u32(2, Number(priority))(each);
     });
   return message(NEWCHAIN, NLM_F_CREATE, ref, [...nameAttributes, textAttribute(7, type), writeHook]);
+}
+
+/** Encodes a base chain of the netdev family on the ingress of `device`. */
+export function encodeIngressChain(table: string, chain: string, device: string, priority: number): Request {
+  const hook: Write = (writer) =>
+    writer.nest(4 | NESTED, (each) => {
+      for (const write of [u32(1, 0), u32(2, priority), textAttribute(3, device)]) write(each);
+    });
+  const attributes = [textAttribute(1, table), textAttribute(3, chain), textAttribute(7, "filter"), hook];
+  const tried = () => `add an nftables chain to the ingress of ${device}`;
+  return { message: message(NEWCHAIN, NLM_F_CREATE, { family: "netdev", table, name: chain }, attributes), tried };
 }
 
 const RULE_COMMENT = /^(.*) comment "([^"]*)"$/;

@@ -34,6 +34,7 @@ interface MarkedPacket {
   readonly pattern: PacketPattern;
   /** The current hook by table family. With br_netfilter, the IP hooks run in the middle of a bridge hook. */
   readonly hooks: Map<string, Hook>;
+  lastHook?: Hook;
   packet?: Packet | undefined;
   incoming?: string | undefined;
   outgoing?: string | undefined;
@@ -72,6 +73,7 @@ export class TraceDecoder {
       if (checkpoint === undefined) return;
       const { hook, position, legacyTable } = checkpoint;
       marked.hooks.set(family, hook);
+      marked.lastHook = hook;
       this.events.push({ type: "seen", ...common, hook, position, legacyTable });
     }
   }
@@ -119,7 +121,7 @@ export class TraceDecoder {
     const code = isRule ? readNumber(readVerdict(attributes), VERDICT_CODE) : readNumber(attributes, TRACE.policy);
     // The upper bits of a verdict can hold an errno or a queue number. Jumps have other low bits.
     const verdict = code === undefined ? undefined : VERDICTS[code & 0xff];
-    const hook = marked.hooks.get(common.family) ?? marked.hooks.get("inet") ?? marked.hooks.get("bridge");
+    const hook = marked.hooks.get(common.family.startsWith("ip") ? "inet" : common.family) ?? marked.lastHook;
     if (verdict === undefined || hook === undefined) return;
     const [table = "", chain = ""] = [TRACE.table, TRACE.chain].map((type) => readText(attributes, type));
     const handle = isRule ? readNumber(attributes, TRACE.handle) : undefined;

@@ -29,7 +29,7 @@ export interface Packet {
   readonly destinationMac?: string | undefined;
 }
 
-export type Hook = "prerouting" | "input" | "forward" | "output" | "postrouting";
+export type Hook = "ingress" | "prerouting" | "input" | "forward" | "output" | "postrouting";
 
 interface HookEvent {
   readonly packet: Packet;

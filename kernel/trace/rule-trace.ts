@@ -8,7 +8,8 @@ import { threadPath } from "../thread.ts";
 import { TraceDecoder } from "./decoder.ts";
 import { isOwnTable, type PacketFilter, type RuleEvent, type SeenEvent } from "./events.ts";
 import { listPatterns } from "./headers.ts";
-import { encodeTraceTable, listCheckpoints, type TraceTable } from "./table.ts";
+import { listFilteredDevices } from "./ingress.ts";
+import { encodeTraceTable, listCheckpoints, listIngressCheckpoints, type TraceTable } from "./table.ts";
 
 /** Bit mask for the NFNLGRP_NFTRACE multicast group (linux/netfilter/nfnetlink.h). */
 const TRACE_GROUP = 0x100;
@@ -50,7 +51,8 @@ export class RuleTrace {
     const patterns = listPatterns(filter);
     const checkpoints = listCheckpoints(kernel.enter(listLegacyTables));
     const links = new Map<number, string | undefined>();
-    this.#decoder = new TraceDecoder(name, patterns, checkpoints, (index) => {
+    const ingress = listIngressCheckpoints(isHost ? kernel.enter(listFilteredDevices) : []);
+    this.#decoder = new TraceDecoder(name, patterns, [...checkpoints, ...ingress], (index) => {
       if (!links.has(index)) links.set(index, kernel.linkAt(index)?.name);
       return links.get(index);
     });
@@ -68,6 +70,7 @@ export class RuleTrace {
       else if (!this.#tryAdd(table)) this.#add({ ...table, flags: 0 });
       const flags = this.#tables[0]?.flags ?? TABLE_IS_OWNED;
       if (isHost) this.#tryAdd({ ...table, family: "bridge", flags, checkpoints: listCheckpoints([]) });
+      if (ingress.length > 0) this.#tryAdd({ ...table, family: "netdev", flags, checkpoints: ingress });
     } catch (error) {
       this.close();
       throw error;

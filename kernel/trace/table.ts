@@ -1,5 +1,5 @@
 import type { Request } from "../netlink.ts";
-import { encodeCommands, encodeRule, encodeTable } from "../nft/batch.ts";
+import { encodeCommands, encodeIngressChain, encodeRule, encodeTable } from "../nft/batch.ts";
 import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "../nft/expression.ts";
 import { CMP_EQ, compare, immediate, verdict } from "../nft/rule.ts";
 import type { Hook, SeenEvent } from "./events.ts";
@@ -31,6 +31,8 @@ const LEGACY_TABLES: Readonly<Record<string, { readonly priority: number; readon
 export interface Checkpoint extends Pick<SeenEvent, "hook" | "position" | "legacyTable"> {
   readonly chain: string;
   readonly priority: number;
+  /** Set for the ingress hook. */
+  readonly device?: string;
 }
 
 /**
@@ -51,13 +53,18 @@ export function listCheckpoints(legacyTables: readonly string[]): Checkpoint[] {
   return [...edges, ...legacy];
 }
 
+export function listIngressCheckpoints(devices: readonly string[]): Checkpoint[] {
+  const common = { hook: "ingress", position: "start", priority: -EDGE_PRIORITY } as const;
+  return devices.map((device, index) => ({ ...common, chain: `ingress_${index}`, device }));
+}
+
 /** A marking rule jumps to this empty chain. The jump's trace event thus identifies the pattern. */
 export function patternChain(index: number): string {
   return `pattern_${index}`;
 }
 
 export interface TraceTable {
-  readonly family: "inet" | "bridge";
+  readonly family: "inet" | "bridge" | "netdev";
   readonly name: string;
   readonly flags: number;
   readonly checkpoints: readonly Checkpoint[];
@@ -66,17 +73,20 @@ export interface TraceTable {
 
 /** Marks packets at every hook, because veth pairs and tunnels clear the mark. */
 export function encodeTraceTable({ family, name, flags, checkpoints, patterns }: TraceTable): Request[] {
+  const addChain = (declaration: string) =>
+    encodeCommands([`add chain ${family} ${name} ${declaration}`], () => undefined) ?? [];
   const chains = [
-    ...patterns.map((_, index) => `add chain ${family} ${name} ${patternChain(index)}`),
-    ...checkpoints.map(
-      ({ chain, hook, priority }) =>
-        `add chain ${family} ${name} ${chain} { type filter hook ${hook} priority ${priority}; }`,
+    ...patterns.flatMap((_, index) => addChain(patternChain(index))),
+    ...checkpoints.flatMap(({ chain, hook, priority, device }) =>
+      device === undefined
+        ? addChain(`${chain} { type filter hook ${hook} priority ${priority}; }`)
+        : encodeIngressChain(name, chain, device, priority),
     ),
   ];
   const rules = checkpoints
     .filter(({ position }) => position === "start")
     .flatMap(({ chain }) => patterns.map((each, index) => encodeRule(family, name, chain, compileMarker(each, index))));
-  return [encodeTable(family, name, flags), ...(encodeCommands(chains, () => undefined) ?? []), ...rules];
+  return [encodeTable(family, name, flags), ...chains, ...rules];
 }
 
 function compileMarker({ protocol, fields }: PacketPattern, index: number): Write[] {

@@ -8,7 +8,7 @@ import { KERNEL_BTF } from "../../kernel/trace/drop-trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { CLIENT, EvidenceNetwork, type Place, VIP, WEB } from "../support/evidence-network.ts";
-import { FakeClock } from "../support/fake-clock.ts";
+import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
 
@@ -368,17 +368,17 @@ describe("kernel evidence", () => {
   });
 
   it("limits concurrent captures, ends them at the time limit, and binds them to their caller", async () => {
-    const clock = new FakeClock();
+    const clock = fakeClock();
     const { sessions } = network.startAgents({ clock }).n2;
     const before = listTables();
     const start = () => sessions.start({ flow: IDLE_FLOW, servers: [WEB[4]], durationMs: 1000 }, "n1");
     const [first = "", second = ""] = await Promise.all([1, 2, 3, 4].map(start));
     expect(await failureOf(start())).to.include("too many captures");
     expect(() => sessions.finish(first, "n3")).to.throw("unknown");
-    clock.advance(1000);
+    await clock.advance(1000);
     expect(listTables()).to.equal(before);
     expect(sessions.finish(first, "n1").limits.at(-1)).to.include("time limit");
-    clock.advance(30_000);
+    await clock.advance(30_000);
     expect(() => sessions.finish(second, "n1")).to.throw("expired");
   });
 
