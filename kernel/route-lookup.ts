@@ -56,7 +56,8 @@ function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteLoo
     .u8(0)
     .u8(0)
     .u8(0)
-    .u32(RTM_F_LOOKUP_TABLE);
+    // IPv6 always reports the table, and rejects the flag with EINVAL on a socket with strict checking.
+    .u32(to.family === 4 ? RTM_F_LOOKUP_TABLE : 0);
   writer.attribute(RTA_DST, ipBytes(to));
   if (from !== undefined) writer.attribute(RTA_SRC, ipBytes(from));
   if (incoming !== undefined) writer.attributeU32(RTA_IIF, incoming);

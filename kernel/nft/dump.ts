@@ -41,7 +41,7 @@ const NFT_DATA_VERDICT = 0xffffff00;
 /** struct nfgenmsg: family, version, resource id. */
 const FAMILY_HEADER = 4;
 
-const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, netdev: 5, bridge: 7, ip6: 10 };
+const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 const VERDICT: Readonly<Record<number, string>> = {
   0: "drop",
   1: "accept",

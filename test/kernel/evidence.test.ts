@@ -216,7 +216,8 @@ const FAULTS: readonly Fault[] = [
   {
     name: "only the last point if the packet leaves the path without a drop",
     scripts: {
-      n2: `ip link add sink up type dummy; tc qdisc add dev eth0 clsact
+      n2: `ip link add sink up type veth peer name eth0 netns ./outside; nsenter --net=./outside ip link set eth0 up
+        tc qdisc add dev eth0 clsact
         tc filter add dev eth0 ingress u32 match u32 0 0 action mirred egress redirect dev sink`,
     },
     expected: { kind: "last-seen", node: "n1" },

@@ -11,7 +11,7 @@ import { type Clock, systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import { type Namespace, Namespaces } from "./namespaces.ts";
 
-export type Place = "n1" | "n2" | "client" | "web";
+export type Place = "n1" | "n2" | "client" | "web" | "outside";
 export const CLIENT = { 4: "9.0.1.2", 6: "fd01:1::2" } as const;
 export const WEB = { 4: "9.0.2.2", 6: "fd01:2::2" } as const;
 export const VIP = "11.0.0.1";
@@ -26,7 +26,13 @@ export class EvidenceNetwork {
 
   constructor() {
     const open = (name: Place) => this.#namespaces.open(name);
-    this.places = { n1: open("n1"), n2: open("n2"), client: open("client"), web: open("web") };
+    this.places = {
+      n1: open("n1"),
+      n2: open("n2"),
+      client: open("client"),
+      web: open("web"),
+      outside: open("outside"),
+    };
     this.run("n1", `ip link add eth0 type veth peer name eth0 netns ${this.places.n2.path}`);
     this.#setUpHost(1, "client");
     this.#setUpHost(2, "web");
@@ -43,9 +49,11 @@ export class EvidenceNetwork {
     this.#stops.push(() => server.stop(true));
   }
 
-  /** Runs a shell script in a namespace and returns its output. Throws if a command fails. */
+  /** Runs a shell script in a namespace and returns its output. `./NAME` is the path of a namespace. */
   run(place: Place, script: string): string {
-    const result = this.places[place].kernel.enter(() => Bun.spawnSync(["sh", "-ec", script]));
+    const result = this.places[place].kernel.enter(() =>
+      Bun.spawnSync(["sh", "-ec", script], { cwd: this.#directory }),
+    );
     if (!result.success) throw new Error(`${script}: ${result.stderr}`);
     return result.stdout.toString();
   }
