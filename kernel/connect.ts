@@ -46,7 +46,7 @@ function describeOutcome(errno: number): string {
 }
 
 /** The socket becomes writable when the attempt succeeds or fails. */
-function isReady(fd: number): boolean {
+export function isReady(fd: number): boolean {
   const set = new Uint8Array(8);
   const view = new DataView(set.buffer);
   view.setInt32(0, fd, true);
@@ -56,7 +56,7 @@ function isReady(fd: number): boolean {
 }
 
 /** Returns the errno of the connection attempt, or 0 on success. */
-function readSocketError(fd: number): number {
+export function readSocketError(fd: number): number {
   const value = new Uint8Array(4);
   const length = new Uint8Array(Uint32Array.of(4).buffer);
   systemCall("get a socket's error status", "getsockopt", fd, SOL_SOCKET, SO_ERROR, value, length);
