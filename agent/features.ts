@@ -23,6 +23,7 @@ import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
 import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
+import { peerProbeFeature } from "./peer-probe/feature.ts";
 import { policyFeature } from "./policy/feature.ts";
 import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
@@ -63,6 +64,7 @@ export const FEATURES: readonly Feature[] = [
   dcosUnitsFeature,
   evidenceFeature,
   trafficFeature,
+  peerProbeFeature,
   // These features report on the features above.
   listenersFeature,
   diagnosisFeature,

@@ -5,7 +5,7 @@ import type { AssignmentFact, NodeFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
-import { formatIp, tryParseIp } from "../lib/address.ts";
+import { contains, formatIp, parseIp, tryParseIp, tryParsePrefix } from "../lib/address.ts";
 import { compareText } from "../lib/compare-text.ts";
 import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
 import type { ApiState, DaemonHost, MemberState } from "./state.ts";
@@ -125,6 +125,19 @@ export function findLeader(state: ApiState): Leader | undefined {
   const fact = findHighestEpochNode(state.facts());
   if (fact === undefined || fact.owner === self.id || !mayBeAlive(state, fact.owner)) return undefined;
   return { id: fact.owner, name: fact.body.name, address: fact.body.addresses[0] ?? "" };
+}
+
+/** Finds the node that has this address, either as a host address or within one of its overlay subnets. */
+export function findNodeByAddress(nodes: readonly NodeEntry[], address: string): NodeEntry | undefined {
+  const ip = parseIp(address);
+  return nodes.find(
+    ({ addresses, subnets = {} }) =>
+      addresses.includes(address) ||
+      Object.values(subnets)
+        .flat()
+        .flatMap((subnet) => tryParsePrefix(subnet) ?? [])
+        .some((subnet) => contains(subnet, ip)),
+  );
 }
 
 /** Returns true if the node's gossip status is `alive`, or is `remembered` before the initial sync completes. */

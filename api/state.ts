@@ -28,6 +28,7 @@ import type { EncryptionState } from "./encryption.ts";
 import type { History } from "./history.ts";
 import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
+import type { PeerProbeBody, PeerProbeRequest } from "./peer-probe.ts";
 import type { PolicyState } from "./policies.ts";
 import type { SettingsState } from "./settings.ts";
 
@@ -102,6 +103,7 @@ export interface FeatureState {
   /** Returns undefined unless the cluster has an isolated overlay. */
   readonly isolation?: () => IsolationObservation | undefined;
   readonly dcosCluster: () => MigrationOperations;
+  readonly probeFromPeer: (request: PeerProbeRequest) => Promise<PeerProbeBody>;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
   /** Absent unless the host was migrated from DC/OS or has a public address or cluster ID setting. */
@@ -143,6 +145,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   networks: () => notStarted("network"),
   policy: () => ({ observe: () => undefined, observeAudit: () => undefined, load: () => notStarted("policy") }),
   dcosCluster: () => notStarted("dcos-cluster"),
+  probeFromPeer: () => notStarted("peer-probe"),
   dns: () => undefined,
   vips: () => undefined,
   l7: () => undefined,

@@ -2,6 +2,7 @@ import { collectBackends } from "../l4lb/row.ts";
 import { isSharedBackend } from "../l4lb/shared-backend.ts";
 import type { TraceHop, VipTrace, VipTraceQuery } from "../l4lb/trace-types.ts";
 import { type Family, formatIp } from "../lib/address.ts";
+import { VIP_ZONE } from "../lib/dcos-names.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
@@ -13,6 +14,8 @@ export interface TracedService {
   readonly ip: string;
   readonly port: number;
   readonly family: Family;
+  /** The fully qualified DNS name. Absent if the label specifies an address. */
+  readonly name?: string;
   readonly backends: readonly {
     readonly ip: string;
     readonly port: number;
@@ -42,6 +45,7 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
       ip: formatIp(ip),
       port,
       family: ip.family,
+      ...(row.vip.host.kind === "name" && { name: `${row.vip.host.name}.${VIP_ZONE}` }),
       backends: collectBackends(row).map((backend) => ({
         ip: formatIp(backend.ip),
         port: backend.port,

@@ -5,7 +5,7 @@ export const RESOLVER_PORT = 53;
 // This marker identifies the files that any release of dcos-net has written, so it must never change.
 const OWNERSHIP_MARKER = "# Written by dcos-net;";
 /** Resolvers ignore further name servers (MAXNS in glibc and musl). */
-const MAX_SERVERS = 3;
+export const MAX_SERVERS = 3;
 /** The DC/OS defaults: a one-second timeout and three attempts per server. */
 const OWN_OPTIONS = ["timeout:1", "attempts:3"];
 
@@ -36,6 +36,21 @@ export function parseResolvConf(text: string): ResolvConf {
     else if (keyword === "sortlist") sortlist.push(...values);
   }
   return { servers, search, options, sortlist };
+}
+
+/** Returns the names to query, in the order of resolv.conf(5). `ndots` is the value of that option. */
+export function applySearchList(hostname: string, search: readonly string[], ndots = 1): string[] {
+  if (hostname.endsWith(".")) return [hostname];
+  const qualified = search.map((domain) => `${hostname}.${domain}`);
+  return hostname.split(".").length > ndots ? [hostname, ...qualified] : [...qualified, hostname];
+}
+
+/** Returns the addresses that the content of a hosts(5) file lists for a name. */
+export function searchHostsFile(text: string, hostname: string): string[] {
+  return text.split("\n").flatMap((line) => {
+    const [address = "", ...names] = line.replace(/#.*/, "").trim().toLowerCase().split(/\s+/);
+    return names.includes(hostname.toLowerCase()) ? address : [];
+  });
 }
 
 /** Returns true if the file starts with the ownership marker, even if the rest was edited. */

@@ -135,6 +135,25 @@ paths:
                   hops: { type: array, items: { type: object, required: [hop, ok, text], properties: { hop: { type: string }, ok: { type: boolean }, text: { type: string } } } }
                   services: { type: array, items: { type: object, required: [protocol, ip, port, backends] } }
         default: { $ref: "#/components/responses/Error" }
+  /v1/probes:
+    post:
+      operationId: probeFromPeer
+      summary: Connect to this node from another node
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [node, address, port]
+              properties:
+                node: { type: string }
+                address: { type: string }
+                port: { type: integer, minimum: 1, maximum: 65535 }
+                sourcePort: { type: integer, minimum: 61000, maximum: 61999 }
+      responses:
+        "200": { description: The result of the connection attempt, content: { application/json: { schema: { type: object, required: [result, milliseconds], properties: { result: { type: string }, milliseconds: { type: number } } } } } }
+        default: { $ref: "#/components/responses/Error" }
   /v1/l7:
     get: { operationId: l7, summary: List local layer 7 load balancers, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/l7/trace:

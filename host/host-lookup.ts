@@ -1,7 +1,7 @@
 import { Resolver } from "node:dns/promises";
 import { lookUpSourceAddress } from "../cluster/own-address.ts";
 import { formatEndpoint } from "../dns/endpoint.ts";
-import { parseResolvConf, selectUpstreams } from "../dns/resolv-conf.ts";
+import { applySearchList, parseResolvConf, searchHostsFile, selectUpstreams } from "../dns/resolv-conf.ts";
 import { ResolvConfFile } from "../dns/resolv-conf-file.ts";
 import { parseDnsSettings } from "../dns/settings.ts";
 import { contains, formatIp, type Ip, parsePrefix, tryParseIp } from "../lib/address.ts";
@@ -53,7 +53,7 @@ async function bypassOwnServer(config: Config, hostname: string): Promise<string
   const { servers, search } = parseResolvConf(file.text() ?? "");
   const own = listen.map(({ ip }) => ip);
   if (!own.some((ip) => servers.includes(formatIp(ip)))) return [];
-  const listed = searchHostsFile(hostname);
+  const listed = searchHostsFile(readText("/etc/hosts") ?? "", hostname);
   const targets = upstreams?.map(formatEndpoint) ?? selectUpstreams(file.before(), own).map(formatIp);
   if (listed.length > 0 || targets.length === 0) return listed;
   const resolver = new Resolver({ timeout: QUERY_TIMEOUT_MS, tries: 1 });
@@ -64,20 +64,6 @@ async function bypassOwnServer(config: Config, hostname: string): Promise<string
     if (addresses.length > 0) return addresses;
   }
   return [];
-}
-
-function searchHostsFile(hostname: string): string[] {
-  return (readText("/etc/hosts") ?? "").split("\n").flatMap((line) => {
-    const [address = "", ...names] = line.replace(/#.*/, "").trim().toLowerCase().split(/\s+/);
-    return names.includes(hostname.toLowerCase()) ? address : [];
-  });
-}
-
-/** Returns the names to query, in the default order of resolv.conf(5). */
-function applySearchList(hostname: string, search: readonly string[]): string[] {
-  if (hostname.endsWith(".")) return [hostname];
-  const qualified = search.map((domain) => `${hostname}.${domain}`);
-  return hostname.includes(".") ? [hostname, ...qualified] : [...qualified, hostname];
 }
 
 /** Prefers IPv4, unless this node advertises an IPv6 address or has a route only to the IPv6 address. */

@@ -1,4 +1,5 @@
 import type { Family, Ip } from "../lib/address.ts";
+import { systemClock } from "../lib/clock.ts";
 import { AF } from "./address.ts";
 import { encodeSocketAddress, isReady, readSocketError } from "./connect.ts";
 import { readLocalPort } from "./datagram.ts";
@@ -78,9 +79,9 @@ export class ClientSocket {
 
 /** The interval grows to a tenth of the elapsed time, because slow operations rarely succeed. */
 async function poll(limitMs: number, check: () => number | undefined): Promise<number | undefined> {
-  const start = performance.now();
+  const start = systemClock.monotonic();
   for (;;) {
-    const elapsedMs = performance.now() - start;
+    const elapsedMs = systemClock.monotonic() - start;
     const result = check();
     if (result !== undefined || elapsedMs > limitMs) return result;
     await Bun.sleep(Math.max(MIN_POLL_INTERVAL_MS, elapsedMs / 10));

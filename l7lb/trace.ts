@@ -1,4 +1,4 @@
-import { type Condition, endpointOf, type Listener, type Pool, type Route } from "./pool.ts";
+import { type Condition, endpointOf, type Frontend, type Listener, type Pool, type Route } from "./pool.ts";
 import {
   type BackendEntry,
   explainOutage,
@@ -23,6 +23,8 @@ export interface L7Trace {
   readonly servers: readonly ServerEntry[];
   /** The backend that the request is routed to, if it exists. */
   readonly backend?: string;
+  /** The local address at which the frontend accepts a test request. Absent if no plain request would work. */
+  readonly address?: string;
 }
 
 /** The parsed URL to trace. */
@@ -89,7 +91,20 @@ export function traceUrl(request: L7TraceRequest, input: TraceInput): L7Trace {
     const text = refusal === undefined ? "no such backend exists" : `${refusal.problem}; ${refusal.remedy}`;
     return { hops: [...hops, fail("backend", `${name}: ${text}`)], servers: [] };
   }
-  return { hops: [...hops, ...traceServers(backend)], servers: backend.servers.filter(isInService), backend: name };
+  return {
+    hops: [...hops, ...traceServers(backend)],
+    servers: backend.servers.filter(isInService),
+    backend: name,
+    ...findTestAddress(frontend),
+  };
+}
+
+/** Bind options can require the PROXY protocol or a client certificate. */
+function findTestAddress(frontend: Frontend | undefined): Pick<L7Trace, "address"> {
+  if (frontend?.mode !== "http" || frontend.bindOptions?.length) return {};
+  return {
+    address: ["", "0.0.0.0"].includes(frontend.address) ? "127.0.0.1" : frontend.address.replace(/^::$/, "::1"),
+  };
 }
 
 function traceListener(report: PoolReport, port: number): L7Hop {

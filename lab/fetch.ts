@@ -29,16 +29,19 @@ export async function resolveUrl(server: string, url: URL): Promise<URL> {
       errors.push(messageOf(error));
       return [];
     });
-    if (address === undefined) continue;
-    const resolved = new URL(url);
-    resolved.hostname = address.includes(":") ? `[${address}]` : address;
-    return resolved;
+    if (address !== undefined) return replaceHostname(url, address);
   }
   throw new NetError("not-found", {
     tried: `resolve ${url.hostname} using ${server}`,
     said: errors.join("; "),
     remedy: "see `dcos-net dns query`",
   });
+}
+
+export function replaceHostname(url: URL, address: string): URL {
+  const replaced = new URL(url);
+  replaced.hostname = address.includes(":") ? `[${address}]` : address;
+  return replaced;
 }
 
 /**

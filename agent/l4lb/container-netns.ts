@@ -11,18 +11,20 @@ const MESOS_CONTAINERS = "/var/run/mesos/isolators/network/cni";
  * Throws a `not-found` NetError if nothing matches.
  */
 export function openContainerKernel(kernel: Kernel, container: string): Kernel {
-  const path = container.startsWith("/")
-    ? container
-    : /^\d+$/.test(container)
-      ? `/proc/${container}/ns/net`
-      : (findCniNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`);
-  const netns = path === undefined ? undefined : kernel.openNetns(path);
+  const netns = kernel.openNetns(findContainerNetns(kernel, container));
   if (netns !== undefined) return kernel.within(netns);
   throw new NetError("not-found", {
     tried: `find container ${JSON.stringify(container.slice(0, 100))}`,
     said: "no matching process, network namespace or overlay container exists on this node",
     remedy: "specify the container's Docker name, process ID, network namespace path or full CNI container ID",
   });
+}
+
+/** Returns the path of the namespace that {@link openContainerKernel} opens. The path may not exist. */
+export function findContainerNetns(kernel: Kernel, container: string): string {
+  if (container.startsWith("/")) return container;
+  if (/^\d+$/.test(container)) return `/proc/${container}/ns/net`;
+  return findCniNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`;
 }
 
 /**

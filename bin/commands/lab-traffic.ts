@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { type FetchResult, fetchOnce, formatFetchResult, resolveUrl } from "../../lab/fetch.ts";
+import { type FetchResult, fetchOnce, formatFetchResult, replaceHostname, resolveUrl } from "../../lab/fetch.ts";
 import { serve } from "../../lab/serve.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
@@ -16,6 +16,7 @@ interface FetchOptions {
   readonly timeout: number;
   readonly wait: number;
   readonly resolver?: string;
+  readonly address?: string;
   /** The content of the `--cacert` file. */
   readonly cacert?: string;
   readonly json?: boolean;
@@ -45,6 +46,11 @@ export function addTrafficCommands(lab: Command, app: App): void {
     .option("--wait <seconds>", "how long to retry refused connections", integerInRange(0, 3600), 0)
     .option("--resolver <address>", "DNS server to use instead of the system resolver", withUsageErrors(parseAddress))
     .option(
+      "--address <address>",
+      "address to connect to instead of resolving the hostname",
+      withUsageErrors(parseAddress),
+    )
+    .option(
       "--cacert <file>",
       "CA certificates to use instead of the system trust store",
       withUsageErrors(readOptionFile),
@@ -54,9 +60,10 @@ export function addTrafficCommands(lab: Command, app: App): void {
 }
 
 async function fetchAll(app: App, url: URL, options: FetchOptions): Promise<void> {
-  const { count, timeout, wait, resolver, json = false } = options;
+  const { count, timeout, wait, resolver, address, json = false } = options;
   for (let done = 0; done < count && app.out.isClosed?.() !== true; done++) {
-    const target = resolver === undefined ? url : await resolveUrl(resolver, url);
+    const pinned = address === undefined ? url : replaceHostname(url, address);
+    const target = resolver === undefined ? pinned : await resolveUrl(resolver, pinned);
     const fetched = await fetchOnce(target, timeout * 1000, wait * 1000, url.host, options.cacert);
     if (fetched.status < 200 || fetched.status > 299) app.exitCode = EXIT.bad;
     app.out.line(json ? JSON.stringify(fetched) : formatResponse(fetched));

@@ -1,16 +1,15 @@
 import type { Command } from "commander";
-import type { Kernel } from "../../kernel/kernel.ts";
-import { probe } from "../../l4lb/probe.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
-import type { L7Hop, L7Trace } from "../../l7lb/trace.ts";
+import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
 import type { App } from "../app.ts";
-import { showHops } from "../trace/hop.ts";
+import { probeHttp } from "../trace/answer.ts";
+import { connect, explainConnection } from "../trace/connect.ts";
+import { fetchTraceContext, type TraceContext } from "../trace/context.ts";
+import { type Hop, showHops } from "../trace/hop.ts";
+import { createHostOrigin, type TraceOrigin } from "../trace/origin.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
-/** The connection timeout per task. */
-const PROBE_TIMEOUT_MS = 2000;
 const MAX_PROBED_TASKS = 50;
 
 export function addTraceL7(trace: Command, app: App): void {
@@ -25,17 +24,22 @@ export function addTraceL7(trace: Command, app: App): void {
 
 async function traceL7(app: App, url: string, options: ApiOptions): Promise<void> {
   const query = new URLSearchParams({ url });
-  const { hops, servers } = (await queryAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
-  const probeHops = await Promise.all(
-    servers.slice(0, MAX_PROBED_TASKS).map((server) => probeTask(app.kernel, server)),
-  );
-  showHops(app, options.json === true, [...hops, ...probeHops.flatMap((hop) => hop ?? [])]);
+  const { hops, servers, address } = (await queryAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
+  if (servers.length === 0) return showHops(app, options.json === true, hops, []);
+  const context = await fetchTraceContext(app, options);
+  const host = createHostOrigin(app.kernel);
+  const failures = await Promise.all(servers.slice(0, MAX_PROBED_TASKS).map((each) => probeTask(context, host, each)));
+  const all: Hop[] = [...hops, ...failures.flat()];
+  // With --api, the load balancer can run on another host.
+  if (address !== undefined && options.api === undefined && all.every(({ ok }) => ok))
+    all.push(await probeHttp(host, /^https?:\/\//.test(url) ? url : `http://${url}`, address));
+  showHops(app, options.json === true, all, context.missing);
 }
 
-/** Returns a failed hop, or undefined if the task accepts connections. */
-async function probeTask(kernel: Kernel, server: L7Trace["servers"][number]): Promise<L7Hop | undefined> {
-  const { result } = await probe({ kernel, clock: systemClock }, parseIp(server.ip), server.port, PROBE_TIMEOUT_MS);
-  if (result === "connected") return undefined;
-  const text = `task ${server.task} at ${endpointOf(server)} does not accept connections from this node: ${result}`;
-  return { hop: "task", ok: false, text };
+/** Returns a failed hop, or no hop if the task accepts connections. */
+async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Trace["servers"][number]): Promise<Hop[]> {
+  const name = `task ${server.task} at ${endpointOf(server)}`;
+  const connection = { hop: "task", name, ip: parseIp(server.ip), port: server.port };
+  const first = await connect(host, connection);
+  return first.result === "connected" ? [] : [await explainConnection(context, host, connection, first)];
 }

@@ -1,13 +1,15 @@
 import { type Command, Option } from "commander";
-import { classifyApiError } from "../../api/error-cause.ts";
-import type { VipTraceBody } from "../../api/vip-trace.ts";
+import type { TaskEntry, TaskPage } from "../../api/tasks.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import type { App } from "../app.ts";
-import { type Destination, traceAny } from "../trace/any.ts";
+import { UsageError } from "../checked.ts";
+import { fetchTraceContext } from "../trace/context.ts";
+import { type Destination, traceDestination } from "../trace/destination.ts";
 import { showHops } from "../trace/hop.ts";
+import { NameTracer } from "../trace/name.ts";
 import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
-import { traceVipBackends } from "../trace/vip.ts";
-import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+import { fetchVipTrace, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
+import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
 import { addTraceL7 } from "./trace-l7.ts";
 
 interface Options extends ApiOptions {
@@ -24,10 +26,7 @@ export function addTrace(program: Command, app: App): void {
     .option("--from <container>", FROM_HELP)
     .action(async (selector: string | undefined, options: Options) => {
       if (selector === undefined) trace.help({ error: true });
-      else
-        await withOrigin(app, options, async (origin) =>
-          showHops(app, options.json === true, await traceDestination(app, selector, options, origin)),
-        );
+      else await withOrigin(app, options, (origin) => runTrace(app, options, origin, parseDestination(selector)));
     });
   withApi(trace.command("vip"))
     .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
@@ -37,10 +36,7 @@ export function addTrace(program: Command, app: App): void {
     .action((name: string, _: object, command: Command) => {
       // The parent command defines the same options, so commander stores their values there.
       const options = command.optsWithGlobals<Options>();
-      return withOrigin(app, options, async (origin) => {
-        const body = await fetchVipTrace(app, name, options);
-        showHops(app, options.json === true, await traceVipBackends(app, options, origin, body));
-      });
+      return withOrigin(app, options, (origin) => runVipTrace(app, options, origin, name));
     });
   addTraceL7(trace, app);
 }
@@ -54,25 +50,31 @@ async function withOrigin(app: App, { from }: Options, action: (origin: TraceOri
   }
 }
 
-async function traceDestination(app: App, selector: string, options: Options, origin: TraceOrigin) {
-  const destination = parseDestination(selector);
-  if (destination.url === undefined) {
-    const body = await fetchVipTrace(app, selector, options).catch((error: unknown) => {
-      // Other destinations can still be traced if virtual IPs are unavailable.
-      if (classifyApiError(error) === "l4lb-unavailable") return undefined;
-      throw error;
-    });
-    if (body !== undefined && body.services.length > 0) return traceVipBackends(app, options, origin, body);
-  }
-  return traceAny(app, options, origin, destination);
+async function runTrace(app: App, options: Options, origin: TraceOrigin, destination: Destination): Promise<void> {
+  const context = await fetchTraceContext(app, options);
+  let tasks: Promise<TaskEntry[]> | undefined = context.hasAgent ? undefined : Promise.resolve([]);
+  const listTasks = () => {
+    tasks ??= queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
+    return tasks;
+  };
+  const hops = await traceDestination({ context, origin, destination, listTasks });
+  showHops(app, options.json === true, hops, context.missing);
 }
 
-async function fetchVipTrace(app: App, selector: string, options: Options): Promise<VipTraceBody> {
+async function runVipTrace(app: App, options: Options, origin: TraceOrigin, selector: string): Promise<void> {
   const { name, port } = splitPort(selector);
-  const query = new URLSearchParams({ name });
-  if (port !== undefined) query.set("port", port);
-  if (options.protocol !== undefined) query.set("protocol", options.protocol);
-  return (await queryAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
+  const body = await fetchVipTrace((path) => queryAgent(app, options, path), {
+    name,
+    port,
+    protocol: options.protocol,
+  });
+  if (body.hops.some(({ ok }) => !ok)) return showHops(app, options.json === true, body.hops, []);
+  const context = await fetchTraceContext(app, options);
+  const hops =
+    origin.isContainer && tryParseIp(name) === undefined
+      ? await traceNamedVip(context, origin, body, await NameTracer.open(context, origin))
+      : await traceVipBackends(context, origin, body);
+  showHops(app, options.json === true, hops, context.missing);
 }
 
 /** Parses a destination such as `https://example.org/`, `web.shop:80` or `9.0.1.7`. */
@@ -83,6 +85,12 @@ function parseDestination(text: string): Destination {
     return { host: url.hostname.replace(/^\[|\]$/g, ""), port, url: url.href };
   }
   const { name, port } = splitPort(text);
+  if (name === "" || name.includes("://") || Number(port ?? 1) < 1 || Number(port ?? 1) > 65_535) {
+    throw new UsageError("invalid", {
+      tried: `trace ${JSON.stringify(text.slice(0, 100))}`,
+      said: "expected a name or an address with an optional port from 1 to 65535, or an HTTP or HTTPS URL",
+    });
+  }
   return { host: name, port: port === undefined ? undefined : Number(port), url: undefined };
 }
 

@@ -1,25 +1,22 @@
 import { limitProbeSize } from "../../agent/diagnosis/tunnel-probes.ts";
+import { findNodeByAddress } from "../../api/nodes.ts";
 import type { TaskEntry } from "../../api/tasks.ts";
-import { readForeignRules } from "../../diagnosis/firewall/read.ts";
-import type { Flow } from "../../diagnosis/firewall/ruleset.ts";
-import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
+import { quoteWord } from "../../diagnosis/evidence/wording.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { formatEndpoint } from "../../dns/endpoint.ts";
-import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.ts";
-import { probe } from "../../l4lb/probe.ts";
-import { formatIp, type Ip } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
+import type { ProbeResult } from "../../l4lb/probe.ts";
+import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
+import { type Connection, connect, explainConnection, traceIngress } from "./connect.ts";
+import type { TraceContext } from "./context.ts";
 import { buildEncryptionHops } from "./encryption.ts";
 import type { Hop } from "./hop.ts";
 import { findGateway, type TraceOrigin } from "./origin.ts";
-import { type PingResult, pingAll } from "./ping.ts";
-import { explainFailure, findNodeByAddress, type TraceContext } from "./reasons.ts";
+import { tracePings } from "./ping-hop.ts";
+import { buildFailedHop, explainFailure } from "./reasons.ts";
 
-const CONNECT_MS = 2000;
-/** The tolerated fraction of lost pings. */
-const MAX_LOSS = 0.1;
+const MAX_PING_BYTES = 9000;
 
 export interface Target {
   readonly ip: Ip;
@@ -27,53 +24,79 @@ export interface Target {
   readonly ports: readonly number[];
   /** The tasks that use this address. */
   readonly tasks: readonly TaskEntry[];
+  /** The running tasks of the node that has this address. They can publish host ports on it. */
+  readonly hosted: readonly TaskEntry[];
 }
 
-/**
- * Traces the path to an address: its owner, the route, other programs' firewall rules, small and full-size pings, and
- * TCP connections. Stops early if no route exists. If a restricted network explains a failure, that explanation
- * replaces the failed hops.
- */
+/** Traces the path to an address: its owner, the route, TCP connections, and small and full-size pings. */
 export async function traceTarget(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
-  const owner = buildOwnerHop(context, target);
-  const hops = await tracePath(context, origin, target);
-  const block = hops.some(({ ok }) => !ok) ? diagnoseClosedNetwork(context, origin, target.ip) : undefined;
-  if (block === undefined || hops.some(({ hop, ok }) => hop === "connect" && ok)) {
-    return [owner, ...(await explainByPolicy(context, origin, target, hops))];
-  }
-  return [owner, ...hops.filter(({ ok }) => ok), { hop: "filter", ok: false, text: block.cause, remedy: block.remedy }];
-}
-
-/** Replaces each failed probe that a policy refuses with the reason. */
-function explainByPolicy(context: TraceContext, origin: TraceOrigin, target: Target, hops: Hop[]): Promise<Hop[]> {
-  const address = formatIp(target.ip);
-  const connects = hops.filter(({ hop }) => hop === "connect");
-  const explain = async (hop: Hop): Promise<Hop> => {
-    if (hop.ok || (hop.hop !== "ping" && hop.hop !== "connect")) return hop;
-    const port = hop.hop === "ping" ? "icmp" : `tcp/${target.ports[connects.indexOf(hop)]}`;
-    const refusal = await context.findPolicyRefusal(origin, address, port);
-    if (refusal === undefined || hop.hop === "connect" || connects.length === 0) return refusal ?? hop;
-    return { hop: "ping", ok: true, text: `network policy refuses pings to ${address}` };
+  const { ip, ports } = target;
+  const address = formatIp(ip);
+  const [route] = origin.kernel.enter(() => lookUpRoutes([{ to: ip }]));
+  const block = diagnoseClosedNetwork(context, origin, ip);
+  const blocked = block && {
+    hop: "filter",
+    ok: false,
+    text: block.cause,
+    ...(block.remedy && { remedy: block.remedy }),
   };
-  return Promise.all(hops.map(explain));
+  const hops = [
+    ...(context.hasAgent ? [buildOwnerHop(context, target)] : []),
+    ...buildEncryptionHops(context, origin, address),
+  ];
+  if (route === undefined) return [...hops, blocked ?? buildNoRouteHop(context, origin, ip)];
+  hops.push(buildRouteHop(origin, route));
+  const attempts = await Promise.all(
+    ports
+      .map((port) => toConnection(target, port))
+      .map(async (connection) => ({ connection, first: await connect(origin, connection) })),
+  );
+  const reached = attempts.flatMap(({ connection, first }) => (first.result === "connected" ? connection : []));
+  if (blocked !== undefined && reached.length === 0 && ports.length > 0) return [...hops, blocked];
+  for (const { connection, first } of attempts)
+    hops.push(...(await buildConnectHops(context, origin, connection, first)));
+  const pings = await buildPingHops(context, origin, { ...target, route, reached });
+  if (ports.length > 0) return [...hops, ...pings];
+  if (blocked !== undefined && !pings.some(({ verified }) => verified)) return [...hops, blocked];
+  context.missing.add(`no TCP connection to ${address} was tested; add a port to test one`);
+  return [...hops, ...pings];
 }
 
-async function tracePath(context: TraceContext, origin: TraceOrigin, target: Target): Promise<Hop[]> {
-  const address = formatIp(target.ip);
-  const hops = buildEncryptionHops(context, origin, address);
-  const route = origin.kernel.enter(() => lookUpRoutes([{ to: target.ip }]))[0];
-  hops.push(buildRouteHop(context, origin, address, route));
-  if (route === undefined) return hops;
-  if (!isDcosMode(context.config)) hops.push(...buildFirewallHops(context, origin, target));
+async function buildConnectHops(
+  context: TraceContext,
+  origin: TraceOrigin,
+  connection: Connection,
+  first: ProbeResult,
+) {
+  const { ip, port } = connection;
+  const refusal =
+    first.result === "connected" ? undefined : await context.findPolicyRefusal(origin, formatIp(ip), `tcp/${port}`);
+  const hop = refusal ?? (await explainConnection(context, origin, connection, first));
+  return [hop, ...(hop.ok && !origin.isContainer ? await traceIngress(context, connection) : [])];
+}
+
+async function buildPingHops(
+  context: TraceContext,
+  origin: TraceOrigin,
+  { ip, ports, route, reached }: Target & { readonly route: RouteLookupResult; readonly reached: Connection[] },
+): Promise<Hop[]> {
+  if (ip.family === 6) return [];
   const link = origin.kernel.linkAt(route.link);
   const full = link?.kind === "vxlan" ? limitProbeSize(context.config, link.mtu) : (link?.mtu ?? 1280);
-  const connected = await Promise.all(target.ports.map((port) => connect(context, origin, target.ip, port)));
-  const isReached = connected.some(({ ok }) => ok);
-  if (target.ip.family === 4) {
-    const pinged = await pingAll(origin.kernel, target.ip, Math.min(full, 9000));
-    hops.push(...buildPingHops(context, address, pinged, isReached));
+  const isOnlyProbe = ports.length === 0;
+  return tracePings(context, origin, { ip, mtu: Math.min(full, MAX_PING_BYTES), reached, isOnlyProbe });
+}
+
+function toConnection({ ip, hosted }: Target, port: number): Connection {
+  const connection = { hop: "connect", name: formatEndpoint({ ip, port }), ip, port };
+  for (const { id, addresses, ports } of hosted) {
+    const mapping = ports.find(({ protocol, host }) => protocol === "tcp" && host === port);
+    const servers = addresses.map(({ address }) => address).filter((each) => parseIp(each).family === ip.family);
+    if (mapping?.container === undefined || servers.length === 0 || servers.includes(formatIp(ip))) continue;
+    const name = `${connection.name} (host port of task ${id})`;
+    return { ...connection, name, servers, containerPort: mapping.container };
   }
-  return [...hops, ...connected];
+  return connection;
 }
 
 function buildOwnerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): Hop {
@@ -97,90 +120,18 @@ function findOutgoingLink(kernel: TraceContext["kernel"], to: Ip): string | unde
   return route && kernel.linkAt(route.link)?.name;
 }
 
-function buildRouteHop(
-  context: TraceContext,
-  origin: TraceOrigin,
-  address: string,
-  route: RouteLookupResult | undefined,
-): Hop {
-  if (route === undefined) {
-    const gateway = findGateway(context.kernel, origin);
-    const remedy =
-      gateway === undefined
-        ? "add a default route: `ip route add default via GATEWAY`"
-        : `run \`ip route add default via ${gateway}\` in the container's network namespace`;
-    return { hop: "route", ok: false, text: `${origin.name} has no route to ${address}`, remedy };
-  }
-  const misrouted = context.findings.find(({ kind }) => kind === "detour");
-  const reason = misrouted && explainFailure({ ...context, findings: [misrouted] }, address, undefined);
-  if (reason !== undefined) return { hop: "route", ok: false, text: reason.cause, remedy: reason.remedy };
+function buildRouteHop(origin: TraceOrigin, route: RouteLookupResult): Hop {
   const name = origin.kernel.linkAt(route.link)?.name ?? `link ${route.link}`;
   return { hop: "route", ok: true, text: `packets from ${origin.name} leave through ${name}` };
 }
 
-/** Evaluates other programs' firewall rules on this node for the target address and port. */
-function buildFirewallHops({ kernel }: TraceContext, origin: TraceOrigin, { ip, ports }: Target): Hop[] {
-  const [port] = ports;
-  const outgoing = findOutgoingLink(kernel, ip);
-  const incoming = origin.address && findOutgoingLink(kernel, origin.address);
-  const flow: Flow = {
-    hook: incoming === undefined ? "output" : "forward",
-    to: formatIp(ip),
-    protocol: "tcp",
-    ...(incoming !== undefined && { incoming }),
-    ...(outgoing !== undefined && { outgoing }),
-    ...(origin.address && { from: formatIp(origin.address) }),
-    ...(port !== undefined && { port }),
-  };
-  const { dropper } = evaluateRuleset(kernel.enter(readForeignRules), flow);
-  if (dropper === undefined) return [];
-  const { family, table, chain, text } = dropper;
-  const match = `${ip.family === 4 ? "ip" : "ip6"} daddr ${formatIp(ip)}`;
-  return [
-    {
-      hop: "filter",
-      ok: false,
-      text: `\`${text}\` in chain ${chain} (table ${family} ${table}) drops the traffic on this node`,
-      remedy: `allow the traffic: \`nft insert rule ${family} ${table} ${chain} ${match} accept\``,
-    },
-  ];
-}
-
-function buildPingHops(context: TraceContext, address: string, pinged: PingResult, isReached: boolean): Hop[] {
-  const { sent, answered, full, delayMs = 0 } = pinged;
-  const broken = (text: string): Hop => {
-    const reason = explainFailure(context, address, undefined);
-    const explanation = reason === undefined ? "" : `: ${reason.cause}`;
-    return { hop: "ping", ok: false, text: `${text}${explanation}`, ...(reason && { remedy: reason.remedy }) };
-  };
-  if (answered === 0) {
-    if (isReached) return [{ hop: "ping", ok: true, text: `${address} does not answer pings but accepts connections` }];
-    return [broken(`${address} answered none of ${sent} pings`)];
-  }
-  if (answered < sent * (1 - MAX_LOSS)) return [broken(`${sent - answered} of ${sent} pings to ${address} were lost`)];
-  if (full.answered === 0) return [broken(`pings of ${full.bytes} bytes are lost, but small pings succeed`)];
-  const text = `${answered} of ${sent} answered in ${delayMs.toFixed(1)} ms; packets of ${full.bytes} bytes pass`;
-  return [{ hop: "ping", ok: true, text }];
-}
-
-async function connect(context: TraceContext, origin: TraceOrigin, ip: Ip, port: number): Promise<Hop> {
-  const { result, milliseconds } = await probe({ kernel: origin.kernel, clock: systemClock }, ip, port, CONNECT_MS);
-  const address = formatIp(ip);
-  const name = formatEndpoint({ ip, port });
-  if (result === "connected")
-    return { hop: "connect", ok: true, text: `${name} accepted a connection in ${milliseconds.toFixed(1)} ms` };
-  const outcome =
-    result === "ECONNREFUSED" ? "refuses connections" : result === "no answer" ? "does not respond" : result;
-  const reason = explainFailure(context, address, port);
-  const node = findNodeByAddress(context.nodes, address);
-  const fallbackRemedy =
-    node === undefined || node.self === true
-      ? "check that the application is running and listening on this address"
-      : `run \`dcos-net trace ${address}:${port}\` on ${node.hostname} to find the application's listen address`;
-  return {
-    hop: "connect",
-    ok: false,
-    text: `${name} ${outcome}${reason === undefined ? "" : `: ${reason.cause}`}`,
-    remedy: reason?.remedy ?? fallbackRemedy,
-  };
+/** `name` describes the destination. */
+export function buildNoRouteHop(context: TraceContext, origin: TraceOrigin, ip: Ip, name = formatIp(ip)): Hop {
+  const text = `${origin.name} has no route to ${name}`;
+  const hasDefault = origin.kernel.routes({ family: ip.family }).some(({ dst }) => dst.length === 0);
+  const gateway = ip.family === 4 && !hasDefault ? findGateway(context.kernel, origin) : undefined;
+  if (gateway === undefined || origin.netns === undefined)
+    return buildFailedHop("route", text, explainFailure(context, { address: formatIp(ip), capture: undefined }));
+  const remedy = `add a default route: \`nsenter --net=${quoteWord(origin.netns)} ip route add default via ${gateway}\``;
+  return { hop: "route", ok: false, text, remedy };
 }

@@ -12,9 +12,8 @@ export function isHttpPort(port: number): boolean {
   return HTTP_PORTS.has(port);
 }
 
-/** Requests a URL from a child process in the origin's network namespace, and reports the result as a hop. */
-export async function probeHttp(origin: TraceOrigin, url: string, resolver: string | undefined): Promise<Hop> {
-  const resolverArgs = resolver === undefined ? [] : ["--resolver", resolver];
+/** Requests a URL from `address`. The request comes from a child process in the origin's network namespace. */
+export async function probeHttp(origin: TraceOrigin, url: string, address: string): Promise<Hop> {
   const command = [
     executable(),
     "lab",
@@ -23,7 +22,8 @@ export async function probeHttp(origin: TraceOrigin, url: string, resolver: stri
     "--timeout",
     String(RESPONSE_TIMEOUT_S),
     "--json",
-    ...resolverArgs,
+    "--address",
+    address,
   ];
   const child = origin.kernel.enter(() =>
     Bun.spawn(command, {
@@ -41,6 +41,7 @@ export async function probeHttp(origin: TraceOrigin, url: string, resolver: stri
       hop: "answer",
       ok: status < 500,
       text: summary,
+      ...(status < 500 && { verified: true }),
       ...(status >= 500 && { remedy: "check the application's log" }),
     };
   }
@@ -54,13 +55,13 @@ export function interpretFetchError(url: string, stderr: string): Hop {
   const errorText = code === "unavailable" ? reason.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate error still proves that the server is reachable.
   if (/certificate|ERR_TLS_CERT/i.test(errorText))
-    return { hop: "answer", ok: true, text: `${url} presented a certificate` };
+    return { hop: "answer", ok: true, verified: true, text: `${url} presented a certificate` };
   if (/timed out|timeout/i.test(errorText)) {
     return {
       hop: "answer",
       ok: false,
       text: `${url} accepted the connection but did not respond within ${RESPONSE_TIMEOUT_S} s`,
-      remedy: "the application is hung or waiting for a dependency: check its log and restart it",
+      remedy: "check the log of the application that accepted the connection",
     };
   }
   return { hop: "answer", ok: false, text: `${url}: ${reason}` };

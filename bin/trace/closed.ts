@@ -1,7 +1,8 @@
 import { equalIp, formatIp, formatPrefix, hostPrefix, type Ip } from "../../lib/address.ts";
 import { explainBlock, explainUnshared } from "../../overlay/fence.ts";
+import type { TraceContext } from "./context.ts";
 import { findSource, type TraceOrigin } from "./origin.ts";
-import type { Reason, TraceContext } from "./reasons.ts";
+import type { Reason } from "./reasons.ts";
 
 /** Explains why a restricted network blocks the origin's direct connections to `to`, if one does. */
 export function diagnoseClosedNetwork(context: TraceContext, origin: TraceOrigin, to: Ip): Reason | undefined {

@@ -1,13 +1,14 @@
+import { findNodeByAddress } from "../../api/nodes.ts";
+import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
-import { findNodeByAddress, type TraceContext } from "./reasons.ts";
 
 /** Describes the tunnel to the node that has `address`. Returns no hop for a local address or if encryption is off. */
 export function buildEncryptionHops({ nodes }: TraceContext, origin: TraceOrigin, address: string): Hop[] {
   const node = findNodeByAddress(nodes, address);
   if (node?.encryption === undefined) return [];
   const { hostname, addresses, encryption } = node;
-  if (origin.address === undefined && addresses.includes(address)) {
+  if (!origin.isContainer && addresses.includes(address)) {
     const text = `traffic from this host to ${address} bypasses the tunnel and is not encrypted`;
     return [{ hop: "tunnel", ok: true, text }];
   }

@@ -1,3 +1,4 @@
+import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { show } from "../../host/output.ts";
 import { type App, EXIT } from "../app.ts";
 
@@ -12,26 +13,48 @@ export interface Hop {
   readonly text: string;
   /** The suggested fix, if known. Commands in backticks can be run verbatim. */
   readonly remedy?: string;
+  /** Set if the destination answered a probe from the origin of the trace. */
+  readonly verified?: true;
+  /** The conclusion from the kernel capture of this hop's probe. */
+  readonly explanation?: CaptureResult["explanation"];
+  /** The captured events. */
+  readonly evidence?: CaptureResult["evidence"];
 }
 
 /** The output of a trace. */
-interface TraceOutput {
+export interface TraceOutput {
   readonly hops: readonly Hop[];
   /** The first failed hop. */
   readonly broken?: Hop;
+  /** True if no hop failed and traffic was seen to work. */
+  readonly verified: boolean;
+  /** The evidence that the trace could not get. */
+  readonly missing: readonly string[];
 }
 
 /** Prints a trace, and sets exit status 1 if a hop failed. */
-export function showHops(app: App, json: boolean, hops: readonly Hop[]): void {
-  const broken = hops.find(({ ok }) => !ok);
-  show(app.out, json, { hops, ...(broken && { broken }) }, formatHops);
-  if (broken !== undefined) app.exitCode = EXIT.bad;
+export function showHops(app: App, json: boolean, hops: readonly Hop[], missing: Iterable<string>): void {
+  const output = summarizeHops(hops, missing);
+  show(app.out, json, output, formatHops);
+  if (output.broken !== undefined) app.exitCode = EXIT.bad;
 }
 
-function formatHops({ hops, broken }: TraceOutput): string[] {
+export function summarizeHops(hops: readonly Hop[], missing: Iterable<string>): TraceOutput {
+  const broken = hops.find(({ ok }) => !ok);
+  const verified = broken === undefined && hops.some((hop) => hop.verified);
+  return { hops, ...(broken && { broken }), verified, missing: [...missing] };
+}
+
+export function formatHops({ hops, broken, verified, missing }: TraceOutput): string[] {
   const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
-  const lines = hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`);
-  if (broken === undefined) return [...lines, "all hops are ok"];
-  const { hop, text, remedy } = broken;
-  return [...lines, `first broken hop: ${hop}: ${text}`, ...(remedy === undefined ? [] : [`suggested fix: ${remedy}`])];
+  const lines = [
+    ...hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`),
+    ...missing.map((text) => `missing evidence: ${text}`),
+  ];
+  if (broken !== undefined) {
+    const { hop, text, remedy } = broken;
+    return [...lines, `first broken hop: ${hop}: ${text}`, ...(remedy ? [`suggested fix: ${remedy}`] : [])];
+  }
+  if (!verified) return [...lines, "no hop failed, but no traffic was seen to reach the destination"];
+  return [...lines, missing.length === 0 ? "all hops are ok" : "the probes succeeded, but the trace is incomplete"];
 }

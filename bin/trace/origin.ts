@@ -1,10 +1,11 @@
-import { readFileSync, readlinkSync } from "node:fs";
-import { openContainerKernel } from "../../agent/l4lb/container-netns.ts";
+import { findContainerNetns, openContainerKernel } from "../../agent/l4lb/container-netns.ts";
+import { netnsIdentity } from "../../host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { resolveDockerName } from "../container-name.ts";
+import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
 export interface TraceOrigin {
@@ -13,41 +14,48 @@ export interface TraceOrigin {
   readonly kernel: Kernel;
   /** The container's overlay address. */
   readonly address?: Ip;
-  /** The container's DNS server, if it has its own resolv.conf. */
-  readonly resolver?: string;
+  readonly isContainer: boolean;
+  /** The path of the container's network namespace. */
+  readonly netns?: string;
+  /** Read on first use, so that a bad file does not prevent the trace of an address. */
+  readonly files: ResolverFiles;
   close(): void;
+}
+
+export function createHostOrigin(kernel: Kernel): TraceOrigin {
+  return {
+    name: "this node",
+    kernel,
+    isContainer: false,
+    get files() {
+      return readHostFiles();
+    },
+    close() {},
+  };
 }
 
 /** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
 export async function openOrigin(app: App, from: string | undefined): Promise<TraceOrigin> {
   const { kernel } = app;
-  if (from === undefined) return { name: "this node", kernel, close: () => {} };
+  if (from === undefined) return createHostOrigin(kernel);
   const container = await resolveDockerName(app, from);
   const inside = openContainerKernel(kernel, container);
+  const netns = findContainerNetns(kernel, container);
   const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
-  const resolver = readContainerResolver(container);
+  let files: ResolverFiles | undefined;
   return {
     name: `container ${from}`,
     kernel: inside,
+    // A container with host networking sends from the node's addresses.
+    isContainer: netnsIdentity(netns) !== netnsIdentity("/proc/self/ns/net"),
+    netns,
+    get files() {
+      files ??= readContainerFiles(netns);
+      return files;
+    },
     close: () => inside.close(),
     ...(address && { address: address.address.ip }),
-    ...(resolver !== undefined && { resolver }),
   };
-}
-
-/**
- * Returns the first name server in the container's resolv.conf, or undefined if the container shares the host's mount
- * namespace.
- */
-function readContainerResolver(container: string): string | undefined {
-  const [, pid] = /^(?:\/proc\/)?(\d+)(?:\/ns\/net)?$/.exec(container) ?? [];
-  if (pid === undefined) return undefined;
-  try {
-    if (readlinkSync(`/proc/${pid}/ns/mnt`) === readlinkSync("/proc/self/ns/mnt")) return undefined;
-    return /^nameserver\s+(\S+)/m.exec(readFileSync(`/proc/${pid}/root/etc/resolv.conf`, "utf8"))?.[1];
-  } catch {
-    return undefined;
-  }
 }
 
 /** Returns the gateway on the container's bridge, or undefined if the origin is not a container. */

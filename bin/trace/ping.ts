@@ -2,7 +2,8 @@ import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, type Ip } from "../../lib/address.ts";
 
-const SMALL = { bytes: 84, count: 20 } as const;
+export const SMALL_PING_BYTES = 84;
+const SMALL = { bytes: SMALL_PING_BYTES, count: 20 } as const;
 const LARGE_COUNT = 5;
 const GAP_MS = 10;
 /** How long to wait for replies after the last request. */
@@ -17,6 +18,17 @@ export interface PingResult {
   readonly full: { readonly bytes: number; readonly sent: number; readonly answered: number };
   /** The median round-trip time, or undefined if no reply arrived. */
   readonly delayMs: number | undefined;
+}
+
+/** Sends one ping for a capture, and waits as long as a reply can take. */
+export async function pingOnce(kernel: Kernel, to: Ip, identifier: number, bytes: number): Promise<void> {
+  const socket = kernel.enter(() => EchoSocket.open(ANY));
+  try {
+    socket.send(to, identifier, new Uint8Array(0), bytes);
+    await Bun.sleep(REPLY_TIMEOUT_MS);
+  } finally {
+    socket.close();
+  }
 }
 
 /** Pings an address from the namespace of `kernel`, with small packets and with unfragmentable full-size packets. */

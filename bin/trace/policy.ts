@@ -8,18 +8,22 @@ import type { Hop } from "./hop.ts";
 import { findSource, type TraceOrigin } from "./origin.ts";
 
 /**
- * Returns a failed hop if a policy refuses connections from the origin to an address. The origin is this node if it is
- * undefined. `port` has the form `tcp/80` or `icmp`.
+ * Returns a failed hop if a policy refuses connections from the origin to an address. A string origin is the ID of a
+ * node. `port` has the form `tcp/80` or `icmp`.
  */
-export type PolicyLookup = (origin: TraceOrigin | undefined, to: string, port: string) => Promise<Hop | undefined>;
+export type PolicyLookup = (origin: TraceOrigin | string, to: string, port: string) => Promise<Hop | undefined>;
 
 export function createPolicyLookup(app: App, options: ApiOptions, self: string): PolicyLookup {
   return async (origin, to, port) => {
-    const isNode = origin === undefined || origin.kernel === app.kernel;
-    const source = isNode ? undefined : findSource(origin, parseIp(to));
-    const from = isNode ? self : source && formatIp(source);
+    const from = typeof origin === "string" ? origin : nameOrigin(origin, to, self);
     return from === undefined ? undefined : findRefusal(app, options, { from, to, port });
   };
+}
+
+function nameOrigin(origin: TraceOrigin, to: string, self: string): string | undefined {
+  if (!origin.isContainer) return self;
+  const source = findSource(origin, parseIp(to));
+  return source && formatIp(source);
 }
 
 async function findRefusal(app: App, options: ApiOptions, query: CheckQuery): Promise<Hop | undefined> {

@@ -1,52 +1,71 @@
 import { toListenerObservations } from "../../agent/diagnosis/container-problems.ts";
 import { type ContainerInspection, inspectContainers } from "../../agent/diagnosis/containers.ts";
-import type { NetworkSpec } from "../../api/networks.ts";
-import type { NodeEntry } from "../../api/nodes.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import { findNodeByAddress } from "../../api/nodes.ts";
+import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
+import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { diagnoseListener } from "../../diagnosis/listening.ts";
-import type { Config } from "../../host/config.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
-import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
-import type { PolicyLookup } from "./policy.ts";
-
-/** The cluster state available to a trace. */
-export interface TraceContext {
-  readonly kernel: Kernel;
-  readonly config: Config;
-  readonly nodes: readonly NodeEntry[];
-  readonly networks: readonly NetworkSpec[];
-  /** The agent's findings, including reports from other nodes. */
-  readonly findings: readonly Finding[];
-  readonly findPolicyRefusal: PolicyLookup;
-}
+import { NO_ANSWER } from "../../kernel/client-socket.ts";
+import type { TraceContext } from "./context.ts";
+import type { Hop } from "./hop.ts";
 
 export interface Reason {
   readonly cause: string;
-  readonly remedy: string;
+  readonly remedy?: string | undefined;
 }
 
-/** Finds the node that has this address, either as a host address or within one of its overlay subnets. */
-export function findNodeByAddress(nodes: readonly NodeEntry[], address: string): NodeEntry | undefined {
-  return nodes.find(
-    ({ addresses, subnets = {} }) =>
-      addresses.includes(address) ||
-      Object.values(subnets)
-        .flat()
-        .some((subnet) => subnetContains(subnet, address)),
-  );
+const OUTCOMES: Readonly<Record<string, string>> = {
+  [NO_ANSWER]: "does not respond",
+  ECONNREFUSED: "refuses connections",
+};
+
+/** Describes a failed probe as a phrase that follows the name of its target. */
+export function describeOutcome(result: string): string {
+  return OUTCOMES[result] ?? (/^E[A-Z]+$/.test(result) ? `is unreachable (${result})` : `failed: ${result}`);
 }
 
-/** Explains why an address or TCP port does not respond. Returns undefined if the cause is unknown. */
-export function explainFailure(context: TraceContext, address: string, port: number | undefined): Reason | undefined {
-  return diagnoseContainer(context.kernel, address, port) ?? findRelatedFinding(context, address);
+export function buildFailedHop(hop: string, symptom: string, reason: Reason | undefined, capture?: CaptureResult): Hop {
+  const text = reason === undefined ? symptom : `${symptom}: ${reason.cause}`;
+  return { hop, ok: false, text, ...(reason?.remedy !== undefined && { remedy: reason.remedy }), ...capture };
 }
 
-function diagnoseContainer(kernel: Kernel, address: string, port: number | undefined): Reason | undefined {
+/** A failed probe. */
+export interface Failure {
+  /** The address at which the probe should have arrived. */
+  readonly address: string;
+  /** Set if a TCP connection to this port was refused. */
+  readonly refusedPort?: number | undefined;
+  readonly capture: CaptureResult | undefined;
+}
+
+/**
+ * Explains a failed probe from observations only: the kernel's evidence, the state of the destination's container, or
+ * else the last point where the packet was seen.
+ */
+export function explainFailure(context: TraceContext, { address, refusedPort, capture }: Failure): Reason | undefined {
+  const explanation = capture?.explanation;
+  if (explanation?.kind === "rule" || explanation?.kind === "diverted") return explanation;
+  const container = diagnoseContainer(context, address, refusedPort);
+  if (container !== undefined) return container;
+  // The agent on another node knows the addresses that its containers listen on.
+  const reported = context.findings.find(({ object }) => refusedPort && namesEndpoint(object, address, refusedPort));
+  if (reported !== undefined) return { cause: formatFinding(reported), remedy: reported.remedy };
+  if (explanation?.kind === "drop" || refusedPort !== undefined) return explanation;
+  const related = findPathFinding(context, address);
+  if (related === undefined) return explanation;
+  const cause = [explanation?.cause ?? [], `the agent reports: ${formatFinding(related)}`].flat().join("; ");
+  return { cause, remedy: related.remedy };
+}
+
+function diagnoseContainer(context: TraceContext, address: string, port: number | undefined): Reason | undefined {
+  const { kernel, missing, nodes } = context;
+  if (process.geteuid?.() !== 0) {
+    if (findNodeByAddress(nodes, address)?.self) missing.add("only root can inspect the sockets of containers");
+    return undefined;
+  }
   const bridges = kernel.links().flatMap(({ kind, name }) => (kind === "bridge" ? name : []));
-  const matches = [...inspectContainers(kernel, bridges)]
+  const [container, other] = [...inspectContainers(kernel, bridges)]
     .flat()
     .filter(({ addresses }) => addresses.some(({ ip }) => ip === address));
-  const [container, other] = matches;
   if (container === undefined) return undefined;
   if (other !== undefined) return duplicateAddressReason(address, other, container);
   return port === undefined
@@ -63,31 +82,21 @@ function duplicateAddressReason(address: string, container: ContainerInspection,
   };
 }
 
-/** Returns the most severe finding about the address or its node. */
-function findRelatedFinding({ nodes, findings }: TraceContext, address: string): Reason | undefined {
+/** Returns true if a finding's object names the address, and names no other port. */
+function namesEndpoint(object: string, address: string, port: number): boolean {
+  const words = object.split(/[\s(),]+/);
+  return [address, `${address}:${port}`, `[${address}]:${port}`].some((name) => words.includes(name));
+}
+
+/** Returns a failing network finding about the other node that has the address. */
+function findPathFinding({ nodes, findings }: TraceContext, address: string): Finding | undefined {
   const node = findNodeByAddress(nodes, address);
-  const found = findings.find(({ object, owner, impact = "" }) => {
-    const named = extractAddresses(object);
-    if (named.includes(address)) return true;
-    if (node === undefined || node.self === true || named.length > 0) return false;
-    return owner === node.id || subnetContains(object, address) || mentions(`${object} ${impact}`, node.hostname);
-  });
-  return found && { cause: `${found.object}: ${found.cause}`, remedy: found.remedy };
-}
-
-/**
- * Extracts IPv4 addresses from a finding's object. A finding about a single container includes that container's
- * address.
- */
-function extractAddresses(text: string): string[] {
-  return text.match(/(?<![\w.:])(?:\d+\.){3}\d+(?![\w./])/g) ?? [];
-}
-
-function subnetContains(subnet: string, address: string): boolean {
-  const prefix = tryParsePrefix(subnet);
-  return prefix !== undefined && contains(prefix, parseIp(address));
-}
-
-function mentions(text: string, name: string): boolean {
-  return name !== "" && text.split(/[^\w.-]+/).includes(name);
+  if (node === undefined || node.self === true) return undefined;
+  // An agent of an older release reports no area or subjects.
+  return findings.find(
+    ({ severity, area, subjects }) =>
+      severity === "failing" &&
+      area === "network" &&
+      subjects.some(({ type, id }) => type === "node" && id === node.id),
+  );
 }

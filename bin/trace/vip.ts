@@ -1,173 +1,195 @@
+import { findNodeByAddress } from "../../api/nodes.ts";
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
-import { isNoRoute, type ProbeResult, probe } from "../../l4lb/probe.ts";
-import { type Ip, parseIp } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
-import type { App } from "../app.ts";
-import type { ApiOptions } from "../commands/api-option.ts";
+import { isNoRoute, type ProbeResult } from "../../l4lb/probe.ts";
+import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { buildNoRouteHop } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
-import { fetchTraceContext } from "./any.ts";
+import type { QueryAgent } from "./capture.ts";
 import { diagnoseClosedNetwork, diagnoseUnsharedBackend } from "./closed.ts";
+import { type Connection, connect, explainConnection, traceIngress } from "./connect.ts";
+import type { TraceContext } from "./context.ts";
 import { buildEncryptionHops } from "./encryption.ts";
 import type { Hop } from "./hop.ts";
-import type { TraceOrigin } from "./origin.ts";
-import { explainFailure, type TraceContext } from "./reasons.ts";
+import { listFamilies, type NameTracer } from "./name.ts";
+import { createHostOrigin, type TraceOrigin } from "./origin.ts";
+import { buildFailedHop } from "./reasons.ts";
 
-/** The connection timeout per backend. */
-const PROBE_MS = 2000;
 /** The maximum number of backends to probe per service. */
 const MAX_PROBED_BACKENDS = 50;
 /** The maximum number of backends that receive an HTTP request. */
 const MAX_HTTP_PROBES = 4;
+/** The maximum number of local backends that another node probes. */
+const MAX_INGRESS_PROBES = 4;
 
 type Backend = TracedService["backends"][number];
 
-/** Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. */
-export async function traceVipBackends(
-  app: App,
-  options: ApiOptions,
+interface VipSelector {
+  readonly name: string;
+  readonly port: number | string | undefined;
+  readonly protocol?: string | undefined;
+}
+
+export async function fetchVipTrace(query: QueryAgent, { name, port, protocol }: VipSelector): Promise<VipTraceBody> {
+  const parameters = new URLSearchParams({ name });
+  if (port !== undefined) parameters.set("port", String(port));
+  if (protocol !== undefined) parameters.set("protocol", protocol);
+  return (await query(`/v1/vips/trace?${parameters}`)) as VipTraceBody;
+}
+
+/** Like {@link traceVipBackends}, but a container must also resolve the name of the virtual IP. */
+export async function traceNamedVip(
+  context: TraceContext,
   origin: TraceOrigin,
   body: VipTraceBody,
+  names: NameTracer,
 ): Promise<Hop[]> {
-  const { hops, services } = body;
+  const hops = await traceVipBackends(context, origin, body);
+  const usable = body.services.filter(({ family }) => listFamilies(origin).includes(family));
+  const name = usable[0]?.name;
+  // A missing route also breaks the lookup, and has the more precise fix.
+  const isCutOff = hops.some(({ hop, ok }) => hop === "route" && !ok);
+  if (!origin.isContainer || !names.hasClusterDns || name === undefined || isCutOff) return hops;
+  const { hop, addresses } = await names.resolve(name, [...new Set(usable.map(({ family }) => family))].sort());
+  const isWrong = hop.ok && !addresses.some((ip) => body.services.some((service) => service.ip === formatIp(ip)));
+  const cause = `the virtual IP is ${usable[0]?.ip}`;
+  const lookup = isWrong ? buildFailedHop("name", `in ${origin.name}, ${hop.text}`, { cause }) : hop;
+  return hops.toSpliced(body.hops.length, 0, lookup);
+}
+
+/**
+ * Extends the agent's trace, which ends at the kernel, by probing each backend and then the virtual IP itself. If
+ * `requestsRoot` is set, HTTP backends also receive a request for `/`.
+ */
+export async function traceVipBackends(
+  context: TraceContext,
+  origin: TraceOrigin,
+  { hops, services }: VipTraceBody,
+  requestsRoot = true,
+): Promise<Hop[]> {
   if (hops.some(({ ok }) => !ok)) return [...hops];
-  const context = await fetchTraceContext(app, options);
-  const probes = (await Promise.all(services.map((service) => probeBackends(context, service)))).flat();
-  const results = tolerateIpv4Only(probes);
+  const host = createHostOrigin(context.kernel);
+  const probes = (await Promise.all(services.map((service) => probeBackends(context, host, service)))).flat();
+  const backendHops = await Promise.all(probes.map((each) => buildBackendHop(context, host, each, probes)));
   const tunnels = probes.flatMap(({ backend }) => buildEncryptionHops(context, origin, backend.ip));
-  const all = [...hops, ...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...results.map(({ hop }) => hop)];
+  const all = [...hops, ...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...backendHops];
   if (all.some(({ ok }) => !ok)) return all;
-  const httpBackends = services.flatMap(({ protocol, port, backends }) =>
-    protocol === "tcp" ? backends.filter((backend) => isHttpPort(port) || isHttpPort(backend.port)) : [],
-  );
-  const connectedBackends = results.filter(({ isConnected }) => isConnected).map(({ backend }) => backend);
-  const httpTargets = httpBackends.filter((backend) => connectedBackends.includes(backend)).slice(0, MAX_HTTP_PROBES);
-  const host: TraceOrigin = { name: "this node", kernel: app.kernel, close: () => {} };
+  const connected = probes.filter(({ first }) => first?.result === "connected");
   const answers = await Promise.all(
-    httpTargets.map(({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, undefined)),
+    connected
+      .filter(({ service, backend }) => requestsRoot && (isHttpPort(service.port) || isHttpPort(backend.port)))
+      .slice(0, MAX_HTTP_PROBES)
+      .map(({ backend: { ip, port } }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, ip)),
   );
-  if (answers.some(({ ok }) => !ok)) return [...all, ...answers];
+  all.push(...answers.map(withoutVerification));
+  if (answers.some(({ ok }) => !ok)) return all;
   const served = new Set(
-    results.flatMap(({ isConnected, isRefused, family }) => (isConnected || isRefused ? family : [])),
+    [...connected, ...probes.filter(({ isRefused }) => isRefused)].map(({ service }) => service.family),
   );
-  // A container with one address family uses only that family of a dual-stack virtual IP.
-  const hasFamily = ({ family }: TracedService): boolean =>
-    origin.kernel === app.kernel ||
-    origin.kernel.addresses().some(({ scope, address }) => scope === "global" && address.ip.family === family);
-  const traceService = async (service: TracedService): Promise<Hop[]> => {
-    if (!hasFamily(service) && services.some(hasFamily)) {
-      const name = `${service.protocol} ${formatEndpoint(service.ip, service.port)}`;
-      return [
-        { hop: "route", ok: true, text: `${name} is skipped: ${origin.name} has no IPv${service.family} address` },
-      ];
-    }
-    // A probe can succeed by chance if a policy refuses only some of the backends.
-    const refusal = await context.findPolicyRefusal(origin, service.ip, `${service.protocol}/${service.port}`);
-    return refusal === undefined ? probeService(context, origin, service) : [refusal];
-  };
   const serviceHops = await Promise.all(
-    services.filter(({ family, protocol }) => served.has(family) || protocol === "udp").map(traceService),
+    services
+      .filter(({ family, protocol }) => served.has(family) || protocol === "udp")
+      .map((service) => traceService(context, origin, service, services)),
   );
-  return [...all, ...answers, ...serviceHops.flat()];
+  const local = origin.isContainer
+    ? []
+    : connected
+        .filter(({ backend }) => findNodeByAddress(context.nodes, backend.ip)?.self)
+        .slice(0, MAX_INGRESS_PROBES);
+  const ingress = await Promise.all(local.map(({ connection }) => traceIngress(context, connection)));
+  return [...all, ...serviceHops.flat(), ...ingress.flat().map(withoutVerification)];
+}
+
+/** Only a connection to the virtual IP itself shows that the virtual IP works. */
+function withoutVerification({ verified: _, ...hop }: Hop): Hop {
+  return hop;
 }
 
 interface BackendProbe {
+  readonly service: TracedService;
   readonly backend: Backend;
-  readonly family: number;
-  readonly isConnected: boolean;
+  readonly connection: Connection;
+  /** Absent for UDP. */
+  readonly first?: ProbeResult;
   /** Set if a network policy refused the probe. */
   readonly isRefused?: boolean;
-  readonly hop: Hop;
 }
 
-async function probeBackends(
-  context: TraceContext,
-  { protocol, family, backends }: TracedService,
-): Promise<BackendProbe[]> {
-  const live = backends.filter(({ weight }) => weight > 0).slice(0, MAX_PROBED_BACKENDS);
+function probeBackends(context: TraceContext, host: TraceOrigin, service: TracedService): Promise<BackendProbe[]> {
+  const live = service.backends.filter(({ weight }) => weight > 0).slice(0, MAX_PROBED_BACKENDS);
   return Promise.all(
     live.map(async (backend): Promise<BackendProbe> => {
       const { ip, port, task } = backend;
-      const name = `backend ${formatEndpoint(ip, port)} (${task})`;
-      const result = (hop: Hop, isConnected: boolean): BackendProbe => ({ backend, family, isConnected, hop });
-      if (protocol === "udp")
-        return result({ hop: "backend", ok: true, text: `${name} uses UDP and cannot be probed` }, false);
-      const probed = await probe({ kernel: context.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
-      if (probed.result === "connected")
-        return result({ hop: "backend", ok: true, text: `${name} ${describeProbe(probed, "this node")}` }, true);
-      if ((await context.findPolicyRefusal(undefined, ip, `tcp/${port}`)) !== undefined) {
-        const text = `${name} cannot be probed, because network policy refuses connections from this node`;
-        return { ...result({ hop: "backend", ok: true, text }, false), isRefused: true };
-      }
-      const reason = explainFailure(context, ip, port);
-      const hop = isNoRoute(probed.result) ? "route" : "backend";
-      const text = reason === undefined ? `${name} ${describeProbe(probed, "this node")}` : `${name}: ${reason.cause}`;
-      return result({ hop, ok: false, text, ...(reason && { remedy: reason.remedy }) }, false);
+      const connection = {
+        hop: "backend",
+        name: `backend ${formatEndpoint(ip, port)} (${task})`,
+        ip: parseIp(ip),
+        port,
+      };
+      if (service.protocol === "udp") return { service, backend, connection };
+      const first = await connect(host, connection);
+      const refusal =
+        first.result === "connected" ? undefined : await context.findPolicyRefusal(host, ip, `tcp/${port}`);
+      return { service, backend, connection, first, isRefused: refusal !== undefined };
     }),
   );
 }
 
-/**
- * Marks a failed IPv6 probe as successful if the same task accepts IPv4 connections, because dual-stack clients fall
- * back to IPv4. A failed IPv4 probe remains a failure, because most clients have no IPv6.
- */
-function tolerateIpv4Only(probes: readonly BackendProbe[]): BackendProbe[] {
-  const serving = new Set(probes.flatMap(({ isConnected, backend }) => (isConnected ? backend.task : [])));
-  return probes.map((each) => {
-    const { hop, backend, family } = each;
-    if (hop.ok || family === 4 || !serving.has(backend.task)) return each;
-    const text = `backend ${formatEndpoint(backend.ip, backend.port)} (${backend.task}) serves IPv4 only, so clients fall back to IPv4`;
-    return { ...each, hop: { hop: "backend", ok: true, text } };
-  });
+async function buildBackendHop(
+  context: TraceContext,
+  host: TraceOrigin,
+  { backend, connection, first, isRefused }: BackendProbe,
+  all: readonly BackendProbe[],
+): Promise<Hop> {
+  const pass = (text: string): Hop => ({ hop: "backend", ok: true, text: `${connection.name} ${text}` });
+  if (first === undefined) return pass("uses UDP and cannot be probed");
+  if (isRefused) return pass("cannot be probed, because network policy refuses connections from this node");
+  // Dual-stack clients fall back to IPv4. The reverse does not hold, because most clients have no IPv6.
+  const isServing = all.some((other) => other.backend.task === backend.task && other.first?.result === "connected");
+  if (first.result !== "connected" && connection.ip.family === 6 && isServing)
+    return pass("serves IPv4 only, so clients fall back to IPv4");
+  if (isNoRoute(first.result)) return buildNoRouteHop(context, host, connection.ip, connection.name);
+  return withoutVerification(await explainConnection(context, host, connection, first));
 }
 
-/** Describes a probe result as a phrase that follows the target's name. */
-function describeProbe({ result, milliseconds }: ProbeResult, from: string): string {
-  switch (result) {
-    case "connected":
-      return `accepted a connection from ${from} in ${milliseconds.toFixed(1)} ms`;
-    case "ECONNREFUSED":
-      return "refuses connections: the host is reachable, but nothing listens on that port";
-    case "EHOSTUNREACH":
-      return "is unreachable: no host on its network has that address";
-    case "no answer":
-      return "does not respond: the host is down, or a firewall drops the traffic";
-    case "ENETUNREACH":
-      return "is unreachable: this node has no route to it";
-    default:
-      return `is unreachable: ${result}`;
-  }
-}
-
-async function probeService(context: TraceContext, origin: TraceOrigin, service: TracedService): Promise<Hop[]> {
+async function traceService(
+  context: TraceContext,
+  origin: TraceOrigin,
+  service: TracedService,
+  services: readonly TracedService[],
+): Promise<Hop[]> {
   const { protocol, ip, port } = service;
   const name = `${protocol} ${formatEndpoint(ip, port)}`;
+  // A container with one address family uses only that family of a dual-stack virtual IP.
+  const families = listFamilies(origin);
+  if (!families.includes(service.family) && services.some(({ family }) => families.includes(family)))
+    return [{ hop: "route", ok: true, text: `${name} is skipped: ${origin.name} has no IPv${service.family} address` }];
+  // A probe can succeed by chance if a policy refuses only some of the backends.
+  const refusal = await context.findPolicyRefusal(origin, ip, `${protocol}/${port}`);
+  if (refusal !== undefined) return [refusal];
   const findUnshared = (dialed?: Ip): Hop | undefined => {
     const [reason] = service.backends
       .filter(({ weight, shared }) => weight > 0 && shared !== true)
       .slice(0, MAX_PROBED_BACKENDS)
       .flatMap((backend) => diagnoseUnsharedBackend(context, origin, parseIp(backend.ip), dialed) ?? []);
-    return reason && { hop: "filter", ok: false, text: `${name}: ${reason.cause}`, remedy: reason.remedy };
+    return reason && buildFailedHop("filter", name, reason);
   };
   // This check needs no probe, which could succeed by chance if only some backends are blocked.
   const unshared = findUnshared();
   if (unshared !== undefined) return [unshared];
   if (protocol === "udp") return [];
-  const probed = await probe({ kernel: origin.kernel, clock: systemClock }, parseIp(ip), port, PROBE_MS);
-  const { result } = probed;
+  const servers = service.backends.filter(({ weight }) => weight > 0).map((backend) => backend.ip);
+  const connection = { hop: "backend", name, ip: parseIp(ip), port, servers };
+  const first = await connect(origin, connection);
+  const { result } = first;
   // A container on several networks can route the virtual IP through another network than the backend.
   const block =
     result === "connected"
       ? undefined
       : (diagnoseSocketDataplane(context, origin, service) ?? findUnshared(parseIp(ip)));
   if (block !== undefined) return [block];
-  if (isNoRoute(result))
-    return [{ hop: "route", ok: false, text: `${origin.name} has no route to ${name}: add a default route` }];
-  if (result === "connected")
-    return [{ hop: "backend", ok: true, text: `${name} ${describeProbe(probed, origin.name)}` }];
-  const outcome = result === "no answer" ? result : `refused with ${result}`;
-  const text = `${name}, probed from ${origin.name}: ${outcome}, although this node can reach the backends`;
-  return [{ hop: "backend", ok: false, text }];
+  if (isNoRoute(result)) return [buildNoRouteHop(context, origin, connection.ip, name)];
+  return [await explainConnection(context, origin, connection, first)];
 }
 
 /** The socket data plane connects clients directly to backends, so closed networks can block the connections. */

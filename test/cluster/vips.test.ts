@@ -226,7 +226,7 @@ describeLab("virtual IPs on three hosts", function () {
       const client = await lab.addressOf("client");
       lab.setTask(1, "trial", { ...TRIAL, addresses: [client] });
       await named(
-        /^backend: backend 9\.0\.\d\.\d:80 \(trial\): the container is not listening on any tcp port/,
+        /^backend: backend 9\.0\.\d\.\d:80 \(trial\) refuses connections: the container is not listening on any tcp/,
         "trial.lab",
       );
     });
@@ -259,7 +259,7 @@ describeLab("virtual IPs on three hosts", function () {
     it("a container without a route", async () => {
       const netns = await lab.netnsOf("client");
       await lab.inContainer("client", "ip", "route", "del", "default");
-      await named(/^route: container .* has no route to tcp .*add a default route/, "web.lab:80", "--from", netns);
+      await named(/^route: container .* has no route to tcp /, "web.lab:80", "--from", netns);
       const gateway = (await lab.addressOf("client")).replace(/\d+$/, "1");
       await lab.inContainer("client", "ip", "route", "add", "default", "via", gateway);
     });

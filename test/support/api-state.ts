@@ -72,6 +72,7 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
+      probeFromPeer: async () => ({ result: "connected", milliseconds: 1 }),
       policy: () => SAMPLE_POLICY_STATE,
       bindings: () => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],

@@ -1,0 +1,44 @@
+import * as v from "valibot";
+import { validateBody } from "../../api/body.ts";
+import { PROBE_PORTS } from "../../api/peer-probe.ts";
+import { post } from "../../api/route-builders.ts";
+import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import { strictObject } from "../../lib/schema.ts";
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+
+const MAX_CONCURRENT_PROBES = 16;
+const EXAMPLE = '{"node": "ID", "address": "9.0.0.2", "port": 80}';
+
+const portBetween = (min: number, max: number) => v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
+const TARGET = {
+  address: v.pipe(v.string(), v.ip()),
+  port: portBetween(1, 65_535),
+  sourcePort: v.optional(portBetween(PROBE_PORTS.min, PROBE_PORTS.max)),
+};
+const probeRequest = strictObject({ node: v.pipe(v.string(), v.maxLength(200)), ...TARGET });
+
+const CONNECT_BACK = defineMethod({
+  name: "trace.connect",
+  request: v.object(TARGET),
+  response: v.object({ result: v.pipe(v.string(), v.regex(/^[\w ]{1,40}$/)), milliseconds: v.number() }),
+  timeoutMs: 6000,
+});
+
+/** Lets `trace` test a local destination from another node, because local connections skip the ingress path. */
+export const peerProbeFeature: Feature = {
+  name: "peer-probe",
+  async start(context) {
+    const { rpc } = context.get(clusterFeature).source;
+    const slots = { free: MAX_CONCURRENT_PROBES };
+    const stop = rpc.handle(CONNECT_BACK, async (target, caller) =>
+      (await import("./connect.ts")).connectBack(context.state, slots, caller, target),
+    );
+    return { state: { probeFromPeer: ({ node, ...target }) => rpc.call(node, CONNECT_BACK, target) }, stop };
+  },
+  routes: (state) => [
+    post("/v1/probes", async (body) =>
+      state.probeFromPeer(validateBody(probeRequest, body, "probe this node from another node", EXAMPLE)),
+    ),
+  ],
+};

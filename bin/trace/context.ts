@@ -1,0 +1,62 @@
+import { classifyApiError } from "../../api/error-cause.ts";
+import type { NetworkSpec } from "../../api/networks.ts";
+import type { NodeEntry } from "../../api/nodes.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
+import type { Config } from "../../host/config.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { NetError } from "../../lib/error.ts";
+import type { App } from "../app.ts";
+import { type ApiOptions, queryAgent } from "../commands/api-option.ts";
+import { Capturer, type QueryAgent } from "./capture.ts";
+import { createPolicyLookup, type PolicyLookup } from "./policy.ts";
+
+/** The cluster state and the services that are available to a trace. */
+export interface TraceContext {
+  readonly kernel: Kernel;
+  readonly config: Config;
+  readonly hasAgent: boolean;
+  /** Empty without an agent. */
+  readonly nodes: readonly NodeEntry[];
+  readonly networks: readonly NetworkSpec[];
+  /** The agent's findings, including reports from other nodes. */
+  readonly findings: readonly Finding[];
+  readonly query: QueryAgent;
+  readonly findPolicyRefusal: PolicyLookup;
+  readonly capturer: Capturer;
+  /** Collects one sentence for each piece of evidence that the trace could not get. */
+  readonly missing: Set<string>;
+}
+
+/** Fetches the nodes, networks and findings. If the local agent is unavailable, the trace continues without them. */
+export async function fetchTraceContext(app: App, options: ApiOptions): Promise<TraceContext> {
+  const query: QueryAgent = (path, body) => queryAgent(app, options, path, body);
+  const missing = new Set<string>();
+  const nodes = (await query("/v1/nodes").catch((error: unknown) => {
+    if (!(error instanceof NetError) || options.api !== undefined) throw error;
+    missing.add(`no cluster state, findings or kernel evidence: cannot ${error.tried}: ${error.said ?? error.code}`);
+    return undefined;
+  })) as readonly NodeEntry[] | undefined;
+  const hasAgent = nodes !== undefined;
+  // A node that has no assignment yet cannot list the networks.
+  const [findings, networks] = hasAgent
+    ? await Promise.all([query("/v1/findings"), query("/v1/networks").catch(() => [])])
+    : [[], []];
+  return {
+    kernel: app.kernel,
+    config: app.inspectSettings().config,
+    hasAgent,
+    nodes: nodes ?? [],
+    networks: networks as readonly NetworkSpec[],
+    findings: findings as readonly Finding[],
+    query,
+    findPolicyRefusal: createPolicyLookup(app, options, nodes?.find(({ self }) => self)?.id ?? ""),
+    capturer: new Capturer(hasAgent ? query : undefined, nodes ?? [], missing),
+    missing,
+  };
+}
+
+/** Replaces the error of a disabled layer 4 load balancer with undefined. */
+export function ignoreDisabledVips(error: unknown): undefined {
+  if (classifyApiError(error) !== "l4lb-unavailable") throw error;
+  return undefined;
+}

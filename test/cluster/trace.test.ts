@@ -1,0 +1,263 @@
+import { writeFileSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "chai";
+import type { TraceOutput } from "../../bin/trace/hop.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { TRACE_FAULTS } from "../support/trace-faults.ts";
+import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const VIP_NAME = "web.lab.l4lb.thisdcos.directory";
+
+/** An HTTP server that has only the paths `/` and `/NAME`. */
+const SERVER = `
+import http.server, socket, sys
+class Page(http.server.BaseHTTPRequestHandler):
+  def do_GET(self): self.send_response(200 if self.path in ("/", "/" + sys.argv[1]) else 404); self.end_headers()
+  def log_message(self, *_): pass
+class Server(http.server.ThreadingHTTPServer): address_family, request_queue_size = socket.AF_INET6, 64
+Server(("::", 80), Page).serve_forever()
+`;
+
+/**
+ * A DNS server that resolves *.site.test to an address. It truncates UDP responses for big.site.test, and the first
+ * word in the file `mood` selects a fault.
+ */
+const RESOLVER = `
+import socket, sys, threading
+def respond(query, is_udp):
+  question = query[12:query.index(0, 12) + 5]
+  known = question[:-4].lower().endswith(b"\\4site\\4test\\0")
+  cut = is_udp and question.lower().startswith(b"\\3big")
+  code = 2 if "servfail" in open(sys.argv[1]).read() else 0 if known or len(question) == 5 else 3
+  has = known and code == 0 and not cut and question[-3] == 1
+  record = b"\\xc0\\x0c\\0\\1\\0\\1\\0\\0\\0\\1\\0\\4" + socket.inet_aton(sys.argv[2]) if has else b""
+  return query[:2] + bytes([0x83 if cut else 0x81, 0x80 | code, 0, 1, 0, has, 0, 0, 0, 0]) + question + record
+def serve_tcp(server):
+  while True:
+    client, _ = server.accept()
+    response = respond(client.recv(512)[2:], False)
+    client.sendall(len(response).to_bytes(2, "big") + response); client.close()
+threading.Thread(target=serve_tcp, args=[socket.create_server(("", 53))], daemon=True).start()
+server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); server.bind(("", 53))
+while True:
+  query, client = server.recvfrom(512)
+  server.sendto(respond(query, True), client)
+`;
+
+describeLab("trace", () => {
+  const lab = new ClusterLab();
+  /** The variables for {@link shell}. */
+  const scene: Record<string, string> = {};
+
+  const shell = (host: number, script: string) => {
+    const variables = Object.entries(scene).map(([name, value]) => `${name}=${value}`);
+    return lab.labs.run("lab", "exec", "--node", String(host), "--", "env", ...variables, "bash", "-ec", script);
+  };
+  const run = async (host: number, script: string): Promise<string> => {
+    const { status, stdout, stderr } = await shell(host, script);
+    expect(status, `${script}: ${stdout}${stderr}`).to.equal(0);
+    return stdout;
+  };
+  const works = (script: string) =>
+    eventually(
+      HANG_MS,
+      () => shell(1, script),
+      ({ status }) => status === 0,
+    );
+  const trace = async (host: number, words: string, prefix = ""): Promise<TraceOutput> => {
+    const { status, stdout, stderr } = await shell(host, `${prefix} dcos-net trace ${words} --json`);
+    expect(stdout, stderr).to.match(/^\{/);
+    const output = JSON.parse(stdout) as TraceOutput;
+    expect(status).to.equal(output.broken === undefined ? 0 : 1);
+    return output;
+  };
+  const summarize = ({ hops }: TraceOutput): string => hops.map(({ hop, text }) => `${hop}: ${text}`).join("\n");
+  const expectVerified = async (host: number, words: string): Promise<string> => {
+    const output = await trace(host, words);
+    expect(output, summarize(output)).to.deep.include({ verified: true, missing: [] });
+    return summarize(output);
+  };
+  const start = (node: number, name: string, ...rest: string[]) =>
+    lab.labs.ok("lab", "run", "--node", String(node), "--name", name, ...rest);
+  /** Writes the resolver files of the container `own`. */
+  const configure = (resolvConf: string, hosts = ""): void => {
+    writeFileSync(lab.path(1, "resolv.conf"), resolvConf);
+    writeFileSync(lab.path(1, "hosts"), hosts);
+  };
+
+  /** Runs the command of a suggested fix as printed, on the host that the fix names. */
+  const applyRemedy = async (remedy: string | undefined, host: number): Promise<void> => {
+    const [, prose = "", command] = /^([^`]*)`([^`]+)`/.exec(remedy ?? "") ?? [];
+    expect(command, `the command in "${remedy}"`).to.be.a("string");
+    await lab.onHost(Number(/\bon n(\d)/.exec(prose)?.[1] ?? host), "bash", "-ec", command ?? "");
+  };
+
+  before(async function () {
+    this.timeout(TEST_LIMIT_MS);
+    await sweepLabs();
+    await lab.up("--nodes", "2");
+    configure("");
+    const mounts = ["resolv.conf", "hosts"].map((name) => `mount --bind ${lab.path(1, name)} /etc/${name}`).join("; ");
+    await start(1, "client", "--", "sleep", "1d");
+    await start(1, "own", "--", "unshare", "--mount", "sh", "-ec", `${mounts}; exec sleep 1d`);
+    await start(2, "web", "--vip", "/web:80", "--publish", "8080:80", "--", "python3", "-c", SERVER, "web");
+    const { containers } = await lab.status();
+    const find = (name: string) => containers.find((each) => each.name === name);
+    Object.assign(scene, {
+      CLIENT: find("client")?.netns,
+      OWN: find("own")?.netns,
+      WEB_NS: find("web")?.netns,
+      WEB: find("web")?.addresses[0],
+      WEB_NET: find("web")?.addresses[0]?.replace(/\.\d+$/, ""),
+      UNDERLAY: join(lab.labs.root, "lab", "underlay"),
+      MOOD: lab.path(1, "mood"),
+    });
+    writeFileSync(lab.path(1, "mood"), "");
+    await start(1, "resolver", "--", "python3", "-c", RESOLVER, lab.path(1, "mood"), scene["WEB"] ?? "");
+    scene["RESOLVER"] = await lab.addressOf("resolver");
+    if (IS_FULL) {
+      await start(2, "other", "--", "python3", "-c", SERVER, "other");
+      scene["OTHER"] = await lab.addressOf("other");
+      lab.configure(1, { ...lab.config(1), dns_upstreams: scene["RESOLVER"] });
+      await lab.signal(1, "SIGHUP");
+    }
+    scene["VIP"] = (await works(`dig +short @198.51.100.1 ${VIP_NAME} | grep '^[0-9]'`)).stdout.trim();
+    await works("curl -fsS -m 2 --noproxy '*' http://$VIP/ && dig +short +tcp @$RESOLVER a.site.test");
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  after(() => lab.labs.clear());
+
+  it("recognizes a virtual IP in a URL, although the host uses another resolver", async () => {
+    const text = await expectVerified(1, `--from $CLIENT http://${VIP_NAME}/`);
+    expect(text).to.match(/^name: .* using 198\.51\.100\.1.*\nlabel: [\s\S]*\nanswer: http:\S+ returned 200/);
+    expect(text).not.to.include("outside the cluster");
+  });
+
+  it("uses the container's search list, and falls back to TCP", async () => {
+    configure(`nameserver ${scene["RESOLVER"]}\nsearch none.test site.test\n`);
+    const text = await expectVerified(1, "--from $OWN big:80");
+    expect(text).to.include(`name: big.site.test resolves to ${scene["WEB"]} using ${scene["RESOLVER"]} over TCP`);
+  });
+
+  for (const fault of TRACE_FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
+    it(`explains the failure${fault.hasNoCommand ? "" : " and prints a command that fixes it"}: ${fault.name}`, async () => {
+      const { on, tracedOn = 1 } = fault;
+      await works(fault.traffic);
+      try {
+        await run(on, fault.breaks);
+        if (IS_FULL) expect((await shell(1, fault.traffic)).status, "the traffic's status").not.to.equal(0);
+        const output = await trace(tracedOn, fault.trace);
+        const { broken } = output;
+        console.log(`      ${broken?.text}\n      fix: ${broken?.remedy}`, output.missing);
+        expect(`${broken?.hop}: ${broken?.text}`, summarize(output)).to.match(fault.cause);
+        if (fault.hasNoCommand) expect(broken?.remedy ?? "").not.to.include("`");
+        else await applyRemedy(broken?.remedy, tracedOn).then(() => works(fault.traffic));
+      } finally {
+        if (fault.after !== undefined) await run(on, fault.after);
+      }
+      await works(fault.traffic);
+    });
+  }
+
+  if (!IS_FULL) return;
+
+  it("tests a local destination from another node", async () => {
+    expect(await expectVerified(2, "10.77.0.2:8080")).to.match(/^ingress: .*host port of task web.* from n1/m);
+    expect(await run(2, "dcos-net trace vip web.lab")).to.match(/ingress .*\nall hops are ok\n$/);
+    for (const host of [1, 2]) expect(await run(host, "nft list tables")).not.to.match(/trace|capture/);
+  });
+
+  it("reports a container that cannot resolve a virtual IP, or resolves it wrongly", async () => {
+    configure(`nameserver ${scene["RESOLVER"]}\n`);
+    const { broken } = await trace(1, "--from $OWN web.lab");
+    expect(broken?.text).to.include("returned NXDOMAIN: the node's DNS server has this name");
+    configure(`nameserver ${/[\d.]+$/.exec(broken?.remedy ?? "")?.[0]}\n`);
+    await expectVerified(1, "--from $OWN web.lab");
+    configure("nameserver 198.51.100.1\n", `${scene["OTHER"]} ${VIP_NAME} web\n`);
+    expect((await trace(1, "--from $OWN web.lab")).broken?.text).to.include("in the hosts file: the virtual IP is");
+    expect(await expectVerified(1, "--from $OWN web:80")).to.include("is task other");
+  });
+
+  it("traces the TCP query that follows a truncated response", async () => {
+    configure(`nameserver ${scene["RESOLVER"]}\n`);
+    const rule = "table inet site { chain c { type filter hook input priority 0; tcp dport 53 drop; }; }";
+    await lab.inContainer("resolver", "nft", rule);
+    const { broken } = await trace(1, "--from $OWN big.site.test:80");
+    expect(broken?.text).to.match(/UDP response is truncated, .* over TCP does not respond: .*inet site/);
+    await applyRemedy(broken?.remedy, 1);
+    await expectVerified(1, "--from $OWN big.site.test:80");
+  });
+
+  it("reports a full accept queue", async () => {
+    const script = "import socket,time\ns=socket.create_server(('',81),backlog=0)\ntime.sleep(1e6)";
+    await start(2, "stuck", "--", "python3", "-c", script);
+    const address = await lab.addressOf("stuck");
+    await works(`echo >/dev/tcp/${address}/81`);
+    expect((await trace(1, `${address}:81`)).broken?.text).to.include("accept queue");
+  });
+
+  for (const rule of [
+    "icmp type echo-request limit rate over 1/second drop",
+    "ip protocol icmp meta length gt 1000 drop",
+  ]) {
+    it(`raises no alarm if TCP works despite the rule: ${rule}`, async () => {
+      await run(2, `nft 'table inet site { chain c { type filter hook forward priority 0; ${rule}; }; }'`);
+      try {
+        expect(await expectVerified(1, "--from $CLIENT $WEB:80")).to.match(/^ping: .*, but .*TCP/m);
+      } finally {
+        await run(2, "nft delete table inet site");
+      }
+    });
+  }
+
+  it("does not call a UDP service ok, because it saw no traffic", async () => {
+    const ports = [{ protocol: "udp", container: 53, vips: ["/names:53"] }];
+    lab.setTask(1, "names", { mode: "container", addresses: [scene["RESOLVER"]], ports });
+    const { stdout } = await works("dcos-net trace vip names.lab");
+    expect(stdout).to.match(/no traffic was seen to reach the destination\n$/);
+  });
+
+  it("lets a peer connect only to the addresses of the requesting node", async () => {
+    const nodes = JSON.parse(await run(1, "curl -sS --noproxy '*' 127.0.0.1:62080/v1/nodes")) as {
+      id: string;
+      self?: true;
+    }[];
+    const node = nodes.find(({ self }) => !self)?.id;
+    const probe = (body: object) =>
+      run(1, `curl -sS --noproxy '*' --json '${JSON.stringify({ node, ...body })}' 127.0.0.1:62080/v1/probes`);
+    expect(await probe({ address: scene["RESOLVER"], port: 9 })).to.include("ECONNREFUSED");
+    for (const address of ["127.0.0.1", scene["WEB"]])
+      expect(await probe({ address, port: 80 })).to.include("does not belong to the requesting node");
+    expect(await probe({ address: scene["RESOLVER"], port: 9, sourcePort: 53 })).to.include('"invalid"');
+  });
+
+  it("lists the evidence that is missing without root", async () => {
+    const nobody = "env -u DCOS_NET_CONFIG setpriv --reuid 65534 --regid 65534 --clear-groups";
+    const { broken, missing } = await trace(1, "$WEB:81", nobody);
+    expect(broken?.text).to.match(/:81 refuses connections$/);
+    expect(missing.join("\n")).to.match(/^no kernel evidence: .*run the trace as root\n.*only root can send the pings/);
+  });
+
+  it("lists the evidence that is missing without an agent", async () => {
+    await lab.signal(2, "SIGTERM");
+    const output = await run(2, "dcos-net trace $WEB:80");
+    expect(output).to.match(/missing evidence: no cluster state.*\nthe probes succeeded, but the trace is incomplete/);
+  });
+
+  it("lists the evidence that is missing with a peer of release a5a9f4e", async function () {
+    requireRelease(this, "a5a9f4e");
+    await lab.start(2, `PATH=${join(await releasedExecutable("a5a9f4e"), "..")}:${process.env["PATH"]}`);
+    const lacks = (words: string, pattern: RegExp) =>
+      eventually(
+        HANG_MS,
+        () => trace(1, words),
+        ({ missing }) => pattern.test(missing.join("\n")),
+      );
+    await lacks("$WEB:81", /n2.*older release/);
+    await lacks("$RESOLVER:53", /not tested from another node: n2 .*older release/);
+  });
+});
