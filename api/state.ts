@@ -23,6 +23,7 @@ import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
+import type { CountingReport } from "../traffic/edge.ts";
 import type { BindingsState } from "./bindings.ts";
 import type { EncryptionState } from "./encryption.ts";
 import type { History } from "./history.ts";
@@ -126,6 +127,8 @@ export interface FeatureState {
   readonly droppedTunnelSources?: () => readonly string[];
   /** Kernel captures of single flows. */
   readonly captures: () => CaptureOperations;
+  /** Absent until the traffic feature has started. */
+  readonly trafficCounters?: () => CountingReport;
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */

@@ -56,6 +56,17 @@ export interface TrafficSource {
   status(): CountingStatus;
 }
 
+/** The state of the counting itself. The totals cover the time since the agent started. */
+export interface CountingReport {
+  readonly status: CountingStatus;
+  readonly totals: EdgeCounts & Pick<TrafficReading, "overflow">;
+  /** The number of edges in the last reading. */
+  readonly activeEdges: number;
+  readonly failingEdges: number;
+}
+
+export const NO_COUNTS: EdgeCounts = { attempts: 0, accepted: 0, resets: 0, sentBytes: 0, receivedBytes: 0 };
+
 export const READING_INTERVAL_MS = 10_000;
 
 /** Returns a string that identifies an edge. */

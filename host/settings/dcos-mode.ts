@@ -26,6 +26,7 @@ const RESTRICTIONS: Readonly<Record<string, Restriction>> = {
   docker: { values: ["off"], reason: "Mesos manages the Docker networks" },
   host_firewall: { values: ["off"], reason: "the feature needs nftables" },
   dns_notrack: { values: ["off"], reason: "the feature needs nftables" },
+  traffic_counters: { values: ["off"], reason: "the feature needs nftables" },
   l4lb: { values: ["auto", "ipvs", "off"], reason: "the other data planes need nftables or eBPF" },
   vxlan_vni: { values: [1024], reason: SAME_TUNNEL },
   vxlan_port: { values: [64_000], reason: SAME_TUNNEL },

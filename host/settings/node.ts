@@ -32,5 +32,6 @@ export const NODE_SETTINGS = {
     "on",
     "Allow overlay and cluster traffic through firewalld, ufw and iptables automatically.",
   ),
+  traffic_counters: choice(["on", "off"], "on", "Count connections and bytes in the kernel for the service map."),
   lab_dir: path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot."),
 } as const satisfies Readonly<Record<string, Setting>>;

@@ -21,6 +21,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   api_users: "live",
   api_remote_changes: "live",
   host_firewall: "restart",
+  traffic_counters: "live",
   lab_dir: "live",
   nodes_file: "restart",
   nodes_poll_ms: "restart",

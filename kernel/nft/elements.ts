@@ -1,5 +1,5 @@
 import { cString, fromCString, toHex } from "../../lib/bytes.ts";
-import { forEachAttribute, HEADER_LENGTH, readAttributes, readU32 } from "../attribute.ts";
+import { forEachAttribute, HEADER_LENGTH, readAttributes } from "../attribute.ts";
 import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { NftElementsChange, NftRawElement } from "./nftables.ts";
 
@@ -21,6 +21,7 @@ const ELEMENT_USERDATA = 6;
 const ELEMENT_EXPRESSION = 7;
 const DATA_VALUE = 1;
 const EXPRESSION_DATA = 2;
+const COUNTER_BYTES = 1;
 const COUNTER_PACKETS = 2;
 /** Length of an attribute's header, and of struct nfgenmsg. */
 const ATTRIBUTE_HEADER = 4;
@@ -166,13 +167,20 @@ export function readRawElements(payload: Uint8Array): NftRawElement[] {
 export interface NftTimedElement extends NftRawElement {
   /** The time until the element expires. */
   readonly expiresMs: number;
+  /** The byte count, or 0 if the set has no counters. */
+  readonly bytes: number;
 }
 
 export function readTimedElements(payload: Uint8Array): NftTimedElement[] {
-  return mapElements(payload, (bytes) => ({
-    ...readElement(bytes),
-    expiresMs: readBigEndian64(readAttributes(bytes).get(ELEMENT_EXPIRATION)) ?? 0,
-  }));
+  return mapElements(payload, (bytes) => {
+    const element = { key: "", packets: 0, bytes: 0, expiresMs: 0 };
+    forEachAttribute(bytes, 0, (type, value) => {
+      if (type === ELEMENT_KEY) element.key = readValue(value);
+      else if (type === ELEMENT_EXPIRATION) element.expiresMs = readBigEndian64(value) ?? 0;
+      else if (type === ELEMENT_EXPRESSION) Object.assign(element, readCounter(value));
+    });
+    return element;
+  });
 }
 
 function mapElements<T>(payload: Uint8Array, read: (bytes: Uint8Array) => T): T[] {
@@ -191,7 +199,7 @@ function readElement(bytes: Uint8Array): NftRawElement {
     if (type === ELEMENT_KEY) key = readValue(payload);
     else if (type === ELEMENT_DATA) data = readValue(payload);
     else if (type === ELEMENT_USERDATA && payload[0] === 0) comment = fromCString(payload.subarray(2));
-    else if (type === ELEMENT_EXPRESSION) packets = readCounter(payload);
+    else if (type === ELEMENT_EXPRESSION) packets = readCounter(payload).packets;
   });
   return {
     key,
@@ -210,13 +218,20 @@ function readValue(payload: Uint8Array): string {
 }
 
 /** Counters are 64-bit big-endian integers, but in practice always fit in a JavaScript number. */
-function readCounter(payload: Uint8Array): number | undefined {
-  const data = readAttributes(payload).get(EXPRESSION_DATA);
-  return readBigEndian64(data && readAttributes(data).get(COUNTER_PACKETS));
+function readCounter(payload: Uint8Array): { packets?: number; bytes?: number } {
+  const counter: { packets?: number; bytes?: number } = {};
+  forEachAttribute(payload, 0, (outerType, data) => {
+    if (outerType !== EXPRESSION_DATA) return;
+    forEachAttribute(data, 0, (type, value) => {
+      const number = readBigEndian64(value);
+      if (number !== undefined && type === COUNTER_PACKETS) counter.packets = number;
+      else if (number !== undefined && type === COUNTER_BYTES) counter.bytes = number;
+    });
+  });
+  return counter;
 }
 
-function readBigEndian64(bytes: Uint8Array | undefined): number | undefined {
+export function readBigEndian64(bytes: Uint8Array | undefined): number | undefined {
   if (bytes === undefined || bytes.length < 8) return undefined;
-  const swapped = bytes.slice().reverse();
-  return readU32(swapped, 4) * 2 ** 32 + readU32(swapped, 0);
+  return bytes.subarray(0, 8).reduce((value, byte) => value * 256 + byte, 0);
 }

@@ -29,6 +29,7 @@ export const BASE_SETTINGS: Input = {
   l4lb: "off",
   cni_server: "off",
   host_firewall: "off",
+  traffic_counters: "off",
 };
 
 const SET_UP = `

@@ -42,7 +42,12 @@ function start() {
   const log = new DenialLog();
   const readSet = async (name: string): Promise<NftTimedElement[]> =>
     name === "refused_egress4"
-      ? [...kernel].map(([key, { packets, at }]) => ({ key, packets, expiresMs: at + DENIAL_TIMEOUT_MS - clock.now() }))
+      ? [...kernel].map(([key, { packets, at }]) => ({
+          key,
+          packets,
+          bytes: 0,
+          expiresMs: at + DENIAL_TIMEOUT_MS - clock.now(),
+        }))
       : [];
   const createCollector = (restoredUntil: number) =>
     new DenialCollector({ log, restoredUntil, readSet, parties, recentPolicies: () => [[], POLICIES], clock });

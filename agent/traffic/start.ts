@@ -1,0 +1,104 @@
+import { TimedSetReader } from "../../kernel/nft/timed-set.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { TrafficCounters } from "../../traffic/counters.ts";
+import type { TrafficFeed } from "../../traffic/counters-feed.ts";
+import { CheckpointFile } from "../../traffic/counters-file.ts";
+import { READING_INTERVAL_MS } from "../../traffic/edge.ts";
+import { type TableInput, TRAFFIC_TABLE } from "../../traffic/table.ts";
+import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import { computeTableInput } from "./table-input.ts";
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries">;
+
+/** The interval between checks of the table and its input. */
+const POLL_INTERVAL_MS = 2000;
+const POLLS_PER_READING = READING_INTERVAL_MS / POLL_INTERVAL_MS;
+const OPERATION = "count traffic";
+
+/** Keeps the traffic table in place, and publishes a reading every 10 seconds. */
+export class TrafficCounting {
+  readonly #dependencies: Dependencies;
+  readonly #feed: TrafficFeed;
+  readonly #overlay: () => AppliedOverlay | undefined;
+  readonly #cancel: Cancel;
+  #opened: { readonly sets: TimedSetReader; readonly counters: TrafficCounters } | undefined;
+  #input: { readonly overlay: AppliedOverlay | undefined; readonly value: TableInput } | undefined;
+  #pass: Promise<void> | undefined;
+  #polls = 0;
+
+  constructor(dependencies: Dependencies, feed: TrafficFeed, overlay: () => AppliedOverlay | undefined) {
+    this.#dependencies = dependencies;
+    this.#feed = feed;
+    this.#overlay = overlay;
+    feed.setStatus({ state: "on" });
+    this.#cancel = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
+    if (overlay() !== undefined) this.reconcile();
+  }
+
+  /** Updates the table without waiting for the next poll. */
+  reconcile(): void {
+    this.#start(false);
+  }
+
+  /** The table keeps counting, and the next run reports that traffic. */
+  async stop(): Promise<void> {
+    this.#cancel();
+    await this.#pass;
+    await this.#opened?.sets.close();
+    this.#dependencies.retries.cancel(OPERATION);
+    this.#feed.setStatus({ state: "off" });
+  }
+
+  #poll(): void {
+    const isDue = ++this.#polls >= POLLS_PER_READING;
+    // Without the overlay, a restarted agent would remove its containers from the table. Failed transactions are slow.
+    const canPoll = this.#overlay() !== undefined && this.#feed.status().state === "on";
+    if (isDue || canPoll) this.#start(isDue);
+  }
+
+  #start(isReadingDue: boolean): void {
+    this.#pass ??= this.#run(isReadingDue).finally(() => {
+      this.#pass = undefined;
+    });
+  }
+
+  async #run(isReadingDue: boolean): Promise<void> {
+    const { retries } = this.#dependencies;
+    if (isReadingDue) this.#polls = 0;
+    try {
+      const { counters } = this.#open();
+      await counters.reconcile(this.#currentInput());
+      const reading = isReadingDue ? await counters.read() : undefined;
+      if (reading !== undefined) await this.#feed.publish(reading);
+      await counters.save();
+      this.#feed.setStatus({ state: "on" });
+      retries.note(OPERATION, undefined);
+    } catch (error) {
+      const problem = messageOf(error);
+      this.#feed.setStatus({ state: "failed", problem });
+      retries.note(OPERATION, `${problem}; to run without the service map, set traffic_counters to off`);
+    }
+  }
+
+  #open(): { readonly counters: TrafficCounters } {
+    const { config, kernel, files, clock } = this.#dependencies;
+    if (this.#opened !== undefined) return this.#opened;
+    const sets = new TimedSetReader("inet", TRAFFIC_TABLE);
+    const file = new CheckpointFile(files, clock, config.run_dir);
+    this.#opened = { sets, counters: new TrafficCounters({ nftables: kernel.nftables, sets, file, clock }) };
+    return this.#opened;
+  }
+
+  /** Returns the same object until the input changes. An overlay pass follows every change of the host's addresses. */
+  #currentInput(): TableInput {
+    const { config, kernel } = this.#dependencies;
+    const overlay = this.#overlay();
+    const known = this.#input;
+    if (overlay !== undefined && overlay === known?.overlay) return known.value;
+    const value = computeTableInput(config, kernel, overlay);
+    this.#input = { overlay, value: known !== undefined && Bun.deepEquals(known.value, value) ? known.value : value };
+    return this.#input.value;
+  }
+}
