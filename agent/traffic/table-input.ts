@@ -6,8 +6,8 @@ import { MIGRATED_GOSSIP_PORT } from "../../lib/dcos-ports.ts";
 import type { TableInput } from "../../traffic/table.ts";
 import type { AppliedOverlay } from "../feature.ts";
 
-/** Upstream DNS, and the Mesos master and agent. */
-const QUERIED_PORTS = [53, 5050, 5051];
+/** Upstream DNS, the Mesos master and agent, and Mesos-DNS. */
+const QUERIED_PORTS = [53, 5050, 5051, 8123, 61_053];
 
 /** Determines this node's clients and the agent's own traffic. `overlay` is undefined before the node has joined. */
 export function computeTableInput(
