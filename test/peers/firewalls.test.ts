@@ -208,6 +208,8 @@ describePeer("a host firewall", NEEDS, function () {
     await eventually(HANG_MS, zones, (listed) => !/vtep1024|m-dcos|64000|62501/.test(listed));
     expect(await machine.must(onHost(1, "iptables-save"))).not.to.contain("DCOS-NET");
     await eventually(HANG_MS, reportsDroppedDns, (isReported) => isReported === true);
+    const status = async () => (await machine.run(onHost(1, ...CONFIGURED, "status"))).stdout;
+    await eventually(HANG_MS, status, (text) => /table inet firewalld\) drops incoming tunnel/.test(text));
     await stopAgent();
     await startAgent();
     await eventuallyEquals(HANG_MS, open, OPEN);
