@@ -1,8 +1,8 @@
-import { isOwnTable, type RuleEvent, type SeenEvent, type TracedProtocol } from "../../kernel/trace/events.ts";
+import { isOwnTable, type Packet, type RuleEvent, type SeenEvent, type TracedProtocol } from "../../kernel/trace/events.ts";
 import { explainCondition, explainDrop } from "./drops.ts";
 import type { Evidence, Explanation, NodeEvidence } from "./model.ts";
 import { findLastSighting, type Located, locateEvents, ofType } from "./route.ts";
-import { explainDiversion, explainLegacy, explainRule } from "./rules.ts";
+import { explainDiversion, explainLegacy, explainRule, withoutStrings } from "./rules.ts";
 import { type Conclusion, describePacket, describePlace, describeSighting } from "./wording.ts";
 
 interface Case {
@@ -43,29 +43,39 @@ function listNotes({ node, gap, limits, namespaces }: NodeEvidence): string[] {
   return [...limits, ...lost].map((limit) => `node ${node}: ${limit}`);
 }
 
-/** Lists the DNAT rules of other programs, except for a container's redirections to itself, as sidecars use. */
-function listForeignDnat({ events }: Case): Located<RuleEvent>[] {
+/** Lists other programs' DNAT rules that lead neither to a known server nor, as for a sidecar, to the same container. */
+function listForeignDnat({ events, servers }: Case): Located<RuleEvent>[] {
   const isInternal = ({ namespace, event: { target, packet } }: Located<RuleEvent>) =>
     namespace.container !== undefined &&
     (target?.address === packet.destination || /^(?:127\.|::1$)/.test(target?.address ?? ""));
-  return ofType(events, "rule").filter(
-    (at) => at.event.verdict === "dnat" && !isOwnTable(at.event.table) && !isInternal(at),
-  );
+  return ofType(events, "rule").filter((at) => {
+    const { verdict, table, text = "", target } = at.event;
+    // IPVS and iptables-legacy also translate addresses, possibly right after a rule that merely accepts the packet.
+    const isNat = verdict === "dnat" && /dnat|redirect|netmap/i.test(withoutStrings(text));
+    return isNat && !isOwnTable(table) && !isInternal(at) && !servers.includes(target?.address ?? "");
+  });
 }
 
+/** Finds a DNAT rule that takes the request away from the known servers, even if its target answers. */
 function findUnexpectedTarget(input: Case): Found {
   const { servers, events, protocol } = input;
-  const hasArrived = events.some(({ event }) => !event.packet.isTunnel && isSentTo(event.packet, servers));
-  const at = listForeignDnat(input).findLast(({ event }) => !servers.includes(event.target?.address ?? ""));
+  const at = listForeignDnat(input).at(-1);
   if (servers.length === 0 || at === undefined) return undefined;
-  // The rule may lead to a virtual IP, which then leads to a server.
-  return hasArrived && !servers.includes(at.event.packet.destination)
-    ? undefined
-    : [at, explainDiversion(at, protocol)];
+  const { destination } = at.event.packet;
+  // A server with a host's address may be a port that Docker publishes. Any other rule may lead to a virtual IP.
+  const isPlausible = servers.includes(destination)
+    ? !isContainer(input, destination)
+    : events.some(({ event: { packet } }) => isRequestTo(packet, servers));
+  return isPlausible ? undefined : [at, explainDiversion(at, protocol)];
 }
 
-function isSentTo({ direction, destination }: SeenEvent["packet"], servers: readonly string[]): boolean {
-  return direction === "request" && servers.includes(destination);
+function isRequestTo({ direction, isTunnel, destination }: Packet, addresses: readonly string[]): boolean {
+  return direction === "request" && !isTunnel && addresses.includes(destination);
+}
+
+function isContainer({ evidence }: Case, address: string | undefined): boolean {
+  const namespaces = evidence.nodes.flatMap((node) => node.namespaces);
+  return namespaces.some(({ container }) => container !== undefined && container.name === address);
 }
 
 function findRule({ events, protocol }: Case): Found {
@@ -137,14 +147,12 @@ function findFirst<T extends Located>(candidates: readonly T[], conclude: (at: T
   return undefined;
 }
 
-/** Without known servers, a DNAT rule is reported only if no container or local socket received the packet. */
+/** Reports a DNAT rule that may be legitimate only if no container or local socket received the packet. */
 function findDeadTarget(input: Case, last: Located<SeenEvent> | undefined): Found {
   const at = listForeignDnat(input).at(-1);
-  if (input.servers.length > 0 || at === undefined || last === undefined) return undefined;
-  const isLocal = input.evidence.nodes.some(({ namespaces }) =>
-    namespaces.some(({ container }) => container !== undefined && container.name === at.event.target?.address),
-  );
-  if (isLocal || last.stage === 3 || isDelivery(last.event)) return undefined;
+  if (at === undefined || last === undefined) return undefined;
+  if (isContainer(input, at.event.target?.address) || last.stage === 3 || isDelivery(last.event)) return undefined;
+  if (isRequestTo(last.event.packet, input.servers)) return undefined;
   return [at, explainDiversion(at, input.protocol)];
 }
 

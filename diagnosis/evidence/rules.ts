@@ -15,8 +15,8 @@ const IPTABLES_TABLES = ["filter", "raw", "mangle", "security", "nat"];
 
 /** The job of each table of dcos-net that drops packets, and the command that shows more. */
 const OWN_TABLES: readonly (readonly [prefix: string, name: string, remedy: string])[] = [
-  ["dcos_policy", "network policy", "find the policy with `dcos-net policy denials`"],
-  ["dcos_l4lb", "the layer 4 load balancer", "check the virtual IP and its backends with `dcos-net trace vip`"],
+  ["dcos_policy", "network policy", "find the policy with `dcos-net policy denied`"],
+  ["dcos_l4lb", "the layer 4 load balancer", "check the virtual IP and its backends with `dcos-net vip ls`"],
   ["dcos_overlay", "network isolation", "check the networks of both containers with `dcos-net network ls`"],
   ["dcos_tunnel", "the tunnel's source filter", "check the sender's address with `dcos-net status`"],
   ["dcos_encryption", "overlay encryption", "check the peer with `dcos-net encryption status`"],
@@ -80,7 +80,8 @@ function describeRule({ family, table, chain, handle, text }: RuleEvent): string
   return `${handle === undefined ? "the policy" : rule} of chain ${chain} (table ${family} ${table})`;
 }
 
-function withoutStrings(text: string): string {
+/** Removes the free text of a rule, which may contain any word. */
+export function withoutStrings(text: string): string {
   return text.replaceAll(/(?:comment|prefix) "[^"]*"/g, "");
 }
 

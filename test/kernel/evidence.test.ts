@@ -1,7 +1,8 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
 import type { CaptureCoordinator } from "../../agent/evidence/coordinator.ts";
-import type { CaptureResult, Explanation } from "../../diagnosis/evidence/model.ts";
+import { listTraceTables } from "../../agent/evidence/tables.ts";
+import type { CaptureResult, Explanation, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { KERNEL_BTF } from "../../kernel/trace/drop-trace.ts";
@@ -26,7 +27,7 @@ interface Fault extends Probe {
   readonly cause: RegExp;
   /** True if the explanation has a command, after which the connection must work. */
   readonly isFixed?: boolean;
-  readonly needs?: "drop reasons" | "br_netfilter";
+  readonly needs?: "drop reasons";
 }
 
 const chain = (family: string, hook: string, body: string): string =>
@@ -286,6 +287,51 @@ describe("kernel evidence", () => {
       expect(explanation, explanation.cause).to.include({ kind: "answered", node: "n1", direction: "reply" });
     }
     expect(listTables()).to.equal(before);
+  });
+
+  it("reports a foreign DNAT rule whose target answers only if it bypasses the known servers", async () => {
+    network.run("n1", "ip route add 10.0.0.9 via 44.128.0.2");
+    network.run("n2", `iptables-nft -t nat -A PREROUTING -p tcp -d 10.0.0.9 -j DNAT --to ${WEB[4]}`);
+    const kinds = [];
+    for (const servers of [["9.0.2.7"], [WEB[4]], ["10.0.0.9"], []])
+      kinds.push((await capture({ to: "10.0.0.9", servers })).explanation.kind);
+    expect(kinds).to.deep.equal(["diverted", "answered", "answered", "answered"]);
+  });
+
+  it("does not blame an accepting rule for a translation by iptables-legacy", async () => {
+    network.run(
+      "n2",
+      `iptables-nft -t raw -A PREROUTING -p tcp -j ACCEPT
+      iptables-legacy -t nat -A PREROUTING -p tcp -j DNAT --to 9.0.2.99`,
+    );
+    const { explanation } = await capture({ servers: [WEB[4]] });
+    expect(explanation.kind).to.equal("last-seen");
+    expect(explanation.cause).to.match(/^the request to 9.0.2.99:80 was last seen on node n2/);
+  });
+
+  it("traces rules without the permission to load eBPF programs", () => {
+    const script = `
+      const { CaptureSessions } = require("${import.meta.dir}/../../agent/evidence/sessions.ts");
+      const sessions = new CaptureSessions({
+        kernel: require("${import.meta.dir}/../../kernel/linux.ts").openLinux(),
+        files: require("${import.meta.dir}/../../kernel/file.ts").linuxFiles,
+        clock: require("${import.meta.dir}/../../lib/clock.ts").systemClock,
+      });
+      const id = await sessions.start({ flow: ${JSON.stringify(IDLE_FLOW)}, servers: [], durationMs: 30000 }, "n1");
+      console.log(JSON.stringify(sessions.finish(id, "n1")));`;
+    const command = `setpriv --bounding-set -bpf,-perfmon,-sys_admin ${process.execPath} -e '${script}'`;
+    const { limits, namespaces } = JSON.parse(network.run("outside", command)) as NodeCapture;
+    expect(limits).to.have.length(1);
+    expect(limits[0]).to.match(/^no drop reasons: /);
+    expect(namespaces[0]?.isTraced).to.equal(true);
+  });
+
+  it("lists a table that a killed agent left on a kernel without owned tables", async () => {
+    network.run("n1", "nft add table inet dcos_trace_2; nft add table bridge dcos_trace_2");
+    const resources = listTraceTables(network.places.n1.kernel);
+    expect(resources.map(({ what }) => what)).to.deep.equal(["table inet dcos_trace_2", "table bridge dcos_trace_2"]);
+    for (const { remove } of resources) await remove();
+    expect(listTables()).not.to.include("dcos_trace");
   });
 
   it("follows an ICMP echo by its identifier", async () => {
