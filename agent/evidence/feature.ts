@@ -1,5 +1,7 @@
 import { post } from "../../api/route-builders.ts";
-import { removeUnused } from "../../host/cleanup/resource.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import { type ManagedResource, removeUnused } from "../../host/cleanup/resource.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { messageOf } from "../../lib/error.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -10,15 +12,19 @@ import { listTraceTables } from "./tables.ts";
 export const evidenceFeature: Feature<RunningEvidence> = {
   name: "evidence",
   async start(context) {
-    const { kernel, log } = context;
-    await removeUnused(listTraceTables(kernel), log).catch((error: unknown) =>
+    const { log } = context;
+    await removeUnused(listResources(context), log).catch((error: unknown) =>
       log.warn("a capture's table could not be removed", { error: messageOf(error) }),
     );
     return new RunningEvidence(context, context.get(clusterFeature).source);
   },
-  resources: async ({ kernel }) => listTraceTables(kernel),
+  resources: async (host) => listResources(host),
   routes: (state) => [
     post("/v1/captures", (body) => state.captures().start(body)),
     post("/v1/captures/result", (body) => state.captures().finish(body)),
   ],
 };
+
+function listResources({ config, kernel }: Host): ManagedResource[] {
+  return isDcosMode(config) ? [] : listTraceTables(kernel);
+}

@@ -20,6 +20,14 @@ export interface SessionRequest {
   readonly durationMs: number;
 }
 
+export interface SessionHost {
+  readonly kernel: Kernel;
+  readonly files: Files;
+  readonly clock: Clock;
+  /** The DC/OS mode supports kernels without nftables, and never loads it next to the host's iptables. */
+  readonly isDcosMode?: boolean;
+}
+
 interface Session {
   readonly caller: string;
   readonly table: string;
@@ -35,11 +43,13 @@ export class CaptureSessions {
   #dropLayout: Promise<DropLayout | string> | undefined;
   #isStopped = false;
 
-  constructor(private readonly host: { readonly kernel: Kernel; readonly files: Files; readonly clock: Clock }) {}
+  constructor(private readonly host: SessionHost) {}
 
   /** Returns the session's ID. Rejects with `busy` if too many captures are running. */
   async start(request: SessionRequest, caller: string, named: readonly NamedNamespace[] = []): Promise<string> {
     const { kernel, clock } = this.host;
+    if (this.host.isDcosMode)
+      throw new NetError("conflict", { tried: "start a capture", said: "the DC/OS mode does not use nftables" });
     const table = TRACE_TABLES.find((each) => !this.#usedTables.has(each));
     if (table === undefined || this.#sessions.size >= MAX_SESSIONS) throw tooManyCapturesError();
     this.#usedTables.add(table);

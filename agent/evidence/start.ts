@@ -1,5 +1,6 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { CaptureRequest, CaptureResult } from "../../diagnosis/evidence/model.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import type { NamedNamespace } from "./containers.ts";
@@ -64,10 +65,10 @@ export class RunningEvidence implements RunningFeature {
 
   #load(): Promise<Loaded> {
     const { self, rpc } = this.source;
-    const { clock, isStatic } = this.context;
+    const { kernel, files, config, clock, isStatic } = this.context;
     this.#loaded ??= Promise.all([import("./sessions.ts"), import("./coordinator.ts")]).then(
       ([{ CaptureSessions }, { CaptureCoordinator }]) => {
-        const sessions = new CaptureSessions(this.context);
+        const sessions = new CaptureSessions({ kernel, files, clock, isDcosMode: isDcosMode(config) });
         const findNode = (node: string) => this.#findNode(node);
         return { sessions, coordinator: new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, findNode }) };
       },

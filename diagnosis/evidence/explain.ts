@@ -1,4 +1,10 @@
-import { isOwnTable, type Packet, type RuleEvent, type SeenEvent, type TracedProtocol } from "../../kernel/trace/events.ts";
+import {
+  isOwnTable,
+  type Packet,
+  type RuleEvent,
+  type SeenEvent,
+  type TracedProtocol,
+} from "../../kernel/trace/events.ts";
 import { explainCondition, explainDrop } from "./drops.ts";
 import type { Evidence, Explanation, NodeEvidence } from "./model.ts";
 import { findLastSighting, type Located, locateEvents, ofType } from "./route.ts";
