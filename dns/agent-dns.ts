@@ -20,7 +20,7 @@ import { isUnder, type Name } from "./name.ts";
 import { deriveClusterAddresses, Names, type NamesOptions } from "./names.ts";
 import { buildDomainAliases } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
-import type { DnsReport, DnsState } from "./report.ts";
+import type { DnsRepair, DnsReport, DnsState } from "./report.ts";
 import { selectUpstreams } from "./resolv-conf.ts";
 import { ResolvConfFile } from "./resolv-conf-file.ts";
 import type { SandboxHandover } from "./sandbox/handover.ts";
@@ -28,6 +28,8 @@ import { DnsServer } from "./server.ts";
 import type { DnsSettings } from "./settings.ts";
 import { traceName } from "./trace.ts";
 import type { Zone } from "./zone.ts";
+
+const MAX_REPAIR_HISTORY = 10;
 
 /**
  * Size of the workers' shared table, enough for 500,000 names. The main thread answers for names that do not fit. Only
@@ -107,6 +109,7 @@ export class AgentDns {
     deriveClusterAddresses({ nodes }, this.#namesOptions),
   );
   #hasReconciled = false;
+  #repairs: readonly DnsRepair[] = [];
   #hasMesosNames = false;
   #isAnswering = false;
 
@@ -182,6 +185,7 @@ export class AgentDns {
       explain: (name, type) => this.forwarder.explain(name, type),
       lookUp: (name, type) => lookUpExternal(this.forwarder, name, type),
       report: () => this.#buildReport(),
+      repairs: () => this.#repairs,
       upstreams: () => this.#upstreams,
       isDeferring: () => !this.#isAnswering,
       zoneCounts: () => zones.counts(),
@@ -358,7 +362,10 @@ export class AgentDns {
 
   #syncKernel(): void {
     const objects = this.#reconciler.pass();
-    if (objects.length > 0 && this.#hasReconciled) this.#log.warn("foreign change repaired", { objects });
+    if (objects.length > 0 && this.#hasReconciled) {
+      this.#log.warn("foreign change repaired", { objects });
+      this.#repairs = [{ at: systemClock.now(), objects }, ...this.#repairs].slice(0, MAX_REPAIR_HISTORY);
+    }
     else if (objects.length > 0) this.#log.info("DNS set up in the kernel", { objects });
     this.#hasReconciled = true;
   }

@@ -20,6 +20,8 @@ export interface DnsState {
   /** Queries the upstreams for an external name, or answers from the cache. */
   readonly lookUp: (name: Name, type: number) => Promise<ExternalAnswer>;
   readonly report: () => DnsReport;
+  /** Returns the recent repairs of the DNS device and rules, newest first. */
+  readonly repairs?: () => readonly DnsRepair[];
   /** Returns the addresses of the upstreams of all forward zones. */
   readonly upstreams: () => readonly string[];
   /** Returns true while the server leaves its addresses to the standby responder or to `dcos-net migrate`. */
@@ -28,6 +30,12 @@ export interface DnsState {
   readonly zoneCounts: () => ReadonlyMap<Name, ZoneCount>;
   /** Returns response times by forward zone. */
   readonly times: () => ReadonlyMap<Name, ZoneTimes>;
+}
+
+export interface DnsRepair {
+  /** Unix time in milliseconds. */
+  readonly at: number;
+  readonly objects: readonly string[];
 }
 
 /** The DNS server's status. */

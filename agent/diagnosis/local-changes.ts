@@ -3,7 +3,7 @@ import type { ApiState } from "../../api/state.ts";
 import type { CertificateReport } from "../../l7lb/tls/report.ts";
 import { truncateList } from "../../lib/log.ts";
 
-export type LocalState = Pick<ApiState, "overlay" | "vips" | "l7" | "tls">;
+export type LocalState = Pick<ApiState, "overlay" | "vips" | "dns" | "l7" | "tls">;
 
 const MAX_LISTED_OBJECTS = 3;
 
@@ -30,12 +30,15 @@ export class LocalChanges {
     const all = [
       ...this.#state.overlay().repaired.map((repair) => ["Overlay", "networks", repair] as const),
       ...(this.#state.vips()?.current()?.repairs ?? []).map((repair) => ["Virtual IPs", "vips", repair] as const),
+      ...(this.#state.dns()?.repairs?.() ?? []).map((repair) => ["DNS", "names", repair] as const),
     ];
     const known = this.#repairs;
     this.#repairs = new Set(all.map(([, , repair]) => repair));
     return all.flatMap(([object, link, repair]) => {
       if (known.has(repair)) return [];
-      const change = this.#describeRepair(object, link, truncateList(repair.objects, MAX_LISTED_OBJECTS).join(", "));
+      // The list is already truncated, so the number of further objects is unknown.
+      const more = repair.objects.length > MAX_LISTED_OBJECTS ? " and more" : "";
+      const change = this.#describeRepair(object, link, repair.objects.slice(0, MAX_LISTED_OBJECTS).join(", ") + more);
       return { ...change, at: new Date(repair.at).getTime() };
     });
   }

@@ -19,6 +19,8 @@ export const OK: Assessment = { condition: "ok", state: "ok", findings: [] };
 /** Findings that interrupt or impair container traffic between this node and each node that they name. */
 const PATH_KINDS = /^(?:tunnel-|detour$|dropped$|cut-off$|link-dead$|overlay-failing$)/;
 
+const CANARY_KIND = "traffic-fails";
+
 /** Returns the most severe assessment, with the findings of all. The earlier assessment wins a tie. */
 export function combine(...all: readonly Assessment[]): Assessment {
   const sorted = all.toSorted((a, b) => rankCondition(a) - rankCondition(b));
@@ -135,10 +137,7 @@ export class Verdicts {
   #assessPeer(node: string): Assessment {
     const isAboutPath = ({ kind, severity, area }: Finding): boolean =>
       PATH_KINDS.test(kind) || (kind === "elsewhere" && area === "network" && severity === "failing");
-    // The canary names a peer only if the check of that peer fails. Its other checks concern this node alone.
-    const isPeerCheck = ({ kind, subjects }: Finding): boolean =>
-      kind === "traffic-fails" && subjects.every(({ type }) => type === "node");
-    const remote = this.about("node", node).filter((finding) => isAboutPath(finding) || isPeerCheck(finding));
+    const remote = this.about("node", node).filter((finding) => isAboutPath(finding) || finding.kind === CANARY_KIND);
     const local = this.about("node", this.#self).filter(
       (finding) => isAboutPath(finding) && finding.subjects.length === 1,
     );
@@ -148,11 +147,16 @@ export class Verdicts {
     // A local fault can concern only some peers, so only the probes show whether this peer is one of them.
     if (path !== undefined && isSilent(path))
       return { condition: "failing", state: `no tunnel to ${name}`, findings: [...remote, ...local] };
-    const isCut = condition === "failing";
-    if (condition !== "ok") return { condition, state: `path to ${name} ${isCut ? "fails" : "is impaired"}`, findings };
+    if (remote.some(cutsPath)) return { condition: "failing", state: `path to ${name} fails`, findings };
+    if (condition !== "ok") return { condition: "degraded", state: `path to ${name} is impaired`, findings };
     const faults = local.filter(({ severity }) => severity === "failing");
     return faults.length === 0 ? OK : { condition: "degraded", state: "network fault on this node", findings: faults };
   }
+}
+
+/** A failed canary check of only IPv6 or only a host port leaves the other traffic to the peer working. */
+function cutsPath({ kind, severity, object }: Finding): boolean {
+  return severity === "failing" && (kind !== CANARY_KIND || /^traffic to containers on \S+$/.test(object));
 }
 
 /** A peer that drops only pings still carries connections. */

@@ -169,6 +169,50 @@ describeLab("operator tasks in the web UI", function () {
     await shows(/127\.0\.0\.9:5353.* NXDOMAIN .*does not exist/);
   });
 
+  it("explains why a virtual IP fails", async () => {
+    await openTab("Virtual IPs");
+    await shows(/no working backends.* 0 of 1 /, row("cart.lab"));
+    await shows(/ ok 1 of 1 /, row("web.lab"));
+    await capture("vips");
+    await follow(/^no working backends/);
+    await shows(/task cart.*not listening/, main().locator(".problems > [aria-current]"));
+    await capture("overview");
+    await follow("Task cart");
+    await main().locator("h1 .state.failing").waitFor();
+    await capture("task");
+    await follow("cart.lab:80");
+    await shows(/task cart.*not listening.*Trace failed at the backend hop/);
+    await capture("vip");
+  });
+
+  it("explains why a hostname returns 503", async () => {
+    const request = ["-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", "Host: cart.test", "http://127.0.0.1/"];
+    expect(await lab.onHost(1, "curl", ...request)).to.equal("503");
+    await search("http://cart.test/", /Hostname cart\.test/);
+    await follow("cart.test");
+    await main().locator("h1 .state.failing").waitFor();
+    await shows(/task cart.*not listening/, main().locator(".problems"));
+    await capture("hostname");
+    await openTab("Layer 7");
+    await shows(/ ok web\.test 1 of 1/, row("web"));
+    await capture("l7");
+    await row("cart").getByRole("link", { name: "cart", exact: true }).click();
+    await shows(/Backend of .*cart\.test/);
+  });
+
+  it("sorts a list by any sortable column", async () => {
+    await openTab("Tasks");
+    const names = main().locator("tbody th");
+    const sort = (): Promise<void> => main().locator("thead").getByRole("link", { name: "Task" }).click();
+    await sort();
+    await shows(/^cart .*web$/, names);
+    await sort();
+    await shows(/^web .*cart$/, names);
+  });
+
+  // These tests wait for polls, detection deadlines and restarts.
+  if (byLevel(true, false)) return;
+
   it("shows what changed at a given time", async () => {
     await openTab("History");
     await shows(/Certificate spare\.pem added/);
@@ -177,6 +221,8 @@ describeLab("operator tasks in the web UI", function () {
     await shows(/Certificate spare\.pem removed \(spare\.test\) on n1/);
     const repair = /(\d\d:\d\d):\d\d Overlay repaired after an external change: [^:]*vtep1024/;
     const [, minute = ""] = repair.exec(await shows(repair)) ?? [];
+    await lab.onHost(1, "ip", "link", "delete", "spartan");
+    await shows(/DNS repaired after an external change/);
     await capture("history");
     const field = page.getByLabel("Show changes until");
     await field.fill(minute);
@@ -207,50 +253,6 @@ describeLab("operator tasks in the web UI", function () {
       for (const path of leases) rmSync(path, { force: true });
     }
   });
-
-  it("explains why a virtual IP fails", async () => {
-    await openTab("Virtual IPs");
-    await shows(/no working backends.* 0 of 1 /, row("cart.lab"));
-    await shows(/ ok 1 of 1 /, row("web.lab"));
-    await capture("vips");
-    await follow(/^no working backends/);
-    await shows(/task cart.*port 80/, main().locator(".problems > [aria-current]"));
-    await capture("overview");
-    await follow("Task cart");
-    await main().locator("h1 .state.failing").waitFor();
-    await capture("task");
-    await follow("cart.lab:80");
-    await shows(/task cart.*port 80.*Trace failed at the backend hop/);
-    await capture("vip");
-  });
-
-  it("explains why a hostname returns 503", async () => {
-    const request = ["-s", "-o", "/dev/null", "-w", "%{http_code}", "-H", "Host: cart.test", "http://127.0.0.1/"];
-    expect(await lab.onHost(1, "curl", ...request)).to.equal("503");
-    await search("http://cart.test/", /Hostname cart\.test/);
-    await follow("cart.test");
-    await main().locator("h1 .state.failing").waitFor();
-    await shows(/task cart.*port 80/, main().locator(".problems"));
-    await capture("hostname");
-    await openTab("Layer 7");
-    await shows(/ ok web\.test 1 of 1/, row("web"));
-    await capture("l7");
-    await row("cart").getByRole("link", { name: "cart", exact: true }).click();
-    await shows(/Backend of .*cart\.test/);
-  });
-
-  it("sorts a list by any sortable column", async () => {
-    await openTab("Tasks");
-    const names = main().locator("tbody th");
-    const sort = (): Promise<void> => main().locator("thead").getByRole("link", { name: "Task" }).click();
-    await sort();
-    await shows(/^cart .*web$/, names);
-    await sort();
-    await shows(/^web .*cart$/, names);
-  });
-
-  // These tests wait for detection deadlines and restarts.
-  if (byLevel(true, false)) return;
 
   it("fails everything behind a dead tunnel, and recovers", async () => {
     const onSwitch = async (command: string): Promise<void> => {

@@ -56,11 +56,14 @@ function HealthSummary({ problems, attentionItems, leader, updatedAt }: Overview
   const isFailing = failing > 0 || attentionItems.some((item) => item.condition === "failing");
   const condition = isFailing ? "failing" : degraded + attentionItems.length > 0 ? "degraded" : "ok";
   const counts = [failing > 0 ? `${failing} failing` : "", degraded > 0 ? `${degraded} degraded` : ""].filter(Boolean);
+  // Objects can fail without a failing finding on this node, for example because of a task on another node.
+  const showsItems = attentionItems.length > 0 && (counts.length === 0 || (isFailing && failing === 0));
+  const headline = showsItems ? attentionText : counts.join(", ") || "No problems detected";
   return (
     <div>
       <h1 class={`verdict ${condition}`}>
         <StatusIcon condition={condition} />
-        {counts.join(", ") || (attentionItems.length > 0 ? attentionText : "No problems detected")}
+        {headline}
       </h1>
       <p class="summary faint">
         <span>{leader === undefined ? "No overlay leader" : <Leader {...leader} />}</span>

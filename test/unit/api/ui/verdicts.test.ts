@@ -49,6 +49,14 @@ describe("the states in the web UI", () => {
     ]);
   });
 
+  it("fails a peer's tasks if the canary cannot reach its containers, and degrades them for a narrower fault", () => {
+    const assess = (object: string): string[] =>
+      listImpairedTasks(stateWith([finding("traffic-fails", { object, subjects: subjectsOf("node", "a1") })]));
+    expect(assess("traffic to containers on a1").join()).to.match(/^a1 failing/);
+    expect(assess("traffic to containers on a1 over IPv6").join()).to.match(/^a1 degraded/);
+    expect(assess("traffic to a host port of a1").join()).to.match(/^a1 degraded/);
+  });
+
   it("treats a peer that drops only pings as working", () => {
     const state = stateWith([], { silentMs: 9000, dropsPings: true });
     expect(listImpairedTasks(state)).to.deep.equal([]);
