@@ -108,8 +108,10 @@ export class History {
         const [link, condition] = [`now?${new URLSearchParams({ finding: key })}`, PROBLEM_CONDITION[severity]];
         this.add({ kind: "problem", object, text: cause, link, condition });
       }
-    for (const [key, { object, cause }] of this.#findings)
-      if (!current.has(key)) this.add({ kind: "problem", object, text: cause, condition: "ok" });
+    // A finding that gives way to another finding about its object is not resolved.
+    const objects = new Set(findings.map(({ object }) => object));
+    for (const { object, cause } of this.#findings.values())
+      if (!objects.has(object)) this.add({ kind: "problem", object, text: cause, condition: "ok" });
     this.#findings = current;
   }
 

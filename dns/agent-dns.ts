@@ -365,8 +365,7 @@ export class AgentDns {
     if (objects.length > 0 && this.#hasReconciled) {
       this.#log.warn("foreign change repaired", { objects });
       this.#repairs = [{ at: systemClock.now(), objects }, ...this.#repairs].slice(0, MAX_REPAIR_HISTORY);
-    }
-    else if (objects.length > 0) this.#log.info("DNS set up in the kernel", { objects });
+    } else if (objects.length > 0) this.#log.info("DNS set up in the kernel", { objects });
     this.#hasReconciled = true;
   }
 

@@ -15,7 +15,7 @@ import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { buildLink } from "./link.ts";
 import { indexTasksById, toProblems } from "./problems.ts";
-import type { L7RouteView, L7Row, L7View, OptionalLink, ServerRow } from "./shape.ts";
+import type { Hop, L7RouteView, L7Row, L7View, OptionalLink, ServerRow } from "./shape.ts";
 import {
   type Assessment,
   assessAs,
@@ -104,7 +104,7 @@ export function l7RouteView(state: ApiState, query: URLSearchParams): L7RouteVie
   return {
     ...toVerdict(assessment),
     findings: toProblems(assessment.findings, state),
-    hops: trace?.hops ?? [],
+    hops: (trace?.hops ?? []).map((hop) => applyFindings(hop, found)),
     applications: found.map(({ row, servers }) => ({
       ...row,
       serverRows: servers
@@ -113,6 +113,15 @@ export function l7RouteView(state: ApiState, query: URLSearchParams): L7RouteVie
         .map(toServerRow),
     })),
   };
+}
+
+/** Without a health check, HAProxy counts a task as in service even if a finding shows that it cannot be reached. */
+function applyFindings(hop: Hop, applications: readonly Application[]): Hop {
+  if (hop.hop !== "task" || !hop.ok) return hop;
+  const servers = applications.flatMap((application) => application.servers);
+  const server = servers.find(({ entry }) => hop.text.split(/[\s,]/).includes(endpointOf(entry)));
+  const { condition, state } = server?.assessment ?? OK;
+  return condition === "failing" ? { ...hop, ok: false, text: `${hop.text}: ${state}` } : hop;
 }
 
 /** Without a scheme or port, uses the first port and scheme on which this node routes the hostname. */

@@ -63,7 +63,9 @@ function toNetwork({ name, any, parts }: Overlay, tasks: number, snapshot: Snaps
   const [first] = allocated;
   const impaired = subnets.filter(({ assessment }) => ["failing", "degraded"].includes(assessment.condition));
   const assessment = combine(
-    ...impaired.map(({ node, assessment: each }) => ({ ...each, state: `${node}: ${each.state}` })),
+    ...impaired.map(({ node, assessment: each }) =>
+      each.state.split(" ").includes(node) ? each : { ...each, state: `${node}: ${each.state}` },
+    ),
     assessFindings(verdicts.about("network", name)),
   );
   const fullest = findFullestPool(subnets.flatMap(({ node, pools }) => pools.map((pool) => ({ ...pool, node }))));

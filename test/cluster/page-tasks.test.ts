@@ -192,6 +192,8 @@ describeLab("operator tasks in the web UI", function () {
     await follow("cart.test");
     await main().locator("h1 .state.failing").waitFor();
     await shows(/task cart.*not listening/, main().locator(".problems"));
+    await shows(/The request fails at the task hop.*dcos-net trace l7 cart\.test/);
+    expect((await lab.tryCommand(1, "trace", "l7", "cart.test")).stdout).to.include("routes to lab:cart.0");
     await capture("hostname");
     await openTab("Layer 7");
     await shows(/ ok web\.test 1 of 1/, row("web"));

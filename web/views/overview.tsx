@@ -93,8 +93,8 @@ function AttentionRow({ condition, kind, object, text, link }: AttentionItem) {
       <span>
         <a href={`#/${link}`}>
           <UserText text={object} />
-        </a>{" "}
-        <UserText text={text} />
+        </a>
+        : <UserText text={text} />
       </span>
     </li>
   );
