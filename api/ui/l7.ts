@@ -118,7 +118,7 @@ export function l7RouteView(state: ApiState, query: URLSearchParams): L7RouteVie
 /** Without a health check, HAProxy counts a task as in service even if a finding shows that it cannot be reached. */
 function applyFindings(hop: Hop, applications: readonly Application[]): Hop {
   if (hop.hop !== "task" || !hop.ok) return hop;
-  const servers = applications.flatMap((application) => application.servers);
+  const servers = applications.flatMap(({ row, servers: all }) => (row.condition === "failing" ? all : []));
   const server = servers.find(({ entry }) => hop.text.split(/[\s,]/).includes(endpointOf(entry)));
   const { condition, state } = server?.assessment ?? OK;
   return condition === "failing" ? { ...hop, ok: false, text: `${hop.text}: ${state}` } : hop;
