@@ -1,9 +1,8 @@
 import type { Finding } from "../diagnosis/finding.ts";
 import type { DrainFact, NodeFact, StatusFact, TaskFact } from "../facts/fact.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
-import { buildLink } from "./ui/link.ts";
+import { buildLink, findingKey } from "./ui/link.ts";
 import type { Condition, EndedTask, HistoryEntry, HistoryMinute, HistoryView } from "./ui/shape.ts";
-import { findingKey } from "./ui/verdicts.ts";
 
 /**
  * Retention limits. For each minute, the history stores up to `KEPT_PER_MINUTE` routine changes and the same number of

@@ -2,3 +2,8 @@
 export function buildLink(...segments: readonly string[]): string {
   return segments.map(encodeURIComponent).join("/");
 }
+
+/** Identifies a finding in links. */
+export function findingKey({ kind, object }: { readonly kind: string; readonly object: string }): string {
+  return `${kind} ${object}`;
+}

@@ -5,9 +5,8 @@ import { tryParseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos-names.ts";
 import { memoByObject } from "../page.ts";
 import type { ApiState } from "../state.ts";
-import { buildLink } from "./link.ts";
+import { buildLink, findingKey } from "./link.ts";
 import type { Link, Problem } from "./shape.ts";
-import { findingKey } from "./verdicts.ts";
 
 const MAX_LINKS = 5;
 

@@ -3,6 +3,7 @@ import type { PathObservation } from "../../diagnosis/observations.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { ApiState } from "../state.ts";
+import { findingKey } from "./link.ts";
 import { CONDITIONS, type Condition, type Verdict } from "./shape.ts";
 import { findTaskNode } from "./task-node.ts";
 
@@ -44,10 +45,6 @@ export function assessFindings(findings: readonly Finding[]): Assessment {
       return { ...(severity === "notice" ? OK : assessAs(severity, cause)), findings: [finding] };
     }),
   );
-}
-
-export function findingKey({ kind, object }: Pick<Finding, "kind" | "object">): string {
-  return `${kind} ${object}`;
 }
 
 export function toVerdict({ condition, state, findings: [first] }: Assessment): Verdict {

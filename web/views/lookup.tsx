@@ -7,10 +7,21 @@ import { Table } from "../table.tsx";
 /** Waits for a pause in typing, so that partial names are not sent upstream. */
 const TYPING_PAUSE_MS = 500;
 const TIMEOUT_MS = 10_000;
+const MAX_BODY_CHARACTERS = 1_000_000;
 
 interface Question {
   readonly name: string;
   readonly type: string;
+}
+
+async function readBody({ body }: Response): Promise<string> {
+  const reader = body?.pipeThrough(new TextDecoderStream()).getReader();
+  let text = "";
+  for (let chunk = await reader?.read(); chunk?.done === false; chunk = await reader?.read()) {
+    text += chunk.value;
+    if (text.length > MAX_BODY_CHARACTERS) throw new Error("the response is too large");
+  }
+  return text;
 }
 
 /** Returns undefined while the request is pending. A new `attempt` number repeats the request. */
@@ -22,7 +33,7 @@ function useLookup({ name, type }: Question, attempt: number): LookupView | "fai
     const request = async (): Promise<LookupView | "failed"> => {
       const url = `data/dns/lookup?${new URLSearchParams({ name, type })}`;
       const response = await fetch(url, { signal: AbortSignal.timeout(TIMEOUT_MS) });
-      return response.ok ? ((await response.json()) as LookupView) : "failed";
+      return response.ok ? (JSON.parse(await readBody(response)) as LookupView) : "failed";
     };
     const timer = setTimeout(async () => {
       const found = await request().catch(() => "failed" as const);
