@@ -103,7 +103,7 @@ describeLab("operator tasks in the web UI", function () {
   }
 
   async function capture(name: string): Promise<void> {
-    if (SCREENSHOTS === undefined) return;
+    if (!SCREENSHOTS) return;
     for (const [colorScheme, width] of [
       ["dark", 1280],
       ["light", 390],
