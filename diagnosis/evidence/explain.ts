@@ -49,7 +49,7 @@ function listNotes({ node, gap, limits, namespaces }: NodeEvidence): string[] {
   return [...limits, ...lost].map((limit) => `node ${node}: ${limit}`);
 }
 
-/** Lists other programs' DNAT rules that lead neither to a known server nor, as for a sidecar, to the same container. */
+/** Lists foreign DNAT rules that lead neither to a known server nor, as for a sidecar, to the same container. */
 function listForeignDnat({ events, servers }: Case): Located<RuleEvent>[] {
   const isInternal = ({ namespace, event: { target, packet } }: Located<RuleEvent>) =>
     namespace.container !== undefined &&

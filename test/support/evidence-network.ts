@@ -103,7 +103,7 @@ export class EvidenceNetwork {
       link set eth0 address ${uplink?.(number)} up
       address add 10.0.0.${number}/24 dev eth0
       neigh add 10.0.0.${other} lladdr ${uplink?.(other)} dev eth0
-      link add vtep1024 address ${tunnel?.(number)} up type vxlan id 1024 dstport 64000 remote 10.0.0.${other} nolearning
+      link add vtep1024 address ${tunnel?.(number)} up type vxlan id 1024 dstport 64000 remote 10.0.0.${other}
       address add 44.128.0.${number}/20 dev vtep1024
       address add fd01:a::${number}/64 dev vtep1024
       neigh add 44.128.0.${other} lladdr ${tunnel?.(other)} dev vtep1024
