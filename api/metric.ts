@@ -25,6 +25,8 @@ export interface Metric {
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
   readonly labels: readonly string[];
+  /** Awaited before `read`. Must resolve within a few milliseconds, even if newer data is not ready by then. */
+  readonly prepare?: (sources: MetricSources) => Promise<void> | undefined;
   /** Called on every scrape. */
   readonly read: (sources: MetricSources) => Iterable<Sample>;
 }

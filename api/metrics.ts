@@ -16,6 +16,7 @@ export function createMetricsPage(metrics: readonly Metric[], sources: MetricSou
     async render(registry) {
       const selected = registry === undefined ? metrics : listRegistryMetrics(metrics, registry);
       const sections: string[] = [];
+      await Promise.all(selected.map(({ prepare }) => prepare?.(sources)));
       await forEachSliced(selected, (metric) => sections.push(formatMetric(metric, sources)));
       return sections.join("\n");
     },

@@ -69,7 +69,7 @@ export async function listVipEntries(
   const params = readQuery(query, ["vip", "counters"]);
   const counters = readChoice("counters", params.counters, ["yes", "no"]) === "yes";
   const vips = requireVips(state);
-  const backendCounters = counters ? readCounters(vips) : new Map<string, BackendCounters>();
+  const backendCounters = counters ? await readCounters(vips) : new Map<string, BackendCounters>();
   const rows = new Map<string, VipRow[]>();
   await forEachSliced([...vips.rows()], (row) => {
     if (params.vip !== undefined && !matchesFilter(row, params.vip)) return;
@@ -164,14 +164,12 @@ export function toVipTaskEntry({ fact: { body, owner, observedAt }, lost, drain 
   };
 }
 
-function readCounters(vips: VipReport): Map<string, BackendCounters> {
-  return new Map(
-    vips
-      .counters()
-      .flatMap(({ key, backends }) =>
-        backends.map((each) => [`${serviceName(key)} ${backendName(each)}`, each] as const),
-      ),
-  );
+async function readCounters(vips: VipReport): Promise<Map<string, BackendCounters>> {
+  const counters = new Map<string, BackendCounters>();
+  await forEachSliced(await vips.counters(), ({ key, backends }) => {
+    for (const each of backends) counters.set(`${serviceName(key)} ${backendName(each)}`, each);
+  });
+  return counters;
 }
 
 function counterKey({ service }: VipRow, backend: VipBackend): string {

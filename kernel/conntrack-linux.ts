@@ -13,6 +13,12 @@ const CTA_TUPLE_REPLY = 2;
 const CTA_STATUS = 3;
 /** IPS_SEEN_REPLY, IPS_SRC_NAT and IPS_DST_NAT (linux/netfilter/nf_conntrack_common.h). */
 const ANSWERED_OR_TRANSLATED = 0x02 | 0x10 | 0x20;
+const DESTINATION_NAT = 0x20;
+const CTA_PROTOINFO = 4;
+const CTA_PROTOINFO_TCP = 1;
+const CTA_PROTOINFO_TCP_STATE = 1;
+const TCP_CONNTRACK_ESTABLISHED = 3;
+const CTA_STATUS_MASK = 26;
 const CTA_ID = 12;
 const CTA_ZONE = 18;
 const CTA_FILTER = 25;
@@ -46,6 +52,10 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
   };
   return {
     list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(messageAttributes(answer))),
+    async countTranslated() {
+      const { countInWorker } = await import("./conntrack-count.ts");
+      return countInWorker(enter(() => Netlink.open(NETLINK_NETFILTER)));
+    },
     delete(family, match, only) {
       const deleteRequests = socket().dump(buildDumpRequest(family, only), createDeleteMapper(family, match));
       return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
@@ -75,6 +85,21 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
       opened = undefined;
     },
   };
+}
+
+/** Dumps both address families in one scan of the hash table. Kernels before 5.19 also return flows without NAT. */
+export function buildTranslatedDumpRequest(): Request {
+  const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(0).u8(0).u16(0);
+  for (const type of [CTA_STATUS, CTA_STATUS_MASK]) writer.attribute(type, Uint8Array.of(0, 0, 0, DESTINATION_NAT));
+  return { message: writer.finish(), tried: () => "list translated connections" };
+}
+
+/** Returns true for a flow with destination NAT, unless it is a TCP connection that is not established. */
+export function isOpenAndTranslated(attributes: Attributes): boolean {
+  const status = attributes.get(CTA_STATUS);
+  if (status === undefined || (readU16Network(status, 2) & DESTINATION_NAT) === 0) return false;
+  const tcp = readAttributes(attributes.get(CTA_PROTOINFO) ?? new Uint8Array()).get(CTA_PROTOINFO_TCP);
+  return tcp === undefined || readAttributes(tcp).get(CTA_PROTOINFO_TCP_STATE)?.[0] === TCP_CONNTRACK_ESTABLISHED;
 }
 
 /** Builds a dump request, optionally filtered by destination. */

@@ -16,9 +16,19 @@ export interface Flow {
 /** The original destination of a flow. */
 export type FlowDestination = Pick<Flow, "protocol" | "destination" | "destinationPort">;
 
+/** The number of open connections to one destination that were translated to one backend. */
+export interface OpenFlows extends Omit<Flow, "source" | "sourcePort"> {
+  readonly count: number;
+}
+
 /** Connection tracking of one namespace (nfnetlink_conntrack.h). */
 export interface Conntrack {
   list(family: 4 | 6): Flow[];
+  /**
+   * Counts the established TCP connections and the UDP flows that have destination NAT. The dump and its decoding run
+   * on another thread.
+   */
+  countTranslated(): Promise<OpenFlows[]>;
   /**
    * Deletes matching flows and returns the count, ignoring flows that have already ended. `only` is an optimization
    * that lets Linux 5.8 and later filter the dump; `match` still applies.

@@ -116,7 +116,7 @@ export class Netlink {
   private maxDatagramBytes = SEND_BYTES;
 
   private constructor(
-    private readonly descriptor: number,
+    readonly descriptor: number,
     /** True if the kernel validates dump requests and applies their filters (Linux 4.20). */
     readonly isStrict: boolean,
   ) {}

@@ -23,7 +23,7 @@ export type Change =
 
 /** A backend's traffic counters. Counters that the data plane does not support are omitted. */
 export interface BackendCounters extends Pick<Backend, "ip" | "port"> {
-  /** Current connections, including closing ones. */
+  /** Open TCP connections, or UDP flows that have not timed out. */
   readonly active?: number;
   /** Connections since the backend was added. */
   readonly total?: number;
@@ -46,7 +46,7 @@ export interface PrepareResult {
 
 /**
  * Implements virtual IPs in one network namespace. All implementations pass the same test suite
- * (test/support/vip-behaviour.ts). Calls are synchronous. Kernel state survives a restart, and a new instance adopts
+ * (test/support/vip-behaviour.ts). Changes are synchronous. Kernel state survives a restart, and a new instance adopts
  * it. Objects owned by other programs are never modified.
  */
 export interface Dataplane {
@@ -71,8 +71,8 @@ export interface Dataplane {
    * partly or not at all, but never mixes in the state of another service.
    */
   apply(changes: readonly Change[]): (Error | undefined)[];
-  /** Returns traffic counters. Requires a kernel dump. */
-  counters(): ServiceCounters[];
+  /** Returns traffic counters. Requires a kernel dump, and yields to the event loop meanwhile. */
+  counters(): Promise<ServiceCounters[]>;
   /** Removes all services, then the shared objects. */
   remove(): void;
   /** Closes sockets and handles without changing kernel state. */

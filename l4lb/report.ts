@@ -40,10 +40,12 @@ export interface VipReport {
   stateOf(service: Service): ServiceState;
   /** Returns true if the address is published in DNS for the name. */
   isNamed(name: string, ip: Ip): boolean;
-  /** Returns traffic counters that are at most a few seconds old. */
+  /** Returns the last known traffic counters, if any, and starts reading newer ones in the background. */
   cachedCounters(): readonly ServiceCounters[];
+  /** Starts a background read like `cachedCounters`, and waits for it only briefly. Never rejects. */
+  refreshCounters(): Promise<void>;
   /** Reads current traffic counters from the kernel. */
-  counters(): readonly ServiceCounters[];
+  counters(): Promise<readonly ServiceCounters[]>;
   /** Traces a virtual IP from its label to the current kernel state. */
   trace(question: VipTraceQuery, facts: VipTraceFacts): VipTrace;
 }

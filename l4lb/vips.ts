@@ -203,8 +203,12 @@ export class Vips implements VipReport {
     return this.#counterCache.counters();
   }
 
-  counters(): readonly ServiceCounters[] {
-    return this.#options.chosen.dataplane.counters();
+  refreshCounters(): Promise<void> {
+    return this.#counterCache.refresh();
+  }
+
+  counters(): Promise<readonly ServiceCounters[]> {
+    return this.#counterCache.read();
   }
 
   trace(query: VipTraceQuery, facts: VipTraceFacts): VipTrace {

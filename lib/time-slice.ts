@@ -53,6 +53,13 @@ export async function forEachSliced<T>(items: Iterable<T>, work: (item: T) => vo
   await (await TimeSlice.begin()).each(items, work);
 }
 
+/** Like {@link forEachSliced}, but collects the results. */
+export async function mapSliced<T, R>(items: Iterable<T>, work: (item: T) => R): Promise<R[]> {
+  const results: R[] = [];
+  await forEachSliced(items, (item) => results.push(work(item)));
+  return results;
+}
+
 /** Runs an iterator to completion, yielding to the event loop after each time slice. Short jobs never yield. */
 export async function runSliced<T>(steps: Iterator<unknown, T>, clock: Clock): Promise<T> {
   for (let since = clock.monotonic(); ; ) {

@@ -1,8 +1,10 @@
 import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
+import type { ServiceCounters } from "../../l4lb/dataplane.ts";
 import type { VipMetrics } from "../../l4lb/metric.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { collectBackends, type VipRow } from "../../l4lb/row.ts";
 import { serviceName } from "../../l4lb/service.ts";
+import { compareIp } from "../../lib/address.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;
@@ -133,13 +135,16 @@ export const VIP_METRICS: readonly Metric[] = [
     "Unix time of the last successful virtual IP reconciliation, or 0 if none has succeeded.",
     fromReport((vips) => (vips.lastSuccess ?? 0) / 1000),
   ),
-  labelled(
-    "gauge",
-    "dcos_net_l4lb_connections",
-    "vip",
-    `Number of active connections for each of the ${MAX_VIP_SERIES} busiest services.`,
-    countConnections,
-  ),
+  {
+    ...labelled(
+      "gauge",
+      "dcos_net_l4lb_connections",
+      "vip",
+      `Number of open connections for each of the ${MAX_VIP_SERIES} busiest services.`,
+      countConnections,
+    ),
+    prepare: ({ state }) => state.vips()?.current()?.refreshCounters(),
+  },
 ];
 
 function fromReport(value: (vips: VipReport) => number) {
@@ -162,8 +167,14 @@ function sum(vips: VipReport, value: (row: VipRow) => number): number {
 function countConnections({ state }: MetricSources): [string, number][] {
   const vips = state.vips()?.current();
   if (vips === undefined || !vips.isSettled) return [];
-  const all = vips.cachedCounters().map(({ key, backends }): [string, number] => {
-    return [serviceName(key), backends.reduce((total, { active = 0 }) => total + active, 0)];
-  });
-  return all.sort((a, b) => b[1] - a[1] || (a[0] < b[0] ? -1 : 1)).slice(0, MAX_VIP_SERIES);
+  return selectBusiest(vips.cachedCounters());
+}
+
+/** Formats only the selected names, because formatting dominates the cost with thousands of services. */
+function selectBusiest(counters: readonly ServiceCounters[]): [string, number][] {
+  return counters
+    .map(({ key, backends }) => ({ key, count: backends.reduce((total, { active = 0 }) => total + active, 0) }))
+    .sort((a, b) => b.count - a.count || compareIp(a.key.ip, b.key.ip) || a.key.port - b.key.port)
+    .slice(0, MAX_VIP_SERIES)
+    .map(({ key, count }) => [serviceName(key), count]);
 }

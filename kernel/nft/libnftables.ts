@@ -4,8 +4,15 @@ import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import { encodeBatchFrame, encodeCommands } from "./batch.ts";
 import { readChainRules } from "./chain-rules.ts";
-import { familyNumber, readAllRawElements, readChains, readElements, readSetTypes } from "./dump.ts";
-import { buildElementRequests } from "./elements.ts";
+import {
+  buildElementsRequest,
+  familyNumber,
+  readAllRawElements,
+  readChains,
+  readElements,
+  readSetTypes,
+} from "./dump.ts";
+import { buildElementRequests, readRawElements } from "./elements.ts";
 import { readListing } from "./json.ts";
 import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
 import { readGeneration, readOutline } from "./outline.ts";
@@ -103,6 +110,18 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
       getSocket().transaction(buildElementRequests(familyNumber(family), table, changes, tried), encodeBatchFrame());
     },
     rawElements: (family, table, set) => ignoreMissing(() => readAllRawElements(getSocket(), family, table, set)),
+    async rawElementsAsync(family, table, set) {
+      const dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
+      try {
+        const request = buildElementsRequest(family, table, set);
+        return (await dedicatedSocket.dumpAsync(request, ({ payload }) => readRawElements(payload))).flat();
+      } catch (error) {
+        if (hasErrno(error, "ENOENT")) return undefined;
+        throw error;
+      } finally {
+        await dedicatedSocket.closeAsync();
+      }
+    },
     watch: (family, table) => enter(() => openTableWatch(familyNumber(family), table)),
     generation: () => readGeneration(getSocket()),
     rules: (family, table, chain) =>

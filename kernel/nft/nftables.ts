@@ -27,6 +27,8 @@ export interface Nftables {
   changeElements(family: string, table: string, changes: readonly NftElementsChange[]): void;
   /** Lists raw elements without duplicates. Returns undefined if the table or set is missing. */
   rawElements(family: string, table: string, set: string): NftRawElement[] | undefined;
+  /** Like `rawElements`, but does not block. If the set changes meanwhile, elements can be missing or repeated. */
+  rawElementsAsync(family: string, table: string, set: string): Promise<NftRawElement[] | undefined>;
   /** Watches a table, which need not exist yet. */
   watch(family: string, table: string): NftWatch;
   /**

@@ -1,3 +1,4 @@
+import { forEachSliced } from "../../lib/time-slice.ts";
 import type { Change, Dataplane, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import { backendName, type Service, serviceName } from "../service.ts";
 import type { IpvsNamespaces } from "./ipvs-namespaces.ts";
@@ -29,13 +30,13 @@ export class MirroredIpvsDataplane implements Dataplane {
     return outcome;
   }
 
-  counters(): ServiceCounters[] {
-    const all = [this.node, ...this.namespaces.planes()].flatMap((plane) => plane.counters());
+  async counters(): Promise<ServiceCounters[]> {
+    const all = await Promise.all([this.node, ...this.namespaces.planes()].map((plane) => plane.counters()));
     const sums = new Map<string, ServiceCounters>();
-    for (const each of all) {
+    await forEachSliced(all.flat(), (each) => {
       const before = sums.get(serviceName(each.key));
       sums.set(serviceName(each.key), before === undefined ? each : sumCounters(before, each));
-    }
+    });
     return [...sums.values()];
   }
 

@@ -4,6 +4,7 @@ import { formatIp, type Ip } from "../../lib/address.ts";
 import { hasErrno, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
+import { mapSliced } from "../../lib/time-slice.ts";
 import type { BackendCounters, Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import { compareBackends, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
@@ -146,11 +147,11 @@ class IpvsDataplane implements Dataplane {
     return pendingChanges.map(({ error }) => error);
   }
 
-  counters(): ServiceCounters[] {
-    return this.#readManagedServices().map(({ key }) => ({
-      key,
-      backends: this.kernel.ipvs.destinations(toIpvsKey(key)).sort(compareBackends).map(toBackendCounters),
-    }));
+  async counters(): Promise<ServiceCounters[]> {
+    return mapSliced(this.#readManagedServices(), ({ key }) => {
+      const destinations = this.kernel.ipvs.destinations(toIpvsKey(key)).sort(compareBackends);
+      return { key, backends: destinations.map((each) => toBackendCounters(key, each)) };
+    });
   }
 
   remove(): void {
@@ -367,9 +368,11 @@ function checkSchedulerLimit(change: Change): Error | undefined {
   });
 }
 
-function toBackendCounters({ ip, port, active, inactive, counters }: IpvsDestinationState): BackendCounters {
+/** IPVS counts closing TCP connections and all UDP flows as inactive. */
+function toBackendCounters({ protocol }: ServiceKey, destination: IpvsDestinationState): BackendCounters {
+  const { ip, port, active, inactive, counters } = destination;
   const { connections, bytesIn, bytesOut } = counters;
-  return { ip, port, active: active + inactive, total: connections, bytesIn, bytesOut };
+  return { ip, port, active: protocol === "tcp" ? active : active + inactive, total: connections, bytesIn, bytesOut };
 }
 
 interface KernelService {

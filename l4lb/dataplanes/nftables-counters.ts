@@ -1,4 +1,5 @@
 import type { Kernel } from "../../kernel/kernel.ts";
+import { forEachSliced, mapSliced } from "../../lib/time-slice.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { backendName, type Service } from "../service.ts";
 import { decodeBackend, encodeServiceKey, extractServiceKey } from "./nftables-elements.ts";
@@ -9,20 +10,24 @@ import { keyOfFlow, keyOfService } from "./vip-flows.ts";
  * Reads backend counters. Totals come from set element counters, so changing a backend's weight resets its total.
  * Active connections come from conntrack.
  */
-export function readCounters(kernel: Kernel, services: readonly Service[]): ServiceCounters[] {
+export async function readCounters(kernel: Kernel, services: readonly Service[]): Promise<ServiceCounters[]> {
+  if (services.length === 0) return [];
   const totals = new Map<string, number>();
   const active = new Map<string, number>();
+  await forEachSliced(await kernel.conntrack.countTranslated(), (flows) => {
+    active.set(
+      `${keyOfFlow(flows)} ${backendName({ ip: flows.replySource, port: flows.replySourcePort })}`,
+      flows.count,
+    );
+  });
   for (const family of [4, 6] as const) {
-    for (const element of kernel.nftables.rawElements("inet", L4LB_TABLE, `backends${family}`) ?? []) {
+    const elements = await kernel.nftables.rawElementsAsync("inet", L4LB_TABLE, `backends${family}`);
+    await forEachSliced(elements ?? [], (element) => {
       const name = `${extractServiceKey(family, element.key)} ${backendName(decodeBackend(family, element))}`;
       totals.set(name, element.packets ?? 0);
-    }
-    for (const flow of kernel.conntrack.list(family)) {
-      const name = `${keyOfFlow(flow)} ${backendName({ ip: flow.replySource, port: flow.replySourcePort })}`;
-      active.set(name, (active.get(name) ?? 0) + 1);
-    }
+    });
   }
-  return services.map((service) => {
+  return mapSliced(services, (service) => {
     const serviceKey = encodeServiceKey(service);
     const flows = keyOfService(service);
     const backends = service.backends.map(({ ip, port }): BackendCounters => {

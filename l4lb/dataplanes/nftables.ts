@@ -163,7 +163,7 @@ class NftablesDataplane implements Dataplane {
     return outcome;
   }
 
-  counters(): ServiceCounters[] {
+  async counters(): Promise<ServiceCounters[]> {
     const state = this.#state ?? this.#readAll();
     return readCounters(this.kernel, [...state.intactServices.values()]);
   }

@@ -14,9 +14,14 @@ export interface Connection {
   readonly backend: ServiceKey | undefined;
 }
 
-/** Yields the sockets in both the connection array and the overflow map. */
-export function* readConnections({ connections, crowded }: SocketMaps): Generator<Connection> {
-  const parts = connections.dump();
+type Dump = ReturnType<SocketMaps["connections"]["dump"]>;
+
+/** Dumps the connection array and the overflow map at once, and decodes their sockets on demand. */
+export function readConnections({ connections, crowded }: SocketMaps): Generator<Connection> {
+  return decodeConnections(connections.dump(), crowded.dump());
+}
+
+function* decodeConnections(parts: Dump, { keys, values, count }: Dump): Generator<Connection> {
   const cells = toDataView(parts.values);
   for (let part = 0; part < parts.count; part++) {
     const end = (part + 1) * PART.bytes;
@@ -25,7 +30,6 @@ export function* readConnections({ connections, crowded }: SocketMaps): Generato
       if (cookie !== 0n) yield decodeConnection(cells, cellOffset + CELL_VALUE.connection, cookie);
     }
   }
-  const { keys, values, count } = crowded.dump();
   const [cookies, connected] = [toDataView(keys), toDataView(values)];
   for (let index = 0; index < count; index++) {
     yield decodeConnection(connected, index * CONNECTION_VALUE.bytes, cookies.getBigUint64(index * 8, true));

@@ -1,4 +1,5 @@
 import { compareIp } from "../../lib/address.ts";
+import { forEachSliced, TimeSlice } from "../../lib/time-slice.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { type Backend, backendName, compareBackends, type Service, type ServiceKey } from "../service.ts";
 import { buildAliasTable, buildMaglevTable, type NewSlot, usesRandomSelection } from "./socket-choice.ts";
@@ -99,14 +100,16 @@ function equalSlots(a: NewSlot, b: NewSlot | undefined): boolean {
  * Reads total and active connections per backend. UDP services have no active count, because the end of an unconnected
  * flow cannot be observed.
  */
-export function readCounters(maps: SocketMaps): ServiceCounters[] {
+export async function readCounters(maps: SocketMaps): Promise<ServiceCounters[]> {
   const services = new MapDump(maps.services);
   const slots = new MapDump(maps.slots);
   const members = new MapDump(maps.members);
+  const active = await countActiveConnections(maps);
   const slotIndexes = indexSlots(slots);
-  const active = countActiveConnections(maps);
   const counters: ServiceCounters[] = [];
+  const slice = await TimeSlice.begin();
   for (let entryIndex = 0; entryIndex < services.count; entryIndex++) {
+    if (slice.isOver) await slice.next();
     const key = decodeEndpoint(services.keys, entryIndex * ENDPOINT_BYTES);
     const value = decodeService(services.values, entryIndex * SERVICE_VALUE.bytes);
     if (key === undefined || value === undefined) continue;
@@ -135,8 +138,8 @@ function totalAt({ values }: MapDump, entryIndex: number | undefined): bigint {
     : values.getBigUint64(entryIndex * MEMBER_VALUE.bytes + MEMBER_VALUE.total, true);
 }
 
-function countActiveConnections(maps: SocketMaps): ReadonlyMap<string, number> {
+async function countActiveConnections(maps: SocketMaps): Promise<ReadonlyMap<string, number>> {
   const active = new Map<string, number>();
-  for (const { pair } of readConnections(maps)) active.set(pair, (active.get(pair) ?? 0) + 1);
+  await forEachSliced(readConnections(maps), ({ pair }) => active.set(pair, (active.get(pair) ?? 0) + 1));
   return active;
 }

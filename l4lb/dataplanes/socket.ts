@@ -72,7 +72,7 @@ class SocketDataplane implements Dataplane {
     return outcome;
   }
 
-  counters(): ServiceCounters[] {
+  async counters(): Promise<ServiceCounters[]> {
     const maps = this.resources.maps();
     return maps === undefined ? [] : readCounters(maps);
   }

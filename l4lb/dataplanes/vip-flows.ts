@@ -91,7 +91,7 @@ function toFlowDestination({ protocol, ip, port }: ServiceKey): FlowDestination 
 }
 
 /** Returns a key for a flow's original destination address, protocol and port. */
-export function keyOfFlow({ protocol, destination, destinationPort }: Flow): string {
+export function keyOfFlow({ protocol, destination, destinationPort }: FlowDestination): string {
   return flowKey(protocol, destination, destinationPort);
 }
 

@@ -95,7 +95,7 @@ function listContainers(network: PolicyNetwork): [Container, Container, Containe
 }
 
 /** Adds the tables that an agent with the default settings creates with and without a policy. */
-function addDefaultTables(network: PolicyNetwork): void {
+export function addDefaultTables(network: PolicyNetwork): void {
   const { port, vni, nodes } = network.cluster;
   const filter = buildTunnelFilter({ port, vni, sources: nodes.map(({ address }) => hostPrefix(address)) });
   for (const number of [1, 2]) {
@@ -261,7 +261,10 @@ async function measureTraffic(networks: Networks, runs: number): Promise<Measure
 }
 
 /** Returns the median duration of connect(2), in which the kernel passes the whole handshake through both nodes. */
-async function measureConnects(client: Container, { kernel, addresses: [address = ""] }: Container): Promise<number> {
+export async function measureConnects(
+  client: Container,
+  { kernel, addresses: [address = ""] }: Container,
+): Promise<number> {
   const listener = kernel.enter(() => Bun.listen({ hostname: address, port: PORT, socket: { data() {} } }));
   const target = Uint8Array.of(2, 0, PORT >> 8, PORT & 255, ...ipBytes(parseIp(address)), ...new Uint8Array(8));
   const open = () => {

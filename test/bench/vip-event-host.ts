@@ -1,6 +1,6 @@
 import { mkdirSync, renameSync, writeFileSync } from "node:fs";
 import { openLinux } from "../../kernel/linux.ts";
-import { hostSpec, serve } from "./host.ts";
+import { hostSpec, runTool, serve } from "./host.ts";
 import { addressOf, agentStatus, DIRECTORY, memoryOf, startSingleAgent, timeToKernel } from "./single-agent.ts";
 
 export interface Spec {
@@ -8,20 +8,24 @@ export interface Spec {
   readonly vips: number;
 }
 
-/** The number of sequential changes to one backend. */
 export interface Request {
+  /** The number of sequential changes to one backend. */
   readonly changes: number;
+  /** Scrapes the metrics `count` times, with this many tracked connections. */
+  readonly scrapes?: { readonly count: number; readonly flows: number };
 }
 
 export interface Reply {
   /** Milliseconds from replacing a task file until the nftables ruleset changes. */
   readonly delays: readonly number[];
+  /** The duration of each scrape, in milliseconds. */
+  readonly scrapeTimes: readonly number[];
   /** Final and peak RSS, in bytes. */
   readonly resident: number;
   readonly peak: number;
 }
 
-// The host process for vip-event.ts. Runs a single real agent in a private network namespace.
+// The host process for vip-event.ts and traffic.ts. Runs a single real agent in a private network namespace.
 
 const TASKS = `${DIRECTORY}/tasks`;
 const BACKENDS = 3;
@@ -31,6 +35,7 @@ const LIMIT_MS = 120_000;
 const WARM_UP_MS = 15_000;
 /** Delay between changes. */
 const PAUSE_MS = 20;
+const SCRAPE_PAUSE_MS = 500;
 
 const { executable, vips } = hostSpec<Spec>();
 let agent: Bun.Subprocess | undefined;
@@ -83,10 +88,38 @@ async function delay(): Promise<number> {
   return timeToKernel(kernel, () => change(++number));
 }
 
-await serve<Request, Reply>(async ({ changes }) => {
+/** Creates translated UDP flows to a documentation address, which a dummy route keeps inside this namespace. */
+async function trackFlows(count: number): Promise<void> {
+  runTool(["ip", "route", "replace", "192.0.2.0/24", "dev", "lo"]);
+  kernel.setSysctl("net/netfilter/nf_conntrack_udp_timeout", "3600");
+  kernel.nftables.run([
+    "add table ip bench",
+    "add chain ip bench output { type nat hook output priority -100 ; }",
+    "add rule ip bench output ip daddr 192.0.2.1 dnat to 192.0.2.2",
+  ]);
+  while (Number(kernel.sysctl("net/netfilter/nf_conntrack_count")) < count) {
+    const sockets = await Promise.all(Array.from({ length: 500 }, () => Bun.udpSocket({ socket: { error() {} } })));
+    const port = 1000 + ++number;
+    for (const socket of sockets) socket.send("?", port, "192.0.2.1");
+    for (const socket of sockets) socket.close();
+  }
+}
+
+async function scrape(): Promise<number> {
+  await Bun.sleep(SCRAPE_PAUSE_MS);
+  const startedAt = performance.now();
+  const response = await fetch("http://127.0.0.1:62080/metrics");
+  if (!(await response.text()).includes("dcos_net_l4lb_vips")) throw new Error(`scrape failed: ${response.status}`);
+  return performance.now() - startedAt;
+}
+
+await serve<Request, Reply>(async ({ changes, scrapes }) => {
   agent ??= await start();
   const delays: number[] = [];
   while (delays.length < changes) delays.push(await delay());
-  return { delays, resident: memoryOf(agent.pid, "VmRSS"), peak: memoryOf(agent.pid, "VmHWM") };
+  if (scrapes !== undefined) await trackFlows(scrapes.flows);
+  const scrapeTimes: number[] = [];
+  while (scrapeTimes.length < (scrapes?.count ?? 0)) scrapeTimes.push(await scrape());
+  return { delays, scrapeTimes, resident: memoryOf(agent.pid, "VmRSS"), peak: memoryOf(agent.pid, "VmHWM") };
 });
 process.exit(0);

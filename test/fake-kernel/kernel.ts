@@ -108,6 +108,7 @@ export class FakeKernel implements Kernel {
           () => stack.nftables.changeElements(family, table, changes),
         ),
       rawElements: (family, table, set) => stack.nftables.rawElements(family, table, set),
+      rawElementsAsync: async (family, table, set) => stack.nftables.rawElements(family, table, set),
       watch: (family, table) => stack.nftables.watch(family, table),
       generation: () => stack.nftables.generation,
       outline: (family, table) => stack.nftables.outline(family, table),
@@ -121,6 +122,8 @@ export class FakeKernel implements Kernel {
       );
     this.conntrack = {
       list: (family) => stack.flows.filter((flow) => flow.source.family === family),
+      // The fake kernel carries no traffic, so no connection is open.
+      countTranslated: async () => [],
       delete: deleteFlows,
       deleteAsync: async (...flows) => deleteFlows(...flows),
       // The fake kernel carries no traffic, so no flow has a reply.

@@ -52,7 +52,7 @@ describe("virtual IPs inside a container's namespace", () => {
   /** Waits for the expected connection count of `tcp 11.0.0.1:80`. The kernel updates it every two seconds. */
   const balanced = async (wanted: number): Promise<number> => {
     for (let left = HANG_MS / 100; ; left--) {
-      const web = plane.counters().find(({ key }) => key.port === 80 && key.ip.family === 4);
+      const web = (await plane.counters()).find(({ key }) => key.port === 80 && key.ip.family === 4);
       const sum = web?.backends.reduce((before, { total = 0 }) => before + total, 0) ?? 0;
       if (sum >= wanted || left === 0) return sum;
       await Bun.sleep(100);

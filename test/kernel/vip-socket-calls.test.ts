@@ -334,17 +334,17 @@ describe("socket-level load balancing", () => {
       want(onLoopback("tcp 11.0.0.1:80", [port]));
       prepare();
       const before = held();
-      const counted = () => plane.counters()[0]?.backends.map(({ active, total }) => ({ active, total }));
-      expect(counted()).to.deep.equal([{ active: 0, total: 0 }]);
+      const counted = async () => (await plane.counters())[0]?.backends.map(({ active, total }) => ({ active, total }));
+      expect(await counted()).to.deep.equal([{ active: 0, total: 0 }]);
       const first = await dial("11.0.0.1");
       const second = await dial("11.0.0.1");
       expect(first.socket.remoteAddress).to.equal("11.0.0.1");
-      expect(counted()).to.deep.equal([{ active: 2, total: 2 }]);
+      expect(await counted()).to.deep.equal([{ active: 2, total: 2 }]);
       first.socket.destroy();
       await ended(first.socket);
-      expect(counted()).to.deep.equal([{ active: 1, total: 2 }]);
+      expect(await counted()).to.deep.equal([{ active: 1, total: 2 }]);
       want(...plane.read().map((each) => ({ ...each, affinity: 5 })));
-      expect(counted(), "after another change").to.deep.equal([{ active: 1, total: 2 }]);
+      expect(await counted(), "after another change").to.deep.equal([{ active: 1, total: 2 }]);
       const end = ended(second.socket);
       want(onLoopback("tcp 11.0.0.1:80", []));
       expect(await end).to.equal("ECONNABORTED");
@@ -541,21 +541,21 @@ describe("socket-level load balancing", () => {
       return { ...service("tcp 11.0.0.1:80", []), backends };
     };
     const version = () => map("services").dump().values.subarray(0, 8).toHex();
-    const totals = () => new Map(plane.counters()[0]?.backends.map(({ ip, total }) => [ip.value, total]));
+    const totals = async () => new Map((await plane.counters())[0]?.backends.map(({ ip, total }) => [ip.value, total]));
     want(large());
     const first = version();
     // Only the last slots move.
     const change = fc.tuple(fc.integer({ min: 240, max: 270 }), fc.constantFrom(0, 1, undefined));
     for (const changes of fc.sample(fc.array(change, { maxLength: 6 }), { numRuns: 100, seed: SEED })) {
       for (let call = 0; call < 5; call++) expect(await greetingOf("11.0.0.1")).to.equal("any");
-      const before = totals();
+      const before = await totals();
       for (const [index, weight] of changes) {
         if (weight === undefined) weights.delete(index);
         else weights.set(index, weight);
       }
       want(large());
       expect([plane.read(), plane.prepare().created, version()]).to.deep.equal([[large()], [], first]);
-      for (const [ip, total] of totals()) expect(total).to.equal(before.get(ip) ?? 0);
+      for (const [ip, total] of await totals()) expect(total).to.equal(before.get(ip) ?? 0);
     }
     weights.set(0, 2);
     want(large());

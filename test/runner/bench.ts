@@ -21,6 +21,7 @@ import { POLICY } from "../bench/policy.ts";
 import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
 import { STARTUP } from "../bench/startup.ts";
+import { TRAFFIC } from "../bench/traffic.ts";
 import { TUNNEL } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
 import { VIP_IPVS } from "../bench/vip-ipvs.ts";
@@ -48,6 +49,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   ENCRYPTION,
   ENCRYPTION_CPU,
   POLICY,
+  TRAFFIC,
   AGENT,
   SCALE,
   GROWTH,

@@ -71,6 +71,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     table: (...table) => withFailure(decide, () => nftables.table(...table)),
     changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
     rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
+    rawElementsAsync: async (...set) => withFailure(decide, () => nftables.rawElementsAsync(...set)),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),
     outline: (...table) => withFailure(decide, () => nftables.outline(...table)),
@@ -81,6 +82,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
 function failingConntrack(conntrack: Conntrack, decide: Decide): Conntrack {
   return {
     list: (family) => withFailure(decide, () => conntrack.list(family)),
+    countTranslated: async () => withFailure(decide, () => conntrack.countTranslated()),
     delete: (...flows) => withFailure(decide, () => conntrack.delete(...flows)),
     deleteUnanswered: (...flows) => withFailure(decide, () => conntrack.deleteUnanswered(...flows)),
     deleteAsync: async (...flows) => withFailure(decide, () => conntrack.deleteAsync(...flows)),

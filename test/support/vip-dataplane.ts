@@ -54,7 +54,7 @@ export class MemoryDataplane implements Dataplane {
     });
   }
 
-  counters(): ServiceCounters[] {
+  async counters(): Promise<ServiceCounters[]> {
     return [...this.services.values()].map((service) => ({
       key: service,
       backends: service.backends.map(({ ip, port }): BackendCounters => ({ ip, port, active: 1, total: 2 })),

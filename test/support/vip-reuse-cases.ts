@@ -52,7 +52,7 @@ export function reuseCases(current: () => VipFixture, harness: VipHarness): void
       expect(report["vip"]?.synRetransmitCount, "first packets sent again").to.be.at.most(lost);
       // The backend receives every connection plus the readiness probe.
       expect((await server.end())[FIRST]).to.equal(connections + 1);
-      const counted = plane.counters()[0]?.backends[0]?.total;
+      const counted = (await plane.counters())[0]?.backends[0]?.total;
       // Concurrent connections use distinct ports, so at least that many are counted on any machine.
       expect(counted).to.be.within(countsReused ? connections + 1 : AT_A_TIME, connections + 1);
     } finally {

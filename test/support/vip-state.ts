@@ -4,9 +4,11 @@ import type { Change, Dataplane } from "../../l4lb/dataplane.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { parseIp } from "../../lib/address.ts";
 import { snapshot } from "../kernel/fixture.ts";
+import { eventuallyEquals } from "./lab.ts";
 import type { VipFixture } from "./vip-behaviour.ts";
 import { ADDRESS } from "./vip-network.ts";
 import { service, services, sorted } from "./vip-services.ts";
+import { REPLY_MS } from "./wait.ts";
 
 const THREE = [service("tcp 11.0.0.1:80", ADDRESS[4].far), service("tcp [fd11::1]:80", ADDRESS[6].far)];
 
@@ -96,7 +98,7 @@ export function stateCases(current: () => VipFixture): void {
     const { peers, plane, want } = current();
     want(...THREE);
     await peers.client.probe({ address: "11.0.0.1", port: 80 }, 3);
-    const named = plane.counters().map(({ key, backends }) => ({
+    const named = (await plane.counters()).map(({ key, backends }) => ({
       ip: key.ip,
       port: key.port,
       backends: backends.map(({ ip, port }) => ({ ip, port })),
@@ -107,6 +109,24 @@ export function stateCases(current: () => VipFixture): void {
       backends: backends.map((backend) => ({ ip: backend.ip, port: backend.port })),
     }));
     expect(named).to.have.deep.members(expected);
+  });
+
+  it("counts open connections as active, but not closed ones", async () => {
+    const { peers, plane, want } = current();
+    want(...THREE);
+    const targets = ["11.0.0.1", "fd11::1"].map((address) => ({ address, port: 80 }));
+    const readActive = async () =>
+      (await plane.counters())
+        .toSorted((a, b) => a.key.ip.family - b.key.ip.family)
+        .map(({ backends }) => backends.reduce((sum, { active = 0 }) => sum + active, 0))
+        .join();
+    // The limit is shorter than the two minutes for which the kernel remembers a closed connection.
+    const expectActive = (expected: number[]) => eventuallyEquals(REPLY_MS, readActive, expected.join());
+    for (const target of targets) await peers.client.probe(target, 5);
+    const open = await Promise.all([...targets, ...targets.slice(1)].map((each) => peers.client.open("tcp", each)));
+    await expectActive([1, 2]);
+    for (const connection of open) await connection.close();
+    await expectActive([0, 0]);
   });
 
   it("detects and repairs each kind of drift", async () => {

@@ -147,6 +147,7 @@ const UNBOUNDED = new RegExp(
 const ENTRIES: Readonly<Record<string, string>> = {
   "bin/dcos-net.ts": "the executable's entry point",
   "dns/fast/worker.ts": "the UDP worker's entry point",
+  "kernel/conntrack-worker.ts": "the entry point of the thread that counts connections",
   "agent/l7lb/compatibility.ts": "the source of docs/l7-compatibility.md",
   "web/page.tsx": "the web UI's entry point",
   "api/ui/embedded.d.ts": "the type of files that the build embeds",

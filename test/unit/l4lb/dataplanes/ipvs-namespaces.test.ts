@@ -108,14 +108,14 @@ describe("IPVS in container namespaces", () => {
     expect(portsOf(within(kernel, "/run/netns/b"))).to.deep.equal([]);
   });
 
-  it("deduplicates a namespace that is registered twice", () => {
+  it("deduplicates a namespace that is registered twice", async () => {
     const { plane, container, registered, want } = world();
     const inner = container("a");
     registered.set("again", "/run/netns/a");
     plane.prepare();
     want(WEB);
     expect(portsOf(inner)).to.deep.equal([80]);
-    expect(plane.counters()).to.deep.equal([
+    expect(await plane.counters()).to.deep.equal([
       {
         key: { protocol: "tcp", ip: WEB.ip, port: 80 },
         backends: [{ ip: WEB.backends[0]?.ip, port: 8080, active: 0, total: 0, bytesIn: 0, bytesOut: 0 }],

@@ -1,0 +1,67 @@
+import { expect } from "chai";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { type VipContainer, VipLab } from "../support/vip-lab.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+describeLab("traffic counters in a running cluster", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = new VipLab();
+  const { cluster } = lab;
+  let client: VipContainer;
+  let target: { address: string; port: number };
+
+  const metric = async (host: number, name: string): Promise<number> => {
+    const page = await cluster.onHost(host, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    const lines = page.split("\n").filter((line) => line.startsWith(`dcos_net_${name}`));
+    return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+  };
+  const reaches = (name: string, value: number) => retry(async () => expect(await metric(1, name)).to.equal(value));
+  const listObjects = () => cluster.onHost(1, "sh", "-c", `nft list tables; ls ${cluster.config(1)["run_dir"]}`);
+  const reload = async (traffic_counters: string) => {
+    cluster.configure(1, { ...cluster.config(1), traffic_counters });
+    await cluster.signal(1, "SIGHUP");
+  };
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up(2);
+    client = await lab.container("client", 1);
+    lab.declare(await lab.container("web", 2), { vips: { tcp: ["11.200.0.1:80"] } });
+    target = { address: "11.200.0.1", port: 80 };
+    await retry(async () => expect(Object.values(lab.inKernel(1)).flatMap(Object.keys)).not.to.deep.equal([]));
+    await retry(async () => expect(await listObjects()).to.include("traffic-counters"));
+  });
+  printsLogsOfFailures(() => cluster.labs.logs());
+  after(() => lab.clear());
+
+  it("counts connections on the client's node only, and reports only the open ones as open", async () => {
+    await client.peer.probe(target, 20);
+    const connection = await client.peer.open("tcp", target);
+    await reaches("l4lb_connections{", 1);
+    await connection.close();
+    await reaches("traffic_accepted_total", 21);
+    expect([await metric(1, "traffic_attempts_total"), await metric(2, "traffic_attempts_total")]).to.deep.equal([
+      21, 0,
+    ]);
+  });
+
+  if (IS_FULL) {
+    it("reports the traffic that passed while the agent was killed, and no earlier traffic", async () => {
+      await cluster.signal(1, "SIGKILL");
+      await client.peer.probe(target, 7);
+      await cluster.start(1);
+      await reaches("traffic_accepted_total", 7);
+    });
+  }
+
+  it("removes and restores the table on reload", async () => {
+    await reload("off");
+    await retry(async () => expect(await listObjects()).not.to.match(/dcos_traffic|traffic-counters/));
+    expect(await metric(1, "traffic_counting")).to.equal(0);
+    await reload("on");
+    await retry(async () => expect(await listObjects()).to.include("dcos_traffic"));
+    expect(await metric(1, "traffic_counting")).to.equal(1);
+  });
+});

@@ -1,0 +1,40 @@
+import { NODES_FILE, PEER, SELF } from "./host.ts";
+import type { Model } from "./model.ts";
+import { readNftables } from "./observe.ts";
+import { describeConvergence } from "./suite.ts";
+
+const TABLE = "inet dcos_traffic";
+/** The elements of these sets record past traffic. */
+const COUNTER = /^table inet dcos_traffic set (?:edges|resumed|overflow)\d?: element /;
+
+const model: Model = {
+  name: "traffic counters",
+  settings: { traffic_counters: ["on"], api_port: [62_080, 62_090] },
+  resources: { subnet: ["9.0.0.0/8", "10.64.0.0/12", undefined], port: [undefined, 4789] },
+  disabled: { traffic_counters: "off" },
+  invalidFiles: [{ path: NODES_FILE, text: '{"nodes": [' }],
+  invalidSettings: [{ traffic_counters: "sometimes" }],
+  documents: ({ subnet, port }) => ({
+    [NODES_FILE]: { port, overlays: subnet === undefined ? [] : [{ name: "dcos", subnet, prefix: 24 }], nodes: [SELF] },
+  }),
+  interference: () => [
+    `nft 'add table ${TABLE}; add chain ${TABLE} stale'`,
+    `nft delete table ${TABLE}`,
+    `nft flush chain ${TABLE} output`,
+    `nft flush set ${TABLE} host4`,
+    `nft 'add table ${TABLE} { flags dormant; }'`,
+  ],
+  state: async (host) => [
+    ...(await readNftables(host, (line) => COUNTER.test(line))),
+    ...(await host.shell("ls /run/dcos-net | grep -x traffic-counters || true")),
+  ],
+  traffic: (host) =>
+    host.shell(`count() { nft list set ${TABLE} edges4 2>/dev/null | grep -o ' 9 . 0x00000000 counter packets [0-9]*'; }
+      before=$(count || true)
+      (exec 3<>/dev/tcp/${PEER.address}/9) 2>/dev/null || true
+      [ "$(count || true)" = "$before" ] && echo "not counted" || echo counted`),
+  required: ({ traffic_counters: setting }) =>
+    setting === "on" ? [/^counted$/, /^traffic-counters$/] : [/^not counted$/],
+};
+
+describeConvergence(model);
