@@ -1,7 +1,8 @@
+import type { Task } from "../facts/task.ts";
 import { collectBackends } from "../l4lb/row.ts";
 import { isSharedBackend } from "../l4lb/shared-backend.ts";
 import type { TraceHop, VipTrace, VipTraceQuery } from "../l4lb/trace-types.ts";
-import { type Family, formatIp } from "../lib/address.ts";
+import { type Family, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
 import { readChoice, readNumber, readQuery } from "./query.ts";
@@ -23,7 +24,23 @@ export interface TracedService {
     readonly task: string;
     /** Set if other networks can use the backend even on an isolated overlay. */
     readonly shared?: true;
+    /** Set if the backend is a host port. */
+    readonly container?: PortTarget;
   }[];
+}
+
+/** The container to which a host port leads. */
+export interface PortTarget {
+  readonly addresses: readonly string[];
+  readonly port: number;
+}
+
+/** Returns the target if the task publishes `port` on the node address `ip`. */
+export function findPortTarget(task: Task, protocol: string, ip: Ip, port: number): PortTarget | undefined {
+  const mapping = task.ports.find((each) => each.protocol === protocol && each.host === port);
+  const addresses = task.addresses.map(({ address }) => address).filter((each) => parseIp(each).family === ip.family);
+  if (mapping?.container === undefined || addresses.length === 0 || addresses.includes(formatIp(ip))) return undefined;
+  return { addresses, port: mapping.container };
 }
 
 /** The response of `GET /v1/vips/trace`. */
@@ -46,13 +63,19 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
       port,
       family: ip.family,
       ...(row.vip.host.kind === "name" && { name: `${row.vip.host.name}.${VIP_ZONE}` }),
-      backends: collectBackends(row).map((backend) => ({
-        ip: formatIp(backend.ip),
-        port: backend.port,
-        weight: backend.weight,
-        task: backend.members.map(({ fact }) => fact.body.id).join(" "),
-        ...(isSharedBackend(backend, protocol) && { shared: true as const }),
-      })),
+      backends: collectBackends(row).map((backend) => {
+        const [container] = backend.members.flatMap(
+          ({ fact }) => findPortTarget(fact.body, protocol, backend.ip, backend.port) ?? [],
+        );
+        return {
+          ip: formatIp(backend.ip),
+          port: backend.port,
+          weight: backend.weight,
+          task: backend.members.map(({ fact }) => fact.body.id).join(" "),
+          ...(isSharedBackend(backend, protocol) && { shared: true as const }),
+          ...(container && { container }),
+        };
+      }),
     };
   });
   return { hops, services };

@@ -1,12 +1,13 @@
 import { limitProbeSize } from "../../agent/diagnosis/tunnel-probes.ts";
 import { findNodeByAddress } from "../../api/nodes.ts";
 import type { TaskEntry } from "../../api/tasks.ts";
+import { findPortTarget } from "../../api/vip-trace.ts";
 import { quoteWord } from "../../diagnosis/evidence/wording.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { formatEndpoint } from "../../dns/endpoint.ts";
 import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import type { ProbeResult } from "../../l4lb/probe.ts";
-import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
 import { type Connection, connect, explainConnection, traceIngress } from "./connect.ts";
 import type { TraceContext } from "./context.ts";
@@ -89,12 +90,11 @@ async function buildPingHops(
 
 function toConnection({ ip, hosted }: Target, port: number): Connection {
   const connection = { hop: "connect", name: formatEndpoint({ ip, port }), ip, port };
-  for (const { id, addresses, ports } of hosted) {
-    const mapping = ports.find(({ protocol, host }) => protocol === "tcp" && host === port);
-    const servers = addresses.map(({ address }) => address).filter((each) => parseIp(each).family === ip.family);
-    if (mapping?.container === undefined || servers.length === 0 || servers.includes(formatIp(ip))) continue;
-    const name = `${connection.name} (host port of task ${id})`;
-    return { ...connection, name, servers, containerPort: mapping.container };
+  for (const task of hosted) {
+    const target = findPortTarget(task, "tcp", ip, port);
+    if (target === undefined) continue;
+    const name = `${connection.name} (host port of task ${task.id})`;
+    return { ...connection, name, servers: target.addresses, containerPort: target.port };
   }
   return connection;
 }

@@ -99,7 +99,9 @@ async function buildHop(context: TraceContext, connection: Connection, client: C
   const { result, milliseconds } = client.first;
   const accepted = `${name} accepted a connection from ${client.name} in ${milliseconds.toFixed(1)} ms`;
   // A host port needs a capture even if it answers, because a stale DNAT rule can lead to another container.
-  if (result === "connected" && containerPort === undefined) return { hop, ok: true, text: accepted, verified: true };
+  // A virtual IP can have too many backends for that.
+  if (result === "connected" && (containerPort === undefined || hop === "backend"))
+    return { hop, ok: true, text: accepted, verified: true };
   const { outcome, capture } = await client.repeat();
   if (outcome === "connected" && result === "connected") {
     if (capture?.explanation.kind !== "diverted") return { hop, ok: true, text: accepted, verified: true, ...capture };

@@ -24,9 +24,10 @@ export function readHostFiles(): ResolverFiles {
  */
 export function readContainerFiles(path: string): ResolverFiles {
   const pid = findProcess(path);
-  // A container that mounts no file of its own, as in a lab, sees the host's file.
   const root = `/proc/${pid}/root`;
-  if (pid !== undefined && netnsIdentity(resolveInRoot(root, "/etc/resolv.conf")) !== netnsIdentity("/etc/resolv.conf"))
+  // A container in a lab has the host's file system. The device and inode identify any file, not only a namespace.
+  const differs = (file: string): boolean => netnsIdentity(resolveInRoot(root, file)) !== netnsIdentity(file);
+  if (pid !== undefined && (differs("/etc") || differs("/etc/resolv.conf")))
     return { resolvConf: readInRoot(root, "/etc/resolv.conf"), hosts: readInRoot(root, "/etc/hosts") };
   if (!/^(?:\/var)?\/run\/netns$/.test(dirname(path))) return readHostFiles();
   // `ip netns exec` mounts these files over those in /etc.

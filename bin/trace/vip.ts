@@ -119,12 +119,14 @@ function probeBackends(context: TraceContext, host: TraceOrigin, service: Traced
   const live = service.backends.filter(({ weight }) => weight > 0).slice(0, MAX_PROBED_BACKENDS);
   return Promise.all(
     live.map(async (backend): Promise<BackendProbe> => {
-      const { ip, port, task } = backend;
+      const { ip, port, task, container } = backend;
       const connection = {
         hop: "backend",
         name: `backend ${formatEndpoint(ip, port)} (${task})`,
         ip: parseIp(ip),
         port,
+        servers: container?.addresses,
+        containerPort: container?.port,
       };
       if (service.protocol === "udp") return { service, backend, connection };
       const first = await connect(host, connection);
@@ -178,7 +180,9 @@ async function traceService(
   const unshared = findUnshared();
   if (unshared !== undefined) return [unshared];
   if (protocol === "udp") return [];
-  const servers = service.backends.filter(({ weight }) => weight > 0).map((backend) => backend.ip);
+  const servers = service.backends
+    .filter(({ weight }) => weight > 0)
+    .flatMap((backend) => [backend.ip, ...(backend.container?.addresses ?? [])]);
   const connection = { hop: "backend", name, ip: parseIp(ip), port, servers };
   const first = await connect(origin, connection);
   const { result } = first;

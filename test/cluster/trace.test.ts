@@ -5,7 +5,7 @@ import type { TraceOutput } from "../../bin/trace/hop.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { byLevel, IS_FULL } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { TRACE_FAULTS } from "../support/trace-faults.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -93,18 +93,19 @@ describeLab("trace", () => {
   const applyRemedy = async (remedy: string | undefined, host: number): Promise<void> => {
     const [, prose = "", command] = /^([^`]*)`([^`]+)`/.exec(remedy ?? "") ?? [];
     expect(command, `the command in "${remedy}"`).to.be.a("string");
-    await lab.onHost(Number(/\bon n(\d)/.exec(prose)?.[1] ?? host), "bash", "-ec", command ?? "");
+    await lab.onHost(Number(/\bon (?:node )?n(\d)/.exec(prose)?.[1] ?? host), "bash", "-ec", command ?? "");
   };
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
     await sweepLabs();
-    await lab.up("--nodes", "2");
+    await lab.up("--nodes", "2", ...byLevel([], ["--l7"]));
     configure("");
     const mounts = ["resolv.conf", "hosts"].map((name) => `mount --bind ${lab.path(1, name)} /etc/${name}`).join("; ");
     await start(1, "client", "--", "sleep", "1d");
     await start(1, "own", "--", "unshare", "--mount", "sh", "-ec", `${mounts}; exec sleep 1d`);
-    await start(2, "web", "--vip", "/web:80", "--publish", "8080:80", "--", "python3", "-c", SERVER, "web");
+    const labels = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=web.test"];
+    await start(2, "web", "--vip", "/web:80", ...labels, "--", "python3", "-c", SERVER, "web");
     const { containers } = await lab.status();
     const find = (name: string) => containers.find((each) => each.name === name);
     Object.assign(scene, {
@@ -120,8 +121,9 @@ describeLab("trace", () => {
     await start(1, "resolver", "--", "python3", "-c", RESOLVER, lab.path(1, "mood"), scene["WEB"] ?? "");
     scene["RESOLVER"] = await lab.addressOf("resolver");
     if (IS_FULL) {
-      await start(2, "other", "--", "python3", "-c", SERVER, "other");
-      scene["OTHER"] = await lab.addressOf("other");
+      await start(2, "shop", "--vip", "/shop:80", "--publish", "8080:80", "--", "python3", "-c", SERVER, "shop");
+      scene["SHOP"] = await lab.addressOf("shop");
+      scene["SHOP_NS"] = await lab.netnsOf("shop");
       lab.configure(1, { ...lab.config(1), dns_upstreams: scene["RESOLVER"] });
       await lab.signal(1, "SIGHUP");
     }
@@ -152,10 +154,10 @@ describeLab("trace", () => {
         if (IS_FULL) expect((await shell(1, fault.traffic)).status, "the traffic's status").not.to.equal(0);
         const output = await trace(tracedOn, fault.trace);
         const { broken } = output;
-        console.log(`      ${broken?.text}\n      fix: ${broken?.remedy}`, output.missing);
         expect(`${broken?.hop}: ${broken?.text}`, summarize(output)).to.match(fault.cause);
-        if (fault.hasNoCommand) expect(broken?.remedy ?? "").not.to.include("`");
-        else await applyRemedy(broken?.remedy, tracedOn).then(() => works(fault.traffic));
+        // A fix that is not a command can still quote a command that shows the responsible state.
+        if (!fault.hasNoCommand || broken?.remedy?.includes("`")) await applyRemedy(broken?.remedy, tracedOn);
+        if (!fault.hasNoCommand) await works(fault.traffic);
       } finally {
         if (fault.after !== undefined) await run(on, fault.after);
       }
@@ -165,9 +167,15 @@ describeLab("trace", () => {
 
   if (!IS_FULL) return;
 
+  it("sends a request through the layer 7 load balancer", async () => {
+    const { stdout } = await works("dcos-net trace l7 http://web.test/");
+    expect(stdout).to.match(/answer +http:\/\/web\.test\/ returned 200.*\nall hops are ok\n$/);
+  });
+
   it("tests a local destination from another node", async () => {
-    expect(await expectVerified(2, "10.77.0.2:8080")).to.match(/^ingress: .*host port of task web.* from n1/m);
+    expect(await expectVerified(2, "10.77.0.2:8080")).to.match(/^ingress: .*host port of task shop.* from n1/m);
     expect(await run(2, "dcos-net trace vip web.lab")).to.match(/ingress .*\nall hops are ok\n$/);
+    await expectVerified(2, "shop.lab");
     for (const host of [1, 2]) expect(await run(host, "nft list tables")).not.to.match(/trace|capture/);
   });
 
@@ -177,9 +185,9 @@ describeLab("trace", () => {
     expect(broken?.text).to.include("returned NXDOMAIN: the node's DNS server has this name");
     configure(`nameserver ${/[\d.]+$/.exec(broken?.remedy ?? "")?.[0]}\n`);
     await expectVerified(1, "--from $OWN web.lab");
-    configure("nameserver 198.51.100.1\n", `${scene["OTHER"]} ${VIP_NAME} web\n`);
+    configure("nameserver 198.51.100.1\n", `${scene["SHOP"]} ${VIP_NAME} web\n`);
     expect((await trace(1, "--from $OWN web.lab")).broken?.text).to.include("in the hosts file: the virtual IP is");
-    expect(await expectVerified(1, "--from $OWN web:80")).to.include("is task other");
+    expect(await expectVerified(1, "--from $OWN web:80")).to.include("is task shop");
   });
 
   it("traces the TCP query that follows a truncated response", async () => {

@@ -14,7 +14,7 @@ export interface TraceFault {
   readonly cause: RegExp;
   /** A command on host 1 that fails during the fault, and works after the fix. */
   readonly traffic: string;
-  /** Set if the output has no command. `after` then removes the fault. */
+  /** Set if no command can fix the fault. `after` then removes the fault. */
   readonly hasNoCommand?: true;
   readonly after?: string;
   /** Runs in `make test`. The other faults run only in `make test-full`. */
@@ -93,17 +93,17 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     breaks: staleDnat("$WEB_NET.99:80"),
     tracedOn: 2,
     trace: "10.77.0.2:8080",
-    cause: /^ingress: from n1, .*host port of task web.*(?=.*\.99).*ip old/,
+    cause: /^ingress: from n1, .*host port of task shop.*(?=.*\.99).*ip old/,
     traffic: `${GET} http://10.77.0.2:8080/`,
     after: "nft delete table ip old",
   },
   {
     name: "a stale DNAT rule leads a host port to another container",
     on: 2,
-    breaks: staleDnat("$OTHER:80"),
+    breaks: staleDnat("$WEB:80"),
     trace: "10.77.0.2:8080",
     cause: /^connect: .*leads to the wrong destination: .*ip old/,
-    traffic: `${GET} http://10.77.0.2:8080/web`,
+    traffic: `${GET} http://10.77.0.2:8080/shop`,
     after: "nft delete table ip old",
   },
   {
@@ -113,7 +113,17 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     trace: FROM_CLIENT,
     cause: /^backend: .*no route/,
     traffic: GET_VIP,
+    hasNoCommand: true,
     after: "nsenter --net=$WEB_NS ip route replace default via $WEB_NET.1",
+  },
+  {
+    name: "a firewall in a container blocks the host port of a backend",
+    on: 2,
+    breaks: `nsenter --net=$SHOP_NS ${site("input", "tcp dport 80 drop")}`,
+    trace: "shop.lab",
+    cause: /^backend: backend 10\.77\.0\.2:8080 .*(?=.*inet site).*in container/,
+    traffic: `${GET} http://10.77.0.2:8080/`,
+    after: `nsenter --net=$SHOP_NS ${NO_SITE}`,
   },
   {
     name: "the client lost its default route",
@@ -183,6 +193,15 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     traffic: GET_VIP,
     hasNoCommand: true,
     after: "nsenter --net=$UNDERLAY nft delete table bridge site",
+  },
+  {
+    name: "HAProxy cannot reach its task",
+    on: 1,
+    breaks: site("output", "ip daddr $WEB tcp dport 80 drop"),
+    trace: "l7 http://web.test/",
+    cause: /^task: task web at .* does not respond: .*inet site/,
+    traffic: `${GET} -H 'Host: web.test' http://127.0.0.1/`,
+    after: NO_SITE,
   },
   {
     name: "the only upstream returns SERVFAIL",
