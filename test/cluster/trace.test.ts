@@ -265,7 +265,7 @@ describeLab("trace", () => {
         () => trace(1, words),
         ({ missing }) => pattern.test(missing.join("\n")),
       );
-    await lacks("$WEB:81", /n2.*older release/);
+    await lacks("$WEB:81", /n2.*release without captures/);
     await lacks("$RESOLVER:53", /not tested from another node: n2 .*older release/);
   });
 });

@@ -207,12 +207,12 @@ describeLab("virtual IPs on three hosts", function () {
       [
         "a backend that nothing routes to",
         { ...TRIAL, addresses: ["203.0.113.9"] },
-        /^route: backend 203\.0\.113\.9:80 \(trial\) is unreachable: this node has no route to it/,
+        /^route: this node has no route to backend 203\.0\.113\.9:80 \(trial\)/,
       ],
       [
         "a backend that doesn't exist",
         { ...TRIAL, addresses: ["9.0.9.9"] },
-        /^(?:route: backend 9\.0\.9\.9:80 .* no route to it|backend: backend 9\.0\.9\.9:80 \(trial\) does not respond)/,
+        /^(?:route: this node has no route to backend 9\.0\.9\.9:80|backend: .* \(trial\) does not respond)/,
       ],
     ];
     for (const [fault, message, wanted, target = "trial.lab"] of TASKS) {
