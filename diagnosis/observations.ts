@@ -34,6 +34,8 @@ export interface Observations {
   readonly dnsDroppers?: readonly DnsBlockingRule[];
   /** Local virtual IP backends that are not listening on their declared endpoint. */
   readonly missingListeners?: readonly ListenerMismatch[];
+  /** Listeners of local tasks whose accept queue keeps overflowing. */
+  readonly overflowingListeners?: readonly OverflowingListener[];
   /** IP addresses assigned to more than one local container. */
   readonly duplicateAddresses?: readonly DuplicateAddress[];
   /** Containers whose addresses are outside this node's subnets. */
@@ -247,6 +249,11 @@ export interface ListenerMismatch {
   readonly port: number;
   readonly protocol: "tcp" | "udp";
   readonly listening: readonly ListenerObservation[];
+}
+
+export interface OverflowingListener extends Pick<ListenerMismatch, "task" | "address" | "port"> {
+  /** The maximum length of the accept queue. */
+  readonly backlog: number;
 }
 
 /** A listening socket in a container's network namespace. */

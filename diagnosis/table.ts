@@ -1,5 +1,6 @@
 import type { DiagnosisRule } from "./rule.ts";
 import { AGENT_RULES } from "./rules/agent.ts";
+import { CAPACITY_RULES } from "./rules/capacity.ts";
 import { CONTAINER_RULES } from "./rules/containers.ts";
 import { FIREWALL_RULES } from "./rules/firewall.ts";
 import { HOST_RULES } from "./rules/host.ts";
@@ -13,6 +14,7 @@ import { SOURCE_RULES } from "./rules/sources.ts";
 export const CORE_RULES: readonly DiagnosisRule[] = [
   ...AGENT_RULES,
   ...HOST_RULES,
+  ...CAPACITY_RULES,
   ...NODE_RULES,
   ...MASTER_RULES,
   ...FIREWALL_RULES,

@@ -21,10 +21,18 @@ export function collectGarbage(store: LeaseStore, valid: readonly Owner[]): GcRe
     const names = interfaces.get(id);
     return names !== undefined && (ifname === undefined || names.has(ifname));
   };
+  return releaseSelected(store, (leases) => leases.filter((lease) => !isValid(lease)));
+}
+
+/** Releases the leases that `select` returns while the lock is held, continuing after failures. */
+export function releaseSelected(
+  store: LeaseStore,
+  select: (leases: readonly HeldLease[]) => readonly HeldLease[],
+): GcResult {
   const collected = store.lockedIfPresent((leases) => {
     const released: Ip[] = [];
     const failures: unknown[] = [];
-    for (const lease of leases.all().filter((candidate) => !isValid(candidate))) {
+    for (const lease of select(leases.all())) {
       try {
         leases.release(lease);
         released.push(lease.ip);

@@ -23,6 +23,12 @@ const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
 const LISTENING_STATES = { tcp: 1 << 10, udp: 1 << 7 } as const;
 const ESTABLISHED_STATE = 1 << 1;
 const INET_DIAG_SKV6ONLY = 11;
+const INET_DIAG_SKMEMINFO = 7;
+/** Offset of SK_MEMINFO_DROPS in that attribute. */
+const DROPS_AT = 32;
+/** Offsets of idiag_rqueue and idiag_wqueue. For a TCP listener, they hold the accept queue's length and limit. */
+const QUEUE_AT = 56;
+const BACKLOG_AT = 60;
 /** Size of struct inet_diag_msg, which precedes the attributes. */
 const MESSAGE_BYTES = 72;
 /** Size of struct inet_diag_sockid and its offset in struct inet_diag_msg. */
@@ -69,6 +75,8 @@ export interface ListeningSocket {
   readonly port: number;
   /** True for an IPv6 socket that also accepts IPv4. */
   readonly isDual: boolean;
+  /** Set for a TCP listener whose accept queue is full or that has ever dropped a connection. */
+  readonly overflow?: { readonly backlog: number; readonly isFull: boolean; readonly drops: number };
 }
 
 /** Inspects sockets with sock_diag(7) in the network namespace where it was opened. */
@@ -193,7 +201,13 @@ function encodeRequest(
   filter?: Uint8Array,
   states: number = STATES,
 ): Uint8Array {
-  const writer = new MessageWriter(type, NLM_F_REQUEST).u8(family).u8(PROTOCOL[protocol]).u8(0).u8(0).u32(states);
+  const extensions = states === LISTENING_STATES.tcp ? 1 << (INET_DIAG_SKMEMINFO - 1) : 0;
+  const writer = new MessageWriter(type, NLM_F_REQUEST)
+    .u8(family)
+    .u8(PROTOCOL[protocol])
+    .u8(extensions)
+    .u8(0)
+    .u32(states);
   for (let offset = 0; offset < ID_BYTES; offset += 4) writer.u32(readU32(id, offset));
   if (filter !== undefined) writer.attribute(INET_DIAG_REQ_BYTECODE, filter);
   return writer.finish();
@@ -222,8 +236,19 @@ function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): L
   const isIpv4 = readU8(payload) === AF_INET;
   const source = ID_AT + 4;
   const ip = ipFromBytes(payload.slice(source, source + (isIpv4 ? 4 : 16)));
-  const v6Only = isIpv4 ? undefined : readAttributes(payload, MESSAGE_BYTES).get(INET_DIAG_SKV6ONLY);
-  return { protocol, ip, port: readU16Network(payload, ID_AT), isDual: v6Only !== undefined && readU8(v6Only) === 0 };
+  const attributes = readAttributes(payload, MESSAGE_BYTES);
+  const v6Only = attributes.get(INET_DIAG_SKV6ONLY);
+  const socket = {
+    protocol,
+    ip,
+    port: readU16Network(payload, ID_AT),
+    isDual: v6Only !== undefined && readU8(v6Only) === 0,
+  };
+  const memory = attributes.get(INET_DIAG_SKMEMINFO);
+  if (memory === undefined) return socket;
+  const backlog = readU32(payload, BACKLOG_AT);
+  const overflow = { backlog, isFull: readU32(payload, QUEUE_AT) > backlog, drops: readU32(memory, DROPS_AT) };
+  return overflow.isFull || overflow.drops > 0 ? { ...socket, overflow } : socket;
 }
 
 /**

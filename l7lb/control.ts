@@ -62,6 +62,14 @@ export class Control {
     return parseCheckResults(await this.run(backends.map((backend) => `show stat ${backend} 4 -1`)));
   }
 
+  /** Returns the number of failed connection attempts of each backend, including those that were retried. */
+  async readConnectErrors(): Promise<Map<string, number>> {
+    const rows = parseStatistics(await this.run(["show stat -1 2 -1"]));
+    return new Map(
+      rows.map((field) => [field("pxname"), Number(field("econ")) + Number(field("wretr")) + Number(field("wredis"))]),
+    );
+  }
+
   /** Returns the names of the frontends that accept connections. */
   async readOpenFrontends(): Promise<Set<string>> {
     const rows = parseStatistics(await this.run(["show stat -1 1 -1"]));

@@ -37,7 +37,9 @@ export interface L7State {
 export type ServerState = "ok" | "missing" | "differs" | "unknown";
 
 /** A server's desired state and whether HAProxy matches it. */
-export interface ServerEntry extends Partial<Pick<ObservedServer, "health" | "lastCheck">>, Pick<Server, "reason"> {
+export interface ServerEntry
+  extends Partial<Pick<ObservedServer, "health" | "lastCheck" | "connectError">>,
+    Pick<Server, "reason"> {
   readonly task: string;
   readonly ip: string;
   readonly port: number;

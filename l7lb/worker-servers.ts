@@ -1,3 +1,4 @@
+import { ConnectErrors } from "./connect-errors.ts";
 import { buildSlotCommands, type Control, slotReference } from "./control.ts";
 import { endpointOf, type Server } from "./pool.ts";
 import type { BackendState, GroupState, SlotState } from "./server-state.ts";
@@ -13,6 +14,8 @@ export interface ObservedServer {
   readonly health: "up" | "down" | "starting" | "unchecked";
   /** The result of the last check of a server that is down or starting. */
   readonly lastCheck?: string;
+  /** An errno name or `no answer` if connections to a server without a health check fail. */
+  readonly connectError?: string;
 }
 
 /** The desired servers. */
@@ -37,6 +40,7 @@ export class WorkerServers {
   /** The servers that were marked down until their first passed check, keyed by `backend endpoint`. */
   readonly #waiting = new Set<string>();
   #checkResults = new Map<string, string>();
+  readonly #connectErrors = new ConnectErrors();
 
   /** `checkPorts` has the default health check port of each group that has one. */
   constructor(control: Control, checkPorts: ReadonlyMap<string, number>) {
@@ -64,10 +68,32 @@ export class WorkerServers {
         if (slot === undefined || (servers.get(endpointOf(slot))?.weight ?? 0) > 0) continue;
         const health = slot.isDown ? this.#describeFailure(backend, slot, slotReference(name, index)) : undefined;
         const passing = isChecked && slot.weight > 0 ? "up" : "unchecked";
-        servers.set(endpointOf(slot), { weight: slot.weight, health: passing, ...health });
+        servers.set(endpointOf(slot), {
+          weight: slot.weight,
+          health: passing,
+          ...health,
+          ...this.#describeConnectError(slot),
+        });
       }
     }
     return servers;
+  }
+
+  #describeConnectError(slot: SlotState): Pick<ObservedServer, "connectError"> {
+    const connectError = this.#connectErrors.errorOf(endpointOf(slot));
+    return connectError === undefined ? {} : { connectError };
+  }
+
+  async #checkConnections(): Promise<void> {
+    const unchecked = [...this.#backends.values()].flatMap((groups) =>
+      [...groups].flatMap(([name, { slots, isChecked }]) => {
+        const active = isChecked ? [] : slots.flatMap((slot) => (slot !== undefined && slot.weight > 0 ? slot : []));
+        return active.length === 0 ? [] : [[name, active] as const];
+      }),
+    );
+    const counts = unchecked.length === 0 ? new Map<string, number>() : await this.#control.readConnectErrors();
+    // The probes must not delay server updates.
+    void this.#connectErrors.update(counts, new Map(unchecked));
   }
 
   #describeFailure(backend: string, slot: SlotState, reference: string): Omit<ObservedServer, "weight"> {
@@ -89,6 +115,7 @@ export class WorkerServers {
     }
     for (const key of this.#waiting) if (!waiting.has(key)) this.#waiting.delete(key);
     this.#checkResults = await this.#control.readCheckResults(withDownServers.slice(0, MAX_EXPLAINED_BACKENDS));
+    await this.#checkConnections();
     return [...this.#backends].flatMap(([name, now]) => (summarize(now) === summarize(before.get(name)) ? [] : name));
   }
 

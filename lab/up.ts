@@ -209,6 +209,7 @@ async function startAgent(
     run_dir: paths.runDir,
     state_dir: paths.stateDir,
     cni_dir: paths.cniDir,
+    cni_log_file: paths.cniLog,
     data_dir: paths.leases,
     task_dir: paths.tasks,
   };

@@ -9,10 +9,12 @@ import type { Task } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { readText } from "../../lib/text-file.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../overlay/subnet.ts";
+import type { BackendChecks, TaskSocket } from "./backend-checks.ts";
 import { type ContainerInspection, inspectContainers } from "./containers.ts";
 import type { Observed } from "./observe.ts";
 
@@ -25,7 +27,10 @@ export async function findContainerProblems(
   cluster: Cluster,
   state: Observed,
   { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
-): Promise<Pick<Observations, "missingListeners" | "duplicateAddresses" | "outdatedAddresses">> {
+  checks: BackendChecks,
+): Promise<
+  Pick<Observations, "missingListeners" | "overflowingListeners" | "duplicateAddresses" | "outdatedAddresses">
+> {
   const networks = cluster.overlays.map(({ name }) => name);
   const inspections: ContainerInspection[] = [];
   // On a migrated host, Mesos also runs tasks on Docker's own bridges.
@@ -33,7 +38,8 @@ export async function findContainerProblems(
   const bridges = networks.flatMap((name) => kinds.map((kind) => bridgeName(kind, name)));
   await forEachSliced(inspectContainers(kernel, bridges), (batch) => inspections.push(...batch));
   return {
-    missingListeners: findMissingListeners(inspections, state),
+    missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
+    overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
     duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),
     outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
   };
@@ -60,7 +66,23 @@ function findOutdatedAddresses(
 
 /** Returns a container's listening sockets with formatted addresses. */
 export function toListenerObservations({ sockets }: ContainerInspection): ListenerObservation[] {
-  return sockets.map(({ ip, ...socket }) => ({ ...socket, ip: formatIp(ip) }));
+  return sockets.map(({ protocol, ip, port, isDual }) => ({ protocol, ip: formatIp(ip), port, isDual }));
+}
+
+/** Lists the sockets of running tasks that have overflowed at some time. */
+function listOverflowedSockets(inspections: readonly ContainerInspection[], { facts }: Observed): TaskSocket[] {
+  const byAddress = new Map(
+    inspections.flatMap(({ addresses, sockets }) => {
+      const overflowed = sockets.filter(({ overflow }) => overflow !== undefined);
+      return overflowed.length === 0 ? [] : addresses.map(({ ip }) => [ip, overflowed] as const);
+    }),
+  );
+  if (byAddress.size === 0) return [];
+  return [...facts().tasks.values()].flatMap(({ body: { id: task, state, addresses } }) => {
+    const address = addresses.find((each) => byAddress.has(each.address))?.address;
+    if (address === undefined || state !== "running") return [];
+    return byAddress.get(address)?.map((socket) => ({ task, address, socket })) ?? [];
+  });
 }
 
 /** Finds virtual IP backends on which no process listens. */

@@ -10,6 +10,7 @@ import type {
   UnreachableNode,
 } from "../../diagnosis/observations.ts";
 import type { Peer } from "../../diagnosis/paths/prober.ts";
+import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
@@ -19,20 +20,27 @@ import { withAgentUnit } from "../../host/dcos/migration.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
+import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
+import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
+import { readText } from "../../lib/text-file.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import { vtepName } from "../../overlay/tunnel-devices.ts";
 import type { Feature, HostObservations } from "../feature.ts";
+import { AddressPools } from "./address-pools.ts";
+import { BackendChecks } from "./backend-checks.ts";
 import { findContainerProblems } from "./container-problems.ts";
+import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
+import { KernelTables } from "./kernel-tables.ts";
 import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
@@ -58,12 +66,17 @@ const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
   "changed-by-others",
   "address-twice",
   "not-listening",
+  "accept-queue-full",
 ]);
 const MAX_REPORTED = 4;
+const BACKEND_CONNECT_MS = 1000;
+/** The statistics in /proc have one line per CPU. */
+const MAX_PROC_BYTES = 1 << 20;
 
 export interface DiagnosisDependencies {
   readonly config: Config;
   readonly kernel: Kernel;
+  readonly files: Files;
   readonly source: ClusterSource;
   readonly log: Log;
   readonly features: readonly Feature[];
@@ -79,10 +92,14 @@ export class RunningDiagnosis {
   readonly #underlayTcpProbes: ConnectionProbes;
   readonly #foreignRules: ForeignRules;
   readonly #pathMtus = new PathMtuTracker();
+  readonly #kernelTables = new KernelTables((path) => readText(`/proc/${path}`, MAX_PROC_BYTES));
+  readonly #addressPools: AddressPools;
+  readonly #failedAdds: FailedAdds;
+  readonly #backendChecks: BackendChecks;
   readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
   #portHolders = new Map<string, BoundProcess | undefined>();
-  #checkResults: Observations = {};
+  #checkResults: Observations & CapacityObservations = {};
   /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
   readonly #unboundEndpoints = new Set<string>();
   readonly #findingTracker: FindingTracker;
@@ -100,6 +117,12 @@ export class RunningDiagnosis {
       kernel,
       (node) => (state.gossip() && listGossipPorts(state.members()).get(node)) ?? config.gossip_port,
     );
+    this.#addressPools = new AddressPools(dependencies.files, kernel, config.data_dir);
+    this.#failedAdds = new FailedAdds(config.cni_log_file);
+    this.#backendChecks = new BackendChecks(async (address, port) => {
+      const { result } = await probe({ kernel, clock: systemClock }, parseIp(address), port, BACKEND_CONNECT_MS);
+      return result === "connected";
+    });
     this.#underlayPings = new Probes(kernel);
     this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#foreignRules = new ForeignRules(kernel);
@@ -173,6 +196,7 @@ export class RunningDiagnosis {
       this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
     });
     if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
+    if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
     if (cluster !== undefined) {
       if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
       const isGossiping = state.gossip() !== undefined;
@@ -217,7 +241,7 @@ export class RunningDiagnosis {
     return misrouted.filter(({ node }) => (this.#misroutedPolls.get(node) ?? 0) >= MIN_MISROUTED_POLLS);
   }
 
-  #record(update: Partial<Observations>): void {
+  #record(update: Observations & CapacityObservations): void {
     this.#checkResults = { ...this.#checkResults, ...update };
   }
 
@@ -238,12 +262,23 @@ export class RunningDiagnosis {
     );
   }
 
+  #inspectCapacity(cluster: Cluster | undefined, self: string): void {
+    this.#runCheck("kernel tables", () => this.#record(this.#kernelTables.sample()));
+    this.#runCheck("CNI log", () => this.#record({ failedAdds: this.#failedAdds.read(systemClock.monotonic()) }));
+    this.#runCheck("address pools", () => {
+      const exhaustedPools =
+        cluster === undefined ? [] : this.#addressPools.findExhausted(cluster, self, systemClock.now());
+      this.#record({ exhaustedPools });
+    });
+  }
+
   /** Checks the local containers in the background, because a node can have many containers. */
   async #inspectContainers(cluster: Cluster, state: Observed): Promise<void> {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
     try {
-      this.#record(await findContainerProblems(this.#dependencies.kernel, cluster, state, this.#dependencies.config));
+      const { kernel, config } = this.#dependencies;
+      this.#record(await findContainerProblems(kernel, cluster, state, config, this.#backendChecks));
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

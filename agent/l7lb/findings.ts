@@ -2,6 +2,7 @@ import { listUnplacedPools } from "../../api/pool-nodes.ts";
 import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "../../diagnosis/rules/balancers.ts";
 import { CERTIFICATE_RULES, type TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import { POOL_RULES, type PoolObservations } from "../../diagnosis/rules/pools.ts";
+import { endpointOf } from "../../l7lb/pool.ts";
 import { explainOutage, listBackendEntries, type PoolReport } from "../../l7lb/report.ts";
 import type { FeatureFindings } from "../feature.ts";
 
@@ -20,17 +21,33 @@ export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations
 
 function observeBalancer(report: PoolReport): ObservedBalancer {
   const { name, balancer, problems } = report;
-  const outages = listBackendEntries(report).flatMap((backend) => {
+  const backends = listBackendEntries(report);
+  const outages = backends.flatMap((backend) => {
     const cause = explainOutage(backend);
     return cause === undefined
       ? []
       : [{ backend: backend.name, cause, hostnames: listHostnames(report, backend.name) }];
   });
+  const unreachable = backends
+    .flatMap(({ name: backend, servers }) =>
+      servers.flatMap((server) =>
+        server.connectError !== undefined && server.weight > 0 ? { backend, server, error: server.connectError } : [],
+      ),
+    )
+    .slice(0, MAX_PROBLEMS_PER_POOL)
+    .map(({ backend, server, error }) => ({
+      backend,
+      task: server.task,
+      endpoint: endpointOf(server),
+      error,
+      hostnames: listHostnames(report, backend),
+    }));
   const problem = balancer()?.failure;
   return {
     pool: name,
     ...(problem !== undefined && { problem }),
     outages: outages.slice(0, MAX_PROBLEMS_PER_POOL),
+    unreachable,
     refused: [...problems()]
       .filter(({ isNote }) => isNote !== true)
       .slice(0, MAX_PROBLEMS_PER_POOL)

@@ -1,8 +1,9 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
+import { findLeakedLeases } from "../../cni/leaked-leases.ts";
 import { formatCount, show, table } from "../../host/output.ts";
 import { bootId } from "../../host/process.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
-import { collectGarbage } from "../../ipam/gc.ts";
+import { collectGarbage, releaseSelected } from "../../ipam/gc.ts";
 import { formatHolders } from "../../ipam/holders.ts";
 import { leasesForInterface, type Owner } from "../../ipam/lease.ts";
 import { type RangeSet, rangeFor } from "../../ipam/range.ts";
@@ -39,13 +40,18 @@ export function addIpam(program: Command, app: App): void {
     .description("release addresses left by crashes and earlier boots")
     .requiredOption("--network <name>", "network name")
     .option("--valid <file>", "also release the addresses of attachments not listed in this file")
+    .addOption(
+      new Option("--leaked", "also release the addresses of overlay containers that no longer have a link").conflicts(
+        "valid",
+      ),
+    )
     .option("--dry-run", "list the addresses without releasing them")
     .addHelpText(
       "after",
       `
 The --valid file is a JSON list in the CNI format cni.dev/valid-attachments:
   [{"containerID": "…", "ifname": "eth0"}]
-Without --valid, the command releases only empty lease files and leases from earlier boots.`,
+Without --valid or --leaked, the command releases only empty lease files and leases from earlier boots.`,
     )
     .action((options: GcOptions) => runGarbageCollection(app, options));
 }
@@ -190,6 +196,7 @@ function checkLeases(app: App, { dataDir, ranges }: LeaseDirectory, network: str
 interface GcOptions extends Options {
   readonly network: string;
   readonly valid?: string;
+  readonly leaked?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -206,19 +213,31 @@ function runGarbageCollection(app: App, options: GcOptions): void {
   }
   const valid = options.valid === undefined ? undefined : readValidAttachments(options.valid);
   const fromEarlierBoot = new Set(survey.earlierBoot);
-  const unwanted =
-    valid === undefined ? [] : survey.held.filter((lease) => !fromEarlierBoot.has(lease) && !isValid(lease, valid));
+  const findLeaked =
+    options.leaked === true ? (leases: readonly HeldLease[]) => requireLeaked(app, store, leases) : undefined;
+  const current = survey.held.filter((lease) => !fromEarlierBoot.has(lease));
+  const unwanted = findLeaked?.(current) ?? current.filter((lease) => valid !== undefined && !isValid(lease, valid));
   const stale = listStaleAddresses(survey);
   const { addresses, failures } =
     options.dryRun === true
       ? { addresses: [...stale, ...unwanted.map(({ ip }) => formatIp(ip))], failures: [] }
-      : releaseLeases(store, stale, valid);
+      : releaseLeases(store, stale, valid, findLeaked);
   show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
     ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
     ...failures.map((failure) => `failed: ${failure}`),
     `${formatCount(addresses.length, "address")} in ${options.network}`,
   ]);
   if (failures.length > 0) app.exitCode = EXIT.bad;
+}
+
+function requireLeaked({ kernel }: App, store: LeaseStore, leases: readonly HeldLease[]): HeldLease[] {
+  const leaked = findLeakedLeases(store, leases, kernel.links(), Date.now());
+  if (leaked !== undefined) return leaked;
+  throw new NetError("invalid", {
+    tried: `find the leaked addresses of network ${store.network}`,
+    said: "the network has no overlay bridge on this host, or another plugin has attached a container to the bridge",
+    remedy: "list the running containers with --valid instead",
+  });
 }
 
 /** Lists the addresses of empty leases and of leases from earlier boots. */
@@ -228,15 +247,16 @@ function listStaleAddresses(survey: ReturnType<LeaseStore["survey"]>): string[] 
 
 /**
  * Opening the store releases the `stale` addresses. If `valid` is given, the leases of all other attachments are
- * released too. Returns only the addresses that were released.
+ * released too, and so are the leases that `findLeaked` selects. Returns only the addresses that were released.
  */
 function releaseLeases(
   store: LeaseStore,
   stale: readonly string[],
   valid: readonly Owner[] | undefined,
+  findLeaked: (leases: readonly HeldLease[]) => readonly HeldLease[] = () => [],
 ): { addresses: string[]; failures: string[] } {
-  if (valid === undefined) store.lockedIfPresent((leases) => leases.all());
-  const { released, failures } = valid === undefined ? { released: [], failures: [] } : collectGarbage(store, valid);
+  const { released, failures } =
+    valid === undefined ? releaseSelected(store, findLeaked) : collectGarbage(store, valid);
   const remaining = new Set(listStaleAddresses(store.survey()));
   const kept = stale.filter((address) => remaining.has(address));
   return {

@@ -14,7 +14,6 @@ const LOG_LINES = 3000;
 const MISSING = "(the file does not exist)";
 const NO_RULESET = "(not collected in the DC/OS mode: attach the output of iptables-save)";
 const TIMEOUT_MS = 10_000;
-const CNI_LOG = "/var/log/dcos-net/cni.log";
 
 const API_PATHS = [
   "findings",
@@ -41,7 +40,7 @@ export async function collect({ kernel, config, api, status }: Sources): Promise
   const files: Record<string, string> = {
     "agent/status.json": collectFile(statusPath(config.run_dir)),
     "agent/log.txt": await collectAgentLog(status?.process.pid, agentUnitName(config)),
-    "agent/cni-log.txt": collectLogTail(CNI_LOG),
+    "agent/cni-log.txt": collectLogTail(config.cni_log_file),
     "system/resolv.conf": collectFile("/etc/resolv.conf"),
     "kernel/firewall.txt": isDcosMode(config) ? NO_RULESET : readOrExplain(() => kernel.enter(dumpRuleset)),
     ...collectKernelState(kernel),

@@ -15,6 +15,15 @@ export interface ObservedBalancer {
     readonly cause: string;
     readonly hostnames?: readonly string[];
   }[];
+  /** The first few servers without a health check to which HAProxy cannot connect. */
+  readonly unreachable?: readonly {
+    readonly backend: string;
+    readonly task: string;
+    readonly endpoint: string;
+    /** An errno name or `no answer`. */
+    readonly error: string;
+    readonly hostnames: readonly string[];
+  }[];
   /** The first few labels or pool settings that could not be applied. */
   readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
 }
@@ -49,6 +58,25 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
             cause,
             remedy: "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
             impact: "requests for the service fail",
+          };
+        }
+      }
+    },
+  },
+  {
+    kind: "l7-backend-unreachable",
+    severity: "degraded",
+    *find({ balancers = [] }) {
+      for (const { pool, unreachable = [] } of balancers) {
+        for (const { backend, task, endpoint, error, hostnames } of unreachable) {
+          const isRefused = error === "ECONNREFUSED";
+          yield {
+            object: `server ${endpoint} of service ${backend} in pool ${pool}`,
+            area: isRefused ? "application" : "network",
+            subjects: [...subjectsOf("task", task), ...subjectsOf("hostname", ...hostnames)],
+            cause: `HAProxy cannot connect to task ${task}: ${isRefused ? "the connection is refused" : error}`,
+            remedy: `find the cause with \`dcos-net trace ${endpoint.startsWith("[") ? `'${endpoint}'` : endpoint}\`; add a health check, so that HAProxy avoids unreachable tasks`,
+            impact: "requests for the service are slow or fail",
           };
         }
       }

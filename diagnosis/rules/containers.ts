@@ -55,4 +55,21 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
       }
     },
   },
+  {
+    kind: "accept-queue-full",
+    severity: "failing",
+    area: "application",
+    *find({ overflowingListeners = [] }) {
+      for (const { task, address, port, backlog } of overflowingListeners) {
+        yield {
+          object: `task ${task} (${address})`,
+          subjects: subjectsOf("task", task),
+          cause: `the accept queue of port ${port} overflows: the application does not accept connections fast enough for its backlog of ${backlog}`,
+          remedy: "if the application is hung, restart it; otherwise add tasks or workers, or raise its listen backlog",
+          impact: `connections to task ${task} on port ${port} are slow or time out`,
+          scope: address,
+        };
+      }
+    },
+  },
 ];

@@ -27,6 +27,10 @@ export const OVERLAY_SETTINGS = {
     "/etc/cni/net.d",
     "Directory for generated CNI files: <overlay>.conf for Mesos and <overlay>-net.conflist for other runtimes.",
   ),
+  cni_log_file: path(
+    "/var/log/dcos-net/cni.log",
+    "CNI call log in which the agent looks for failed ADD calls. Must match dcosNet.logFile if your networks set it.",
+  ),
   cni_server: choice(
     ["on", "off"],
     "on",

@@ -33,6 +33,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   gossip_address: "restart",
   gossip_port: "restart",
   cni_dir: "restart",
+  cni_log_file: "restart",
   cni_server: "restart",
   data_dir: "restart",
   overlay_network_file: "live",

@@ -7,6 +7,7 @@ import type {
   UnreachableNode,
 } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
+import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
@@ -23,12 +24,14 @@ import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
+import { ERROR_RATE_EXAMPLES } from "./error-rate-examples.ts";
 
 type Example = SettingsObservations &
   EncryptionObservations &
   MigrationObservations &
   NetworkObservations &
   Observations &
+  CapacityObservations &
   DefinitionObservations &
   CniServerObservations &
   TunnelFilterObservations &
@@ -539,6 +542,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   ...ENCRYPTION_EXAMPLES,
+  ...ERROR_RATE_EXAMPLES,
   "l7-refused": [
     {
       balancers: [
