@@ -26,9 +26,6 @@ const INET_DIAG_SKV6ONLY = 11;
 const INET_DIAG_SKMEMINFO = 7;
 /** Offset of SK_MEMINFO_DROPS in that attribute. */
 const DROPS_AT = 32;
-/** Offsets of idiag_rqueue and idiag_wqueue. For a TCP listener, they hold the accept queue's length and limit. */
-const QUEUE_AT = 56;
-const BACKLOG_AT = 60;
 /** Size of struct inet_diag_msg, which precedes the attributes. */
 const MESSAGE_BYTES = 72;
 /** Size of struct inet_diag_sockid and its offset in struct inet_diag_msg. */
@@ -247,7 +244,7 @@ function decodeListeningSocket({ payload }: Message, protocol: "tcp" | "udp"): L
   const memory = attributes.get(INET_DIAG_SKMEMINFO);
   if (memory === undefined) return socket;
   const backlog = readU32(payload, BACKLOG_AT);
-  const overflow = { backlog, isFull: readU32(payload, QUEUE_AT) > backlog, drops: readU32(memory, DROPS_AT) };
+  const overflow = { backlog, isFull: readU32(payload, QUEUED_AT) > backlog, drops: readU32(memory, DROPS_AT) };
   return overflow.isFull || overflow.drops > 0 ? { ...socket, overflow } : socket;
 }
 

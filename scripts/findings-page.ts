@@ -13,10 +13,11 @@ const HEAD = `# Findings reference
 This page lists every kind of problem that the agent detects, with example messages. Findings appear in
 \`dcos-net status\`, \`dcos-net trace\`, \`GET /v1/findings\` and \`/health\`.
 The examples use sample names and addresses. On a real node, the suggested commands contain the actual values.
+A failing finding makes the node unhealthy, unless it is marked as an application finding.
 `;
 
 const PARTS: readonly (readonly [severity: Severity, title: string])[] = [
-  ["failing", "Failing: clients are affected (exit status 1)"],
+  ["failing", "Failing: clients are affected"],
   ["degraded", "Degraded: reduced performance or safety"],
   ["notice", "Notices"],
 ];
@@ -33,8 +34,8 @@ export function findingsPage(): string {
   return `${HEAD}${parts.join("")}`;
 }
 
-function formatRow({ kind, object, cause, remedy }: Finding): string {
-  return `| \`${kind}\` | ${[`**${object}**: ${cause}`, remedy].map(formatCell).join(" | ")} |\n`;
+function formatRow({ kind, area, object, cause, remedy }: Finding): string {
+  return `| \`${kind}\`${area === "application" ? " (application)" : ""} | ${[`**${object}**: ${cause}`, remedy].map(formatCell).join(" | ")} |\n`;
 }
 
 if (import.meta.main) writeFileSync(join(import.meta.dir, "../docs/symptoms/findings.md"), findingsPage());

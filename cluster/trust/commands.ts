@@ -217,7 +217,7 @@ export class TrustCommands {
   }
 }
 
-const REJOIN = "run `dcos-net leave --force`, then `dcos-net join` with a new token";
+const REJOIN = "run `dcos-net leave --force`, then `dcos-net join ADDRESS` with a new token";
 const REJOIN_DCOS =
   "run `dcos-net migrate undo`, delete the state directory, copy the current secret file, and run `dcos-net migrate apply`";
 

@@ -15,6 +15,13 @@ const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: 
   },
 };
 
+/** The probes between nodes are not forwarded, so a rule that drops container traffic explains none of their results. */
+const CONSEQUENCES: Readonly<Record<BlockingRule["traffic"], readonly string[]>> = {
+  tunnel: ["tunnel-silent", "tunnel-lossy"],
+  gossip: ["node-missing", "cut-off"],
+  containers: [],
+};
+
 const OUTGOING_TUNNEL = {
   description: "outgoing tunnel traffic",
   impact: "local containers cannot reach containers on other nodes",
@@ -25,10 +32,10 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
   {
     kind: "dropped",
     severity: "failing",
-    suppresses: ["tunnel-silent", "tunnel-lossy", "node-missing", "cut-off"],
     *find(observations) {
       for (const rule of observations.droppers ?? []) {
-        if (rule.isCertain && !isSeenWorking(rule, observations)) yield describeDrop(rule);
+        if (rule.isCertain && !isSeenWorking(rule, observations))
+          yield { ...describeDrop(rule), suppresses: CONSEQUENCES[rule.traffic] };
       }
     },
   },

@@ -2,9 +2,10 @@ import { expect } from "chai";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { FAULTS, type Fault } from "../support/faults.ts";
+import { FAULTS, type Fault, type RunPrinted } from "../support/faults.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
+import { INSPECTIONS, listCommands, listPrintedCommands, RUN_BY_FAULT } from "../support/remedy-coverage.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 interface Diagnosis {
@@ -46,14 +47,52 @@ describeLab("fault diagnosis in a cluster", () => {
     return broken === undefined ? [] : [{ text: broken.text, remedy: broken.remedy ?? "" }];
   };
 
-  /** Runs a remedy's first command on the host that it names (`on n2: …`). Labs do not run systemd. */
-  const carryOut = async (remedy: string, host: number): Promise<void> => {
-    const [, named = String(host), command = ""] = /^(?:on n(\d): )?[^`]*`([^`]+)`/.exec(remedy) ?? [];
-    if (command === "systemctl restart dcos-net-agent") await lab.start(Number(named));
-    else await lab.onHost(Number(named), "bash", "-c", command);
+  /** Runs a remedy's commands on the host that it names (`on n2: …`), and records them. Labs do not run systemd. */
+  const createRunner = (remedy: string, host: number, ran: string[]): RunPrinted => {
+    const named = Number(/^on n(\d): /.exec(remedy)?.[1] ?? host);
+    return async (prefix, values = {}) => {
+      const printed = listCommands(remedy).find((command) => command.startsWith(prefix));
+      if (printed === undefined) throw new Error(`no command starts with "${prefix}" in: ${remedy}`);
+      ran.push(printed);
+      if (printed === "systemctl restart dcos-net-agent") return await lab.start(named).then(() => "");
+      const command = Object.entries(values).reduce((text, [name, value]) => text.replace(name, value), printed);
+      return await lab.onHost(named, "bash", "-c", command);
+    };
   };
 
   it("reports no findings initially", isHealthy);
+
+  if (IS_FULL) {
+    it("suggests inspection commands that run as printed", async () => {
+      const commands = new Set(listPrintedCommands().map(({ command }) => command));
+      for (const command of commands) {
+        if (!INSPECTIONS.test(command)) continue;
+        const { status, stdout, stderr } = await lab.labs.run("lab", "exec", "--node", "1", "--", "sh", "-c", command);
+        // The lab has no layer 7 load balancer to list.
+        if (command === "dcos-net l7 ls") expect(stdout + stderr).to.match(/load balancer/);
+        else expect(status, `${command}: ${stdout}${stderr}`).to.equal(0);
+      }
+    });
+
+    it("does not blame a task that redirects its port to a sidecar", async () => {
+      const redirect =
+        "nft 'table ip mesh { chain in { type nat hook prerouting priority dstnat; tcp dport 80 redirect to 8000; }; }'";
+      const start = (name: string, script: string) =>
+        lab.labs.ok("lab", "run", "--node", "2", "--name", name, "--vip", `/${name}:80`, "--", "sh", "-c", script);
+      await start("meshed", `${redirect} && exec python3 -m http.server 8000`);
+      // This task starts later, so its finding proves that both tasks have been checked.
+      await start("plain", "exec python3 -m http.server 8000");
+      const texts = async () => (await findings(2)).map(({ text }) => text).join("\n");
+      await eventually(
+        HANG_MS,
+        texts,
+        (text) => /task plain .*port 8000, not on 80/.test(text) && !text.includes("meshed"),
+      );
+      await lab.onHost(2, "curl", "-sSf", `http://${await lab.addressOf("meshed")}/`);
+      for (const name of ["meshed", "plain"]) await lab.labs.ok("lab", "stop", "--name", name);
+      await isHealthy();
+    });
+  }
 
   for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
     const { name, on, seenOn = on, breaks, cause, fix, after } = fault;
@@ -70,10 +109,14 @@ describeLab("fault diagnosis in a cluster", () => {
       if (fault.isFailing) expect(JSON.parse(await request(seenOn, "status", "--json"))).to.include({ healthy: false });
       const { remedy = "" } = all.find(({ text }) => cause.test(text)) ?? {};
       expect(remedy).to.match(/\w/);
-      if (fix === undefined) await carryOut(remedy, seenOn);
-      else await fix(lab, remedy);
+      const ran: string[] = [];
+      const runPrinted = createRunner(remedy, seenOn, ran);
+      await (fix === undefined ? runPrinted("") : fix(lab, remedy, runPrinted));
+      for (const [, prefix] of RUN_BY_FAULT.filter((entry) => entry[2] === name))
+        expect(ran.map((command) => command.slice(0, prefix.length))).to.include(prefix);
       await isHealthy();
       if (after !== undefined) await lab.onHost(on, "bash", "-c", after);
+      await fault.cleanUp?.(lab);
     });
   }
 });

@@ -2,9 +2,11 @@ import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { PoolNodeEntry } from "../../api/pool-nodes.ts";
 import type { NodeResult } from "../../api/pool-status.ts";
+import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
 import { buildDefinition } from "../support/pool-api.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -41,6 +43,27 @@ describeLab("layer 7 load balancers on three hosts", function () {
   });
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
+
+  if (IS_FULL) {
+    it("report a task without a health check that they cannot reach, until it recovers", async () => {
+      const unreachable = async () => {
+        const { findings } = JSON.parse((await lab.tryCommand(1, "status", "--json")).stdout) as {
+          findings: Finding[];
+        };
+        return findings.filter(({ kind }) => kind === "l7-backend-unreachable");
+      };
+      const rule = "table ip block { chain in { type filter hook input priority 0; tcp dport 80 drop; }; }";
+      await lab.inContainer("shop1", "nft", rule);
+      await lab.onHost(1, "sh", "-c", "curl -s --max-time 30 http://10.77.0.1/; true");
+      const [finding] = await eventually(HANG_MS, unreachable, ({ length }) => length > 0);
+      expect(finding?.cause).to.match(/^HAProxy cannot connect to task .*: no answer$/);
+      const trace = ["lab", "exec", "--node", "1", "--", "sh", "-c", /`(.*)`/.exec(finding?.remedy ?? "")?.[1] ?? ""];
+      expect((await lab.labs.run(...trace)).status).to.equal(1);
+      await lab.inContainer("shop1", "nft", "delete table ip block");
+      await eventually(HANG_MS, unreachable, ({ length }) => length === 0);
+      expect((await lab.labs.run(...trace)).status).to.equal(0);
+    });
+  }
 
   it("keep serving while one is killed and restarted by its agent", async () => {
     killBalancer(3);

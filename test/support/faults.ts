@@ -1,4 +1,8 @@
 import type { ClusterLab } from "./cluster-lab.ts";
+import { SERVICE_FAULTS } from "./service-faults.ts";
+
+/** Runs the remedy's command that starts with `prefix`, with values for its placeholders. Returns the output. */
+export type RunPrinted = (prefix: string, values?: Readonly<Record<string, string>>) => Promise<string>;
 
 /** A fault to inject into a three-host lab, with the expected diagnosis and a way to apply the suggested fix. */
 export interface Fault {
@@ -13,10 +17,11 @@ export interface Fault {
   readonly cause: RegExp;
   /** If set, `status` must report the node as not healthy. */
   readonly isFailing?: true;
-  /** Applies a suggested fix that is not a command, such as changing a listen address. */
-  readonly fix?: (lab: ClusterLab, remedy: string) => Promise<unknown>;
+  /** Applies a suggested fix that is more than its first command, such as changing a listen address. */
+  readonly fix?: (lab: ClusterLab, remedy: string, runPrinted: RunPrinted) => Promise<unknown>;
   /** Shell commands that clean up after the fix. */
   readonly after?: string;
+  readonly cleanUp?: (lab: ClusterLab) => Promise<unknown>;
   /** Runs in `make test`. The other faults run only in `make test-full`. */
   readonly isQuick?: true;
 }
@@ -234,9 +239,8 @@ export const FAULTS: readonly Fault[] = [
       );
     },
     cause: /leases: the disk is full/,
-    fix: async (lab, remedy) => {
-      const [, command = ""] = /`(du[^`]*)`/.exec(remedy) ?? [];
-      const found = await lab.onHost(2, "sh", "-c", command);
+    fix: async (lab, _remedy, runPrinted) => {
+      const found = await runPrinted("du");
       const [, path = ""] = /(\S+large)/.exec(found) ?? [];
       await lab.onHost(2, "rm", path);
       await lab.onHost(2, "umount", lab.path(2, "leases"));
@@ -250,8 +254,8 @@ export const FAULTS: readonly Fault[] = [
       return lab.onHost(2, "sh", "-c", `mount -t tmpfs tmpfs ${directory} && mount -o remount,ro ${directory}`);
     },
     cause: /leases: the file system is mounted read-only/,
-    fix: async (lab, remedy) => {
-      await lab.onHost(2, "sh", "-c", /`(mount[^`]*)`/.exec(remedy)?.[1] ?? "false");
+    fix: async (lab, _remedy, runPrinted) => {
+      await runPrinted("mount");
       await lab.onHost(2, "umount", lab.path(2, "leases"));
     },
   },
@@ -432,4 +436,5 @@ export const FAULTS: readonly Fault[] = [
     // The program has already exited. The finding persists for two minutes.
     fix: async () => {},
   },
+  ...SERVICE_FAULTS,
 ];

@@ -39,6 +39,12 @@ describe("a finding", () => {
     });
   });
 
+  it("about dropped gossip does not hide a silent tunnel", () => {
+    const gossip = EXAMPLES["dropped"]?.find(({ droppers }) => droppers?.[0]?.traffic === "gossip");
+    const paths = example("tunnel-silent")?.paths?.map((path) => ({ ...path, node: "n3-0003" }));
+    expect(kindsOf(gossip, { paths })).to.have.members(["dropped", "tunnel-silent"]);
+  });
+
   it("about a dead link hides a missing address, but no other cluster problem", () => {
     const cluster = { ...HEALTHY_NODE.cluster, problem: "the nodes file is invalid" };
     expect(kindsOf(example("link-dead"), { cluster })).to.have.members(["link-dead", "cluster-problem"]);

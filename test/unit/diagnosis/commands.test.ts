@@ -1,0 +1,65 @@
+import { readFileSync } from "node:fs";
+import { expect } from "chai";
+import type { Command } from "commander";
+import { createApp } from "../../../bin/app.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
+import { FAULTS } from "../../support/faults.ts";
+import {
+  INSPECTIONS,
+  listPrintedCommands,
+  NOT_RUN,
+  RUN_BY_FAULT,
+  RUN_BY_FILE,
+  UNAVAILABLE_PROGRAMS,
+} from "../../support/remedy-coverage.ts";
+
+/** Parses a command line with the real command tree, without running the command. */
+function parse(line: string): void {
+  const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const disarm = (command: Command): void => {
+    if (command.commands.length === 0 || command.registeredArguments.length > 0) command.action(() => {});
+    command.commands.forEach(disarm);
+  };
+  disarm(program);
+  const words = Array.from(
+    line.matchAll(/'([^']*)'|"([^"]*)"|(\S+)/g),
+    ([, single, double, plain]) => single ?? double ?? plain ?? "",
+  );
+  program.parse(words.slice(1), { from: "user" });
+}
+
+describe("the commands that findings print", () => {
+  const printed = listPrintedCommands();
+  const listed = [...RUN_BY_FAULT, ...RUN_BY_FILE, ...NOT_RUN];
+  const matches = ({ kind, command }: (typeof printed)[number], entry: (typeof listed)[number]): boolean =>
+    entry[0] === kind && command.startsWith(entry[1]);
+
+  it("are valid dcos-net command lines", () => {
+    for (const invalid of ["dcos-net node lst", "dcos-net status --none", "dcos-net network rm", "dcos-net status x"])
+      expect(() => parse(invalid), invalid).to.throw();
+    const lines = new Set(printed.flatMap(({ command }) => command.split(/ (?:&&|\|) /)));
+    for (const line of lines) if (line.startsWith("dcos-net ")) expect(() => parse(line), line).not.to.throw();
+  });
+
+  it("are valid shell syntax", () => {
+    const script = printed.map(({ command }) => command).join("\n");
+    expect(Bun.spawnSync(["sh", "-n", "-c", script]).stderr.toString()).to.equal("");
+  });
+
+  it("are each run by a test, or listed as a gap in test/support/remedy-coverage.ts", () => {
+    const unknown = printed.filter(
+      (each) =>
+        !INSPECTIONS.test(each.command) &&
+        !Object.hasOwn(UNAVAILABLE_PROGRAMS, each.command.split(" ")[0] ?? "") &&
+        !listed.some((entry) => matches(each, entry)),
+    );
+    expect(unknown).to.deep.equal([]);
+  });
+
+  it("have no outdated entry in that file", () => {
+    expect(listed.filter((entry) => !printed.some((each) => matches(each, entry)))).to.deep.equal([]);
+    expect(FAULTS.map(({ name }) => name)).to.include.members(RUN_BY_FAULT.map(([, , fault]) => fault));
+    for (const [, , file] of RUN_BY_FILE)
+      expect(readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8"), file).to.match(/remedy|command/);
+  });
+});
