@@ -15,7 +15,7 @@ const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: 
   },
 };
 
-/** The probes between nodes are not forwarded, so a rule that drops container traffic explains none of their results. */
+/** Probes between nodes are not forwarded, so dropped container traffic explains none of their results. */
 const CONSEQUENCES: Readonly<Record<BlockingRule["traffic"], readonly string[]>> = {
   tunnel: ["tunnel-silent", "tunnel-lossy"],
   gossip: ["node-missing", "cut-off"],
