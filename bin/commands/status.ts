@@ -20,6 +20,12 @@ import { readTolerantSettings } from "../tolerant-config.ts";
 
 const REPAIRS_SHOWN = 5;
 
+interface StatusOptions {
+  readonly runDir?: string;
+  readonly json?: boolean;
+  readonly network?: boolean;
+}
+
 interface StatusOutput extends Omit<AgentHealth, "isReady"> {
   readonly agent: AgentStatus | undefined;
   /** Other container networks on this host. The field name is part of the released format. */
@@ -29,11 +35,11 @@ interface StatusOutput extends Omit<AgentHealth, "isReady"> {
 export function addStatus(program: Command, app: App): void {
   program
     .command("status")
-    .description("show this node's health, problems and suggested fixes; exits 1 if the network is failing")
-    .option("--strict", "also exit 1 if an application is failing")
+    .description("show this node's health, problems and suggested fixes; exits 1 if clients are affected")
+    .option("--network", "judge only the network; failing applications are listed but do not count")
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
-    .action(({ runDir, json = false, strict = false }: { runDir?: string; json?: boolean; strict?: boolean }) => {
+    .action(({ runDir, json = false, network = false }: StatusOptions) => {
       // The settings may belong to another agent than the one that `--run-dir` selects.
       const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
       const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
@@ -54,8 +60,11 @@ export function addStatus(program: Command, app: App): void {
       const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
       const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
-      show(app.out, json, { ...health, agent, beside }, (output) => formatStatus(output, Date.now()));
-      if (!health.healthy || (strict && health.findings.some(isApplicationFailure))) app.exitCode = EXIT.bad;
+      // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
+      const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
+      const output = { ...health, healthy, networkHealthy: health.healthy, agent, beside };
+      show(app.out, json, output, () => formatStatus(output, Date.now()));
+      if (!healthy) app.exitCode = EXIT.bad;
     });
 }
 
@@ -67,7 +76,9 @@ export function formatStatus(
   const applications = findings.filter(({ area }) => area === "application");
   const network = findings.filter(({ area }) => area !== "application");
   const lines = [
-    formatVerdict(healthy, network),
+    healthy || network.some(isNetworkFailure) || !applications.some(isApplicationFailure)
+      ? formatVerdict(healthy, network)
+      : "NOT HEALTHY: the network works, but an application is failing",
     ...network.flatMap((finding) => formatFindingWithFix(finding, now)),
     ...(applications.length === 0 ? [] : [formatApplicationVerdict(applications)]),
     ...applications.flatMap((finding) => formatFindingWithFix(finding, now)),
@@ -90,7 +101,7 @@ export function formatStatus(
   ];
 }
 
-/** The line starts with "healthy" whenever the network is healthy, because scripts may rely on that word. */
+/** The line starts with "healthy" whenever the exit status is 0, because scripts may rely on that word. */
 function formatVerdict(healthy: boolean, findings: readonly Finding[]): string {
   const [impact] = findings.filter(isNetworkFailure).flatMap((finding) => finding.impact ?? []);
   if (!healthy) return impact === undefined ? "NOT HEALTHY" : `NOT HEALTHY: ${impact}`;

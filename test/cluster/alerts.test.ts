@@ -119,8 +119,8 @@ describeLab("Prometheus alerts on a real cluster", function () {
     );
     expect(value(other, NETWORK_FAILURES)).to.equal(0);
     await lab.onHost(1, "curl", "-sSf", "http://127.0.0.1:62080/health");
-    expect((await lab.tryCommand(1, "status")).status).to.equal(0);
-    expect((await lab.tryCommand(1, "status", "--strict")).status).to.equal(1);
+    expect((await lab.tryCommand(1, "status", "--network")).status).to.equal(0);
+    expect((await lab.tryCommand(1, "status")).status).to.equal(1);
     rmSync(lab.path(1, "tasks"), { recursive: true });
     await sees(1, ["DcosNetSourceDown"], (page) => value(page, 'dcos_net_source_up{source="file"}') === 0);
     mkdirSync(lab.path(1, "tasks"));

@@ -67,6 +67,9 @@ describe("a finding", () => {
       applicationProblems: ["web.marathon:80: both tasks are unhealthy"],
       warnings: [],
     });
+    expect(formatStatus({ healthy: false, findings, agent: undefined }, SEEN_AT)[0]).to.equal(
+      "NOT HEALTHY: the network works, but an application is failing",
+    );
     expect(formatStatus({ healthy: true, findings, agent: undefined }, SEEN_AT).slice(0, 3)).to.deep.equal([
       "healthy",
       "applications: 1 problem, FAILING: connections to web.marathon:80 are refused or time out",
