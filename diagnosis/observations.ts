@@ -208,6 +208,8 @@ export interface BlockingRule extends DropRule {
   readonly isCertain: boolean;
   /** True if the rule drops packets that originate on this host. */
   readonly isOutgoing?: boolean;
+  /** The links from which the rule drops forwarded packets. */
+  readonly sourceLinks: readonly string[];
   /** The local overlay bridges. */
   readonly bridges: readonly string[];
 }

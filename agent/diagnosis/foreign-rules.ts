@@ -46,7 +46,13 @@ export class ForeignRules {
       const isOutgoing = flow.hook === "output";
       const recordRule = (rule: DropRule, isCertain: boolean): void => {
         const key = `${traffic} ${isCertain} ${rule.family} ${rule.table} ${rule.chain} ${rule.handle}`;
-        if (found.has(key)) return;
+        const known = found.get(key);
+        const source = flow.hook === "forward" ? (flow.incoming ?? []) : [];
+        const sourceLinks = [...new Set((known?.sourceLinks ?? []).concat(source))];
+        if (known !== undefined) {
+          found.set(key, { ...known, sourceLinks });
+          return;
+        }
         const program = identifyFirewall(this.#ruleset, rule);
         found.set(key, {
           ...rule,
@@ -54,6 +60,7 @@ export class ForeignRules {
           ...(port !== undefined && { port }),
           program,
           isCertain,
+          sourceLinks,
           bridges,
           isOutgoing,
         });

@@ -27,15 +27,26 @@ const OUTGOING_TUNNEL = {
   impact: "local containers cannot reach containers on other nodes",
 };
 
+interface FirewallObservations extends Observations {
+  /** The part of the canary's report that can disprove a simulated drop. */
+  readonly canary?:
+    | {
+        readonly attachment?: { readonly bridge: string };
+        readonly checks: readonly { readonly kind: string; readonly state: string }[];
+      }
+    | undefined;
+}
+
 /** Rules that detect third-party firewalls blocking cluster traffic. */
-export const FIREWALL_RULES: readonly DiagnosisRule[] = [
+export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
   {
     kind: "dropped",
     severity: "failing",
     *find(observations) {
       for (const rule of observations.droppers ?? []) {
-        if (rule.isCertain && !isSeenWorking(rule, observations))
-          yield { ...describeDrop(rule), suppresses: CONSEQUENCES[rule.traffic] };
+        if (!rule.isCertain || isSeenWorking(rule, observations)) continue;
+        if (isDisproved("peer", rule.sourceLinks, observations)) continue;
+        yield { ...describeDrop(rule), suppresses: CONSEQUENCES[rule.traffic] };
       }
     },
   },
@@ -53,8 +64,10 @@ export const FIREWALL_RULES: readonly DiagnosisRule[] = [
   {
     kind: "dns-dropped",
     severity: "failing",
-    *find({ dnsDroppers = [] }) {
-      for (const rule of dnsDroppers) yield describeDnsDrop(rule);
+    *find(observations) {
+      for (const rule of observations.dnsDroppers ?? []) {
+        if (!rule.isOutage || !isDisproved("dns", rule.clientLinks, observations)) yield describeDnsDrop(rule);
+      }
     },
   },
 ];
@@ -69,6 +82,12 @@ function isSeenWorking({ traffic }: BlockingRule, { cluster, missing = [], paths
   // A host that is down, or whose agent is stopped, is missing for another reason.
   if (traffic === "gossip") return missing.every(({ answersPings, port }) => !answersPings || port === "ECONNREFUSED");
   return false;
+}
+
+/** Returns true if the canary's new connections succeed from a link on which the simulation drops them. */
+function isDisproved(check: "dns" | "peer", links: readonly string[], { canary }: FirewallObservations): boolean {
+  if (canary?.attachment === undefined || !links.includes(canary.attachment.bridge)) return false;
+  return canary.checks.some(({ kind, state }) => kind === check && state === "verified");
 }
 
 function describeDrop(rule: BlockingRule): RuleMatch {

@@ -50,7 +50,7 @@ describeLab("firewalls of other programs", function () {
     return (await eventually(HANG_MS, find, Boolean)) as Finding;
   };
   const apply = (host: number, { remedy }: Finding) => shell(host, /`([^`]+)`/.exec(remedy)?.[1] ?? "false");
-  const watch = async (check: () => Promise<void>) => {
+  const watch = async (check: () => Promise<unknown>) => {
     for (const end = performance.now() + WATCH_MS; performance.now() < end; await Bun.sleep(500)) await check();
   };
   const lockedRoutes = async () =>
@@ -102,6 +102,21 @@ describeLab("firewalls of other programs", function () {
     const found = await awaitFinding(1, /drops gossip/);
     expect(found).to.include({ kind: "drop-predicted", severity: "degraded" });
     await apply(1, found);
+    await awaitHealthy();
+  });
+
+  itAtFullLevel("does not report rules that block one address while the canary's traffic passes", async () => {
+    const address = await lab.addressOf("client");
+    for (const hook of ["input", "forward"]) await filter(1, hook, `ip saddr ${address} drop`);
+    // The evaluator simulates the first address of the bridge, which this container has.
+    expect(address).to.match(/\.2$/);
+    await watch(async () => expect(await allFindings()).to.deep.equal([]));
+  });
+
+  itAtFullLevel("restores container traffic with the fix for a default-deny forward chain", async () => {
+    await filter(1, "forward", "policy drop");
+    expect(await works()).to.equal(false);
+    await apply(1, await awaitFinding(1, /drops container traffic/));
     await awaitHealthy();
   });
 

@@ -79,6 +79,7 @@ const DROP_POLICY: BlockingRule = {
   port: 64_000,
   program: "nftables",
   isCertain: true,
+  sourceLinks: [],
   bridges: ["m-dcos"],
 };
 const BLOCKING_RULE: BlockingRule = { ...DROP_POLICY, handle: 7, text: "udp dport 64000 drop" };
@@ -237,6 +238,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
           traffic: "containers",
           program: "iptables",
           isCertain: true,
+          sourceLinks: [],
           bridges: ["m-dcos"],
         },
       ],
