@@ -95,7 +95,7 @@ export function generateRuleset(random: () => number): string[] {
     repeat(2, () => pick(random() < 0.7 ? DECIDABLE_MATCHES : OPAQUE_MATCHES)).filter(
       (match, index) => index === 0 || /^(?:ct|iifname|meta mark|limit|quota|fib) /.test(match),
     );
-  return ["inet first", "inet second"]
+  return ["inet early", "inet late"]
     .slice(0, pick([1, 2]))
     .flatMap((table, priority) => [
       ...declareTable(table, random() < 0.05 ? "flags dormant ;" : ""),
