@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { buildHealthBody } from "../../../../api/health.ts";
-import { formatStatus } from "../../../../bin/commands/status.ts";
-import { diagnose } from "../../../../diagnosis/diagnose.ts";
-import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../../support/diagnosis-examples.ts";
-import { RULES } from "../../../support/features.ts";
+import { buildHealthBody } from "../../../api/health.ts";
+import { formatStatus } from "../../../bin/commands/status.ts";
+import { diagnose } from "../../../diagnosis/diagnose.ts";
+import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../support/diagnosis-examples.ts";
+import { RULES } from "../../support/features.ts";
 
 const find = (...seen: readonly (object | undefined)[]) =>
   diagnose(Object.assign({ self: "n1-0001" }, HEALTHY_NODE, ...seen), () => SEEN_AT, RULES);
