@@ -30,6 +30,7 @@ import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
 import { trafficFeature } from "./traffic/feature.ts";
+import { serviceMapFeature } from "./traffic/map-feature.ts";
 import { bootBarrierFeature } from "./wireguard/boot-barrier.ts";
 import { wireguardFeature } from "./wireguard/feature.ts";
 
@@ -65,6 +66,7 @@ export const FEATURES: readonly Feature[] = [
   evidenceFeature,
   trafficFeature,
   peerProbeFeature,
+  serviceMapFeature,
   // These features report on the features above.
   listenersFeature,
   diagnosisFeature,

@@ -31,6 +31,7 @@ import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
 import type { PeerProbeBody, PeerProbeRequest } from "./peer-probe.ts";
 import type { PolicyState } from "./policies.ts";
+import type { ServiceMapState } from "./service-map.ts";
 import type { SettingsState } from "./settings.ts";
 
 /** The agent's state and operations as exposed to the HTTP API. All getters return current values from memory. */
@@ -103,6 +104,7 @@ export interface FeatureState {
   readonly policy: () => PolicyState;
   /** Returns undefined unless the cluster has an isolated overlay. */
   readonly isolation?: () => IsolationObservation | undefined;
+  readonly serviceMap?: ServiceMapState | undefined;
   readonly dcosCluster: () => MigrationOperations;
   readonly probeFromPeer: (request: PeerProbeRequest) => Promise<PeerProbeBody>;
   /** Undefined if DNS is disabled. */

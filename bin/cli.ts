@@ -39,6 +39,7 @@ import { addStore } from "./commands/store.ts";
 import { addTask } from "./commands/task.ts";
 import { addToken } from "./commands/token.ts";
 import { addTrace } from "./commands/trace.ts";
+import { addTraffic } from "./commands/traffic.ts";
 import { addUi } from "./commands/ui.ts";
 import { addVersion } from "./commands/version.ts";
 import { addVip } from "./commands/vip.ts";
@@ -109,6 +110,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addPool(program, app);
   addBinding(program, app);
   addTrace(program, app);
+  addTraffic(program, app);
   addPing(program, app);
   addReport(program, app);
   addDrain(program, app);

@@ -26,6 +26,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     "dcos-net agent --nodes nodes.json --node node-a",
   ],
   status: ["dcos-net status", "dcos-net status --json | jq .news"],
+  traffic: ["dcos-net traffic", "dcos-net traffic --service web --history", "dcos-net traffic --node node-b --json"],
   "overlay show": ["dcos-net overlay show", "dcos-net overlay show --nodes nodes.json --node node-a"],
   "overlay peers": ["dcos-net overlay peers", "dcos-net overlay peers --json | jq '.[] | select(.missing != [])'"],
   "overlay explain": ["dcos-net overlay explain 9.0.2.5", "dcos-net overlay explain fd01:b::2:0:0:5 --json"],

@@ -354,6 +354,35 @@ paths:
         - { name: since, in: query, schema: { type: integer, minimum: 1, maximum: 2592000 } }
         - { name: mode, in: query, schema: { enum: [audit, enforce] } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+  /v1/traffic:
+    get:
+      operationId: traffic
+      summary: Show the traffic between services in the last hour
+      parameters:
+        - { name: service, in: query, schema: { type: string } }
+        - { name: direction, in: query, schema: { enum: [in, out] } }
+        - { name: node, in: query, schema: { type: string } }
+        - { name: vip, in: query, schema: { type: string } }
+        - { name: protocol, in: query, schema: { enum: [tcp, udp, http] } }
+        - { name: minutes, in: query, schema: { type: integer, minimum: 1, maximum: 60 } }
+        - { name: limit, in: query, schema: { type: integer, minimum: 1, maximum: 1000 } }
+      responses:
+        "200":
+          description: The sum of the nodes' traffic
+          content:
+            application/json:
+              schema:
+                type: object
+                required: [seconds, total, pairs, other, history, nodes, incomplete]
+                properties:
+                  seconds: { type: integer }
+                  total: { $ref: "#/components/schemas/TrafficCounts" }
+                  pairs: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [client, server, protocol, port], properties: { client: { $ref: "#/components/schemas/TrafficParty" }, server: { $ref: "#/components/schemas/TrafficParty" }, protocol: { type: string }, port: { type: integer }, vip: { type: string } } } }
+                  other: { $ref: "#/components/schemas/TrafficCounts" }
+                  history: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [at], properties: { at: { type: string } } } }
+                  nodes: { type: array, items: { $ref: "#/components/schemas/TrafficCounts", required: [id, name, since] } }
+                  incomplete: { type: array, items: { type: object, required: [id, name, state, cause], properties: { state: { enum: [no-response, not-counting, overflowed] } } } }
+        default: { $ref: "#/components/responses/Error" }
   /v1/facts:
     get:
       operationId: facts
@@ -486,6 +515,11 @@ components:
         application/json:
           schema: { type: object, required: [error], properties: { code: { type: integer, description: Edge-LB routes only }, message: { type: string, description: Edge-LB routes only }, error: { type: object, required: [code, tried], properties: { code: { type: string }, tried: { type: string }, said: { type: string }, remedy: { type: string } } } } }
   schemas:
+    TrafficCounts:
+      type: object
+      required: [successes, failures, sentBytes, receivedBytes, denied, requests, errors]
+      properties: { successes: { type: number }, failures: { type: number }, sentBytes: { type: number }, receivedBytes: { type: number }, denied: { type: number }, requests: { type: number }, errors: { type: number } }
+    TrafficParty: { type: object, required: [kind, name], properties: { kind: { enum: [service, node, balancer, vip, dns, unknown, external] }, name: { type: string } } }
     Texts: { type: array, items: { type: string } }
     Node:
       type: object

@@ -11,6 +11,7 @@ import type { Listener, Pool } from "./pool.ts";
 import { HaproxyProcess, type ProcessOptions } from "./process.ts";
 import type { Refusal } from "./refusal.ts";
 import { ReloadLimiter } from "./reload-limiter.ts";
+import type { ResponseCounts } from "./server-state.ts";
 import { validatePool } from "./validate.ts";
 import { type Drift, RunningWorker } from "./worker.ts";
 import type { ObservedServer } from "./worker-servers.ts";
@@ -137,6 +138,10 @@ export class Balancer {
   /** Lists the current worker and any old workers that are still draining connections. */
   async workers(): Promise<readonly Worker[]> {
     return (await this.#options.control.processes()).workers;
+  }
+
+  readResponseCounts(): Promise<ReadonlyMap<string, ResponseCounts>> {
+    return this.#options.control.readResponseCounts();
   }
 
   /** Returns a backend's servers as last read from HAProxy, or undefined if HAProxy has no such backend. */

@@ -1,13 +1,23 @@
 import { NetError } from "../lib/error.ts";
+import { forEachSliced } from "../lib/time-slice.ts";
 import { type HaproxyEnvironment, type MapName, mapFile } from "./environment.ts";
 import type { Maps } from "./routes.ts";
-import { type BackendState, parseCheckResults, parseServerStates, parseStatistics } from "./server-state.ts";
+import {
+  type BackendState,
+  parseCheckResults,
+  parseResponseCounts,
+  parseServerStates,
+  parseStatistics,
+  type ResponseCounts,
+} from "./server-state.ts";
 import { type SlotStep, slotName } from "./slots.ts";
 
 // A client for HAProxy's runtime API and master CLI (HAProxy Management Guide 2.6, sections 9.3 and 9.4).
 
 /** Maximum command length in bytes. A command and its payload must fit in HAProxy's 16 KiB buffer. */
 const MAX_LINE = 12_000;
+/** A row of the statistics has about 200 fields. */
+const ROWS_PER_STEP = 50;
 
 /** A worker process, as listed by the HAProxy master. */
 export interface Worker {
@@ -68,6 +78,19 @@ export class Control {
     return new Map(
       rows.map((field) => [field("pxname"), Number(field("econ")) + Number(field("wretr")) + Number(field("wredis"))]),
     );
+  }
+
+  /** Returns the response counters of each backend since the last reload. */
+  async readResponseCounts(): Promise<Map<string, ResponseCounts>> {
+    const [header = "", ...rows] = (await this.run(["show stat -1 2 -1"])).split("\n");
+    if (!header.startsWith("# ")) throw commandError("read HAProxy's statistics", header || "empty response");
+    const counts = new Map<string, ResponseCounts>();
+    const starts = Array.from({ length: Math.ceil(rows.length / ROWS_PER_STEP) }, (_, step) => step * ROWS_PER_STEP);
+    await forEachSliced(starts, (start) => {
+      const text = [header, ...rows.slice(start, start + ROWS_PER_STEP)].join("\n");
+      for (const [backend, each] of parseResponseCounts(text)) counts.set(backend, each);
+    });
+    return counts;
   }
 
   /** Returns the names of the frontends that accept connections. */

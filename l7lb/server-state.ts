@@ -76,6 +76,23 @@ export function parseStatistics(text: string): Row[] {
   );
 }
 
+export interface ResponseCounts {
+  readonly requests: number;
+  /** Responses with a 5xx status, including those that HAProxy generated. */
+  readonly errors: number;
+}
+
+const STATUS_CLASSES = ["1xx", "2xx", "3xx", "4xx", "5xx", "other"];
+
+/** Returns the number of HTTP responses of each proxy in `show stat`. */
+export function parseResponseCounts(text: string): [string, ResponseCounts][] {
+  return parseStatistics(text).map((field) => {
+    const count = (status: string): number => Number(field(`hrsp_${status}`)) || 0;
+    const requests = STATUS_CLASSES.reduce((sum, status) => sum + count(status), 0);
+    return [field("pxname"), { requests, errors: count("5xx") }];
+  });
+}
+
 /** Describes the last check of each server in `show stat`, keyed by `backend/server`. Omits unchecked servers. */
 export function parseCheckResults(text: string): Map<string, string> {
   const entries = parseStatistics(text).flatMap((field) => {

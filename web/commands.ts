@@ -17,6 +17,12 @@ export const COMMANDS = {
   facts: (kind: string, owner: string) => `dcos-net facts --kind ${kind} --owner=${quoteWord(owner)}`,
 } as const;
 
+/** Returns the equivalent of a traffic query, whose parameters are named like the command's options. */
+export function formatTrafficCommand(parameters: Readonly<Record<string, string | undefined>>): string {
+  const options = Object.entries(parameters).flatMap(([name, value]) => (value ? `--${name}=${quoteWord(value)}` : []));
+  return ["dcos-net traffic", ...options].join(" ");
+}
+
 /** Quotes text as a single shell word. */
 function quoteWord(text: string): string {
   return /^[\w@%+=:,./-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;

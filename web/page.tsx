@@ -9,6 +9,7 @@ import { navigate } from "./navigate.ts";
 import { State, StatusIcon, UserText } from "./state.tsx";
 import { createSubscription, type Responses, useResponses } from "./stream.ts";
 import { Age, browserNow, toAgentTime } from "./time.tsx";
+import { TRAFFIC } from "./traffic/view.tsx";
 import type { View } from "./view.ts";
 import { HISTORY } from "./views/history.tsx";
 import { L7 } from "./views/l7.tsx";
@@ -30,6 +31,7 @@ const LISTS: Readonly<Record<string, View>> = {
   tasks: TASKS,
   networks: NETWORKS,
   vips: VIPS,
+  traffic: TRAFFIC,
   l7: L7,
   names: NAMES,
   history: HISTORY,

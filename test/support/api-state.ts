@@ -13,6 +13,7 @@ import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { drainFact, nodeFact } from "./facts.ts";
 import { observeState, RULES } from "./features.ts";
 import { SAMPLE_POLICY_STATE } from "./policy-state.ts";
+import { NO_TRAFFIC } from "./traffic-pairs.ts";
 
 /** 2027-01-15T08:00:00Z. */
 export const NOW = 1_800_000_000_000;
@@ -74,6 +75,7 @@ export function sampleState(): SampleState {
       now: () => NOW,
       probeFromPeer: async () => ({ result: "connected", milliseconds: 1 }),
       policy: () => SAMPLE_POLICY_STATE,
+      serviceMap: { report: async () => NO_TRAFFIC, recordDenial: () => {} },
       bindings: () => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({

@@ -54,6 +54,8 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
 /** The web UI is compiled for browsers, so it shares only these types with the agent. */
 const PAGE_TYPES = "api/ui/shape.ts";
+/** The CLI and the web UI share the traffic report and its formats. These files import only each other. */
+const SHARED_WITH_PAGE = /^traffic\/(?:report|format|pairs)\.ts$/;
 /** The built web UI, which the executable embeds. */
 const BUILT_PAGE = /^dist\/ui\//;
 /** The application directories. Only these have unrestricted access to the environment, clocks and processes. */
@@ -109,6 +111,8 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "lib/socket-file.ts": ["node:fs"],
   "lib/text-file.ts": ["node:fs"],
   "lib/yaml-text.ts": ["yaml"],
+  "web/traffic/chart.tsx": ["uplot"],
+  "web/traffic/layout.ts": ["@dagrejs/dagre"],
   "lib/zookeeper-session.ts": ["node-zookeeper-client"],
   "gossip/cipher.ts": ["node:crypto"],
   "gossip/key.ts": ["node:crypto"],
@@ -129,6 +133,7 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "agent/diagnosis/port-holder.ts": "files in /proc",
   "agent/l7lb/certificates.ts": "certificates and keys that the operator names",
   "agent/l7lb/haproxy.ts": "the user list and HAProxy's configuration check output",
+  "web/traffic/poll.ts": "the agent's own responses",
   "bin/report/collect.ts": "the last lines of the journal",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
 };
@@ -261,6 +266,7 @@ function mayImportFacts({ from, to, target, typeOnly }: Crossing): boolean {
 }
 
 function isWebUiImport({ from, target, typeOnly }: Crossing): boolean {
+  if (from === "web" && SHARED_WITH_PAGE.test(target)) return true;
   return (from === "web" && target === PAGE_TYPES && typeOnly) || (from === "api" && BUILT_PAGE.test(target));
 }
 

@@ -8,6 +8,7 @@ import { TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { Pager, Table } from "../table.tsx";
 import { Age } from "../time.tsx";
+import { TrafficSection } from "../traffic/section.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 import { ENCRYPTION_MEANING, Encryption } from "./nodes.tsx";
@@ -31,6 +32,7 @@ function Body({ address, answers }: ViewProps) {
   return (
     <>
       <NodeSummary {...view} />
+      <TrafficSection title="Traffic from clients on this node" filter={{ node: nodeIdParameter(address) }} />
       <Table
         caption="Overlays on this node"
         rows={view.overlays}

@@ -6,6 +6,7 @@ import { Findings, stateColumn, VerdictText } from "../findings.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { type Column, Pager, Table } from "../table.tsx";
+import { TrafficSection } from "../traffic/section.tsx";
 import type { View, ViewProps } from "../view.ts";
 import { listQuery } from "./list.ts";
 
@@ -182,6 +183,7 @@ function DetailBody({ address, answers }: ViewProps) {
         commandOf={() => COMMANDS.vip(name)}
         empty="No backends."
       />
+      <TrafficSection title="Traffic from all nodes" filter={{ vip: name, protocol: address.parts[1] ?? "tcp" }} />
       <Table
         caption="Addresses"
         rows={addresses}

@@ -30,6 +30,8 @@ export interface CollectorOptions {
   readonly parties: Pick<PartyResolver, "resolve">;
   /** Returns the policies that were in effect recently, latest first. */
   readonly recentPolicies: () => readonly (readonly Policy[])[];
+  /** Receives newly refused packets, except those from before the agent started. */
+  readonly onRefused?: (denial: Denial) => void;
   readonly clock: Clock;
 }
 
@@ -44,6 +46,7 @@ export class DenialCollector {
   readonly #options: CollectorOptions;
   readonly #sets: readonly KernelSet[];
   readonly #totals = { refused: { ingress: 0, egress: 0 }, audited: { ingress: 0, egress: 0 } };
+  readonly #startedAt: number;
   #isFirstReading = true;
   #running: Promise<boolean> = Promise.resolve(false);
   #waiting: Promise<boolean> | undefined;
@@ -54,6 +57,7 @@ export class DenialCollector {
 
   constructor(options: CollectorOptions) {
     this.#options = options;
+    this.#startedAt = options.clock.now();
     this.collectedAt = options.restoredUntil;
     this.#sets = DENIAL_SETS.map((set) => ({ ...set, counters: new Map(), isFull: false }));
   }
@@ -126,12 +130,13 @@ export class DenialCollector {
   }
 
   *#record(found: ReadonlyMap<string, Denial>): Generator<void> {
-    const { log } = this.#options;
+    const { log, onRefused } = this.#options;
     for (const [key, denial] of found) {
       // After a restart, the saved count may include part of the kernel's counter.
       const count = Math.max(1, denial.count - (this.#isFirstReading ? (log.get(key)?.count ?? 0) : 0));
       log.add({ ...denial, count, policies: this.#findPolicies(denial) });
       this.#totals[denial.outcome][denial.direction] += count;
+      if (denial.outcome === "refused" && denial.lastSeen >= this.#startedAt) onRefused?.({ ...denial, count });
       this.version++;
       yield;
     }

@@ -1,19 +1,16 @@
 import type { AuditObservation } from "../../../api/policy-audit.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { readTimedSet } from "../../../kernel/nft/timed-set.ts";
-import { contains, formatIp, parseIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
-import { memoLast } from "../../../lib/memo.ts";
-import type { Cluster } from "../../../overlay/cluster.ts";
 import { DenialLog } from "../../../policy/denials/log.ts";
 import { PartyResolver } from "../../../policy/denials/parties.ts";
 import type { Policy } from "../../../policy/model.ts";
 import { formatWorkload } from "../../../policy/selector.ts";
 import { POLICY_TABLE } from "../../../policy/table/objects.ts";
 import type { FeatureContext } from "../../feature.ts";
-import { describeTopology } from "../table-input.ts";
+import { createLocator } from "../locator.ts";
 import type { WorkloadLease } from "../workloads.ts";
 import { DenialCollector } from "./collector.ts";
 import { denialLogPath, readDenialLog, type SavedLog, writeDenialLog } from "./saved-log.ts";
@@ -42,7 +39,7 @@ export class DenialRecorder {
     this.#context = context;
     this.#source = source;
     this.#lease = lease;
-    const parties = this.#createResolver();
+    const parties = new PartyResolver({ index: lease.index, ...createLocator(source, context.config) });
     this.#loading = this.#restore().then(({ log, collectedAt }) => {
       this.#collector = new DenialCollector({
         log,
@@ -50,6 +47,7 @@ export class DenialRecorder {
         readSet: (name) => readTimedSet("inet", POLICY_TABLE, name),
         parties,
         recentPolicies: () => this.#recent,
+        onRefused: (denial) => context.state.serviceMap?.recordDenial(denial),
         clock,
       });
       return { log, collector: this.#collector };
@@ -118,31 +116,5 @@ export class DenialRecorder {
       })
       .catch((error) => this.#context.log.warn("denials not saved", { problem: messageOf(error) }));
     return this.#saving;
-  }
-
-  #createResolver(): PartyResolver {
-    const source = this.#source;
-    const self = source.self.id;
-    const locate = memoLast((cluster: Cluster | undefined) => {
-      const topology = cluster && describeTopology(cluster, self, this.#context.config, undefined);
-      // Every node has the gateway of a flat network, and a container reaches the one on its own node.
-      const nodes = [...(topology?.nodes ?? [])].sort(([a], [b]) => Number(a === self) - Number(b === self));
-      const pairs = nodes.flatMap(([id, { own, gateways }]) =>
-        [...own, ...gateways].map((ip) => [formatIp(ip), id] as const),
-      );
-      return { nodes: new Map(pairs), ranges: topology?.site.networks.flatMap(({ ranges }) => ranges) ?? [] };
-    });
-    return new PartyResolver({
-      index: this.#lease.index,
-      nodeAt(address) {
-        const node = locate(source.current()?.cluster).nodes.get(address);
-        if (node === undefined) return undefined;
-        return { node, name: source.facts.view.snapshot().nodes.get(node)?.fact.body.name ?? node };
-      },
-      isOverlayAddress(address) {
-        const ip = parseIp(address);
-        return locate(source.current()?.cluster).ranges.some((range) => contains(range, ip));
-      },
-    });
   }
 }

@@ -1,0 +1,14 @@
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+import { trafficFeature } from "./feature.ts";
+import { trafficRoutes } from "./routes.ts";
+
+/** The last hour of traffic between services. It exists only in memory. */
+export const serviceMapFeature: Feature = {
+  name: "service-map",
+  routes: trafficRoutes,
+  async start(context) {
+    const { ServiceMap } = await import("./service-map.ts");
+    return new ServiceMap(context, context.get(clusterFeature).source, context.get(trafficFeature).source);
+  },
+};

@@ -1,0 +1,65 @@
+import type { EdgeCounts } from "./edge.ts";
+import { pairKey, zeroCounts } from "./pairs.ts";
+import type { Pair, PairTraffic } from "./report.ts";
+
+/** On a busy pair, some handshakes are in progress at every reading. This share equals a round trip of 100 ms. */
+const IN_FLIGHT_SHARE = 0.01;
+const NO_COUNTS: EdgeCounts = { attempts: 0, accepted: 0, resets: 0, sentBytes: 0, receivedBytes: 0 };
+
+interface Open {
+  readonly pair: Pair;
+  /** Attempts minus answers. Negative if a reading saw an answer before its attempt. */
+  readonly count: number;
+}
+
+/**
+ * Adds up the edges of each pair, and turns attempts and answers into successes and failures. An attempt without an
+ * answer becomes a failure one reading later, because its answer can be in flight.
+ */
+export class OutcomeTracker {
+  /** Has at most one entry for each pair of the last two readings. */
+  #open = new Map<string, Open>();
+
+  *convert(edges: Iterable<readonly [Pair, EdgeCounts]>): Generator<void, PairTraffic[]> {
+    const sums = new Map<string, { pair: Pair; counts: EdgeCounts }>();
+    for (const [key, { pair }] of this.#open) sums.set(key, { pair, counts: NO_COUNTS });
+    for (const [pair, counts] of edges) {
+      const key = pairKey(pair);
+      sums.set(key, { pair, counts: addEdgeCounts(sums.get(key)?.counts ?? NO_COUNTS, counts) });
+      yield;
+    }
+    const open = new Map<string, Open>();
+    const traffic: PairTraffic[] = [];
+    for (const [key, { pair, counts }] of sums) {
+      const { sentBytes, receivedBytes } = counts;
+      // Many UDP protocols never reply, so silence is not a failure.
+      const { count, ...outcome } =
+        pair.protocol === "tcp"
+          ? settle(this.#open.get(key)?.count ?? 0, counts)
+          : { count: 0, successes: counts.attempts };
+      if (count !== 0) open.set(key, { pair, count });
+      traffic.push({ ...pair, ...zeroCounts(), ...outcome, sentBytes, receivedBytes });
+      yield;
+    }
+    this.#open = open;
+    return traffic;
+  }
+}
+
+function settle(before: number, { attempts, accepted, resets }: EdgeCounts) {
+  const change = attempts - accepted - resets;
+  // A surplus of answers is carried for one reading only, so that it cannot hide later failures.
+  const after = Math.max(before + change, Math.min(0, change));
+  const unanswered = Math.max(0, Math.min(before, after) - Math.floor(attempts * IN_FLIGHT_SHARE));
+  return { count: after - unanswered, successes: accepted, failures: resets + unanswered };
+}
+
+function addEdgeCounts(a: EdgeCounts, b: EdgeCounts): EdgeCounts {
+  return {
+    attempts: a.attempts + b.attempts,
+    accepted: a.accepted + b.accepted,
+    resets: a.resets + b.resets,
+    sentBytes: a.sentBytes + b.sentBytes,
+    receivedBytes: a.receivedBytes + b.receivedBytes,
+  };
+}

@@ -1,0 +1,103 @@
+import { formatBytes, formatMissingNodes } from "../../traffic/format.ts";
+import type { TrafficReport } from "../../traffic/report.ts";
+import { formatTrafficCommand } from "../commands.ts";
+import { State, UserText } from "../state.tsx";
+import { Table } from "../table.tsx";
+import { formatTime } from "../time.tsx";
+import { Chart, type ChartKind } from "./chart.tsx";
+import type { Filter, Polled } from "./poll.ts";
+import { listCountColumns } from "./tables.tsx";
+
+const COMPACT = new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 3 });
+const format = (count: number): string => (count < 100_000 ? count.toLocaleString() : COMPACT.format(count));
+
+const CHARTS: readonly ChartKind[] = [
+  {
+    title: "Successes per minute",
+    series: [{ label: "successes", tone: "success", value: ({ successes }) => successes }],
+    format,
+  },
+  {
+    title: "Failures per minute",
+    series: [
+      { label: "failures", tone: "failure", value: ({ failures }) => failures },
+      { label: "denied", tone: "denial", value: ({ denied }) => denied },
+    ],
+    format,
+  },
+  {
+    title: "Bytes per minute",
+    series: [
+      { label: "to clients", tone: "received", value: ({ receivedBytes }) => receivedBytes },
+      { label: "to servers", tone: "sent", value: ({ sentBytes }) => sentBytes },
+    ],
+    format: formatBytes,
+  },
+];
+
+/** Denials cannot be selected by virtual IP. They appear as failures. */
+const VIP_CHARTS = CHARTS.map((kind) => ({ ...kind, series: kind.series.filter(({ tone }) => tone !== "denial") }));
+
+const HTTP_CHART: ChartKind = {
+  title: "HTTP requests per minute",
+  series: [
+    { label: "with status 5xx", tone: "failure", value: ({ errors }) => errors },
+    { label: "other", tone: "success", value: ({ requests, errors }) => requests - errors },
+  ],
+  format,
+};
+
+/** The last hour as charts, and the same values as a table. */
+export function Charts({ report: { history }, filter }: { readonly report: TrafficReport; readonly filter: Filter }) {
+  if (history.length === 0) return null;
+  const basic = filter.vip === undefined ? CHARTS : VIP_CHARTS;
+  const kinds = history.some(({ requests }) => requests > 0) ? [...basic, HTTP_CHART] : basic;
+  const formatMinute = ({ at }: { readonly at: string }): string => formatTime(Date.parse(at));
+  return (
+    <>
+      <div class="charts">
+        {kinds.map((kind) => (
+          <Chart key={kind.title} kind={kind} history={history} />
+        ))}
+      </div>
+      <details class="minutes">
+        <summary>Show the charts as a table</summary>
+        <Table
+          caption="Traffic per minute; the latest minute is incomplete"
+          rows={history.toReversed()}
+          columns={[
+            { head: "Minute", cell: formatMinute, meaning: "The start of the minute." },
+            ...listCountColumns(history, filter),
+          ]}
+          keyOf={({ at }) => at}
+          nameOf={formatMinute}
+          commandOf={() => `${formatTrafficCommand(filter)} --history`}
+          empty="No traffic."
+        />
+      </details>
+    </>
+  );
+}
+
+/** States why the figures are missing, outdated or incomplete. */
+export function Gaps({ report, problem }: Polled) {
+  if (report === undefined && problem === undefined) return <p class="empty">Querying the nodes…</p>;
+  return (
+    <>
+      {problem !== undefined && (
+        <p class="problem-notice">
+          <State is="failing">
+            {report === undefined ? "Cannot read the traffic" : "The figures are outdated"}: {problem}
+          </State>
+        </p>
+      )}
+      {formatMissingNodes(report?.incomplete ?? []).map((line) => (
+        <p class="problem-notice" key={line}>
+          <State is="degraded">
+            <UserText text={`Incomplete: ${line}`} />
+          </State>
+        </p>
+      ))}
+    </>
+  );
+}
