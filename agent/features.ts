@@ -1,5 +1,6 @@
 import { apiFeature } from "./api/feature.ts";
 import { bindingsFeature } from "./bindings/feature.ts";
+import { canaryFeature } from "./canary/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { cniPluginsFeature } from "./cni-plugins/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
@@ -69,6 +70,7 @@ export const FEATURES: readonly Feature[] = [
   serviceMapFeature,
   // These features report on the features above.
   listenersFeature,
+  canaryFeature,
   diagnosisFeature,
   apiFeature,
   statusFeature,

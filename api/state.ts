@@ -1,3 +1,4 @@
+import type { CanaryReport, CanaryState } from "../diagnosis/canary/report.ts";
 import type { CaptureOperations } from "../diagnosis/evidence/model.ts";
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
@@ -131,6 +132,10 @@ export interface FeatureState {
   readonly captures: () => CaptureOperations;
   /** Absent until the traffic feature has started. */
   readonly trafficCounters?: () => CountingReport;
+  /** Returns undefined while the canary is off. */
+  readonly canary?: () => CanaryState | undefined;
+  /** The paths that traffic has verified, and the reasons for the others. */
+  readonly canaryReport?: () => CanaryReport;
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */

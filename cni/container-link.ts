@@ -114,6 +114,7 @@ export function joinBridge(
   attachment: NetworkAttachment,
   bridge: Link,
   config: BridgeConfig,
+  alias = attachmentAlias(attachment),
 ): void {
   const port = {
     ...(config.hairpinMode ? { hairpin: true } : {}),
@@ -121,7 +122,7 @@ export function joinBridge(
   };
   const operations: Operation[] = [];
   if (bridge.bridge?.active !== true) operations.push({ do: "link.set", dev: bridge.name, set: { mac: bridge.mac } });
-  const label = { alias: attachmentAlias(attachment), master: bridge.name, up: true };
+  const label = { alias, master: bridge.name, up: true };
   operations.push({ do: "link.set", dev, set: label });
   if (Object.keys(port).length > 0) operations.push({ do: "port.set", dev, set: port });
   host.apply(operations);

@@ -28,7 +28,16 @@ export function diagnose(
     .map(
       ({
         rule,
-        found: { since, scope, suppresses: _, severity = rule.severity, area = rule.area, subjects, ...found },
+        found: {
+          since,
+          scope,
+          suppresses: _,
+          explainedBy: __,
+          severity = rule.severity,
+          area = rule.area,
+          subjects,
+          ...found
+        },
       }) => {
         const node = found.owner ?? self;
         return {
@@ -45,6 +54,7 @@ export function diagnose(
 }
 
 function suppresses({ rule, found }: Match, consequence: Match): boolean {
-  if ((found.suppresses ?? rule.suppresses)?.includes(consequence.rule.kind) !== true) return false;
+  const isListed = (found.suppresses ?? rule.suppresses)?.includes(consequence.rule.kind);
+  if (!isListed && !consequence.found.explainedBy?.includes(rule.kind)) return false;
   return found.scope === undefined || found.scope === consequence.found.scope;
 }

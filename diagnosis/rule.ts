@@ -13,6 +13,8 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
   readonly subjects?: readonly Subject[];
   /** Overrides the kinds that the rule suppresses. */
   readonly suppresses?: readonly string[];
+  /** The kinds of findings that suppress this one, in addition to those that list it in `suppresses`. */
+  readonly explainedBy?: readonly string[];
   /** A node ID or resource name that links this finding to the findings it causes. */
   readonly scope?: string;
 }

@@ -20,7 +20,15 @@ import {
 import { flushFlowsAfterRestore } from "./flows.ts";
 import { Holders } from "./holder.ts";
 import { withFirewallLock } from "./lock.ts";
-import { describeHolder, isDockerOwner, isOwnerComment, isSameContainer, type Owner, ownerComment } from "./owner.ts";
+import {
+  describeHolder,
+  isCanaryOwner,
+  isDockerOwner,
+  isOwnerComment,
+  isSameContainer,
+  type Owner,
+  ownerComment,
+} from "./owner.ts";
 import { FirewallRecords } from "./records.ts";
 import { restoreTable } from "./restore.ts";
 
@@ -171,7 +179,8 @@ function planReplacement(kernel: Kernel, entry: FirewallEntry): Addition {
   const [retained, conflicts] = partition(conflicting, ({ comment }) => isSameContainer(comment, ownerComment(owner)));
   for (const holder of conflicts) {
     const owned = existingElements.filter(({ comment }) => comment === holder.comment);
-    if (!holders.isGone(holder.comment, owned)) throw conflictError(entry, holder);
+    // The canary gives up its host port to any container.
+    if (!isCanaryOwner(holder.comment) && !holders.isGone(holder.comment, owned)) throw conflictError(entry, holder);
     staleOwners.add(holder.comment);
   }
   const wanted = retained.length === 0 ? entry : omitElements(entry, retained);

@@ -1,5 +1,6 @@
 import type { Kernel, Link } from "../kernel/kernel.ts";
 import { contains, type Ip, tryParseIp } from "../lib/address.ts";
+import { CANARY_NAME } from "../lib/canary.ts";
 import type { FirewallElement } from "./commands.ts";
 import { isOwnerComment, ownerComment } from "./owner.ts";
 
@@ -51,6 +52,7 @@ export class Holders {
 /** Returns the CNI owner comment or Docker endpoint ID in a link alias, if any. */
 function parseAlias(alias: string | undefined): string[] {
   const [aliasPrefix, network, containerId, ifname] = alias?.split(" ") ?? [];
+  if (aliasPrefix === CANARY_NAME) return [CANARY_NAME];
   if (aliasPrefix === "dcos-net-docker" && network !== undefined) return [network];
   if (aliasPrefix !== "dcos-net" || network === undefined || containerId === undefined || ifname === undefined)
     return [];

@@ -1,3 +1,5 @@
+import { CANARY_NAME } from "../lib/canary.ts";
+
 /** The CNI attachment that owns a firewall element. */
 export interface Owner {
   readonly network: string;
@@ -43,6 +45,11 @@ export function isSameContainer(a: string | undefined, b: string): boolean {
 /** Returns true if the Docker driver owns the element. Its comment has an endpoint ID, not a container ID. */
 export function isDockerOwner(comment: string | undefined): boolean {
   return /^\S+ [0-9a-f]{64} docker$/.test(comment ?? "");
+}
+
+/** Returns true if the agent's canary owns the element. */
+export function isCanaryOwner(comment: string | undefined): boolean {
+  return comment?.split(" ")[1] === CANARY_NAME;
 }
 
 /** Describes an owner for error messages: `container 6b9c… (eth0 on network dcos)`. */

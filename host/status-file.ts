@@ -1,5 +1,6 @@
 import { uptime } from "node:os";
 import type { ClusterSummary } from "../cluster/source.ts";
+import type { CanaryReport } from "../diagnosis/canary/report.ts";
 import { diagnose } from "../diagnosis/diagnose.ts";
 import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "../diagnosis/finding.ts";
 import type { AgentObservation, Observations } from "../diagnosis/observations.ts";
@@ -36,6 +37,8 @@ export interface AgentStatus {
   readonly vips?: VipStatus;
   /** Absent while tunnel encryption is off. */
   readonly encryption?: { readonly summary: string; readonly mode: string; readonly encryptedPeers: number };
+  /** The paths that traffic has verified. Older releases omit this field. */
+  readonly canary?: CanaryReport;
   /** The settings in effect. Older releases omit this field. */
   readonly settings?: SettingsStatus;
   /** Sorted by severity, most severe first. */

@@ -101,6 +101,7 @@ export class Vips implements VipReport {
   #cancelNextPass: Cancel | undefined;
   /** Forces a full pass even if the data plane reports no drift. */
   #isPassRequested = true;
+  #localService: Service | undefined;
 
   constructor(options: VipsOptions) {
     const { chosen, settings, view, clock, random, log } = options;
@@ -200,7 +201,7 @@ export class Vips implements VipReport {
   }
 
   cachedCounters(): readonly ServiceCounters[] {
-    return this.#counterCache.counters();
+    return this.#omitLocal(this.#counterCache.counters());
   }
 
   refreshCounters(): Promise<void> {
@@ -208,7 +209,7 @@ export class Vips implements VipReport {
   }
 
   counters(): Promise<readonly ServiceCounters[]> {
-    return this.#counterCache.read();
+    return this.#counterCache.read().then((counters) => this.#omitLocal(counters));
   }
 
   trace(query: VipTraceQuery, facts: VipTraceFacts): VipTrace {
@@ -234,6 +235,20 @@ export class Vips implements VipReport {
     this.#loop.request();
   }
 
+  /**
+   * Sets or removes a service that exists only on this node and in no listing. It takes effect at once, so that a
+   * stopping agent can remove it. A task's service at the same address and port takes precedence.
+   */
+  setLocalService(service: Service | undefined): void {
+    const changes = new Map<string, ServiceChange>();
+    if (this.#localService) changes.set(serviceName(this.#localService), { before: undefined, after: undefined });
+    if (service) changes.set(serviceName(service), { before: undefined, after: service });
+    this.#localService = service;
+    if (!this.#reconciler.isTakenOver) return;
+    const unclaimed = [...changes].filter(([name]) => this.#table.rows.get(name) === undefined);
+    if (this.#reconciler.change(unclaimed, true).length > 0) this.request();
+  }
+
   /** Moves the named virtual IPs to new pools. Their previous addresses keep working for the drain period. */
   setPools(pools: VipPools): void {
     const { view, settings } = this.#options;
@@ -253,6 +268,11 @@ export class Vips implements VipReport {
     this.#cancelNextPass?.();
     await this.#loop.stop();
     this.#options.chosen.dataplane.close();
+  }
+
+  #omitLocal(counters: readonly ServiceCounters[]): readonly ServiceCounters[] {
+    const local = this.#localService;
+    return counters.filter(({ key }) => key.port !== local?.port || serviceName(key) !== serviceName(local));
   }
 
   #createTable(pools: VipPools): VipTable {
@@ -334,6 +354,7 @@ export class Vips implements VipReport {
     for (const { vip } of this.#table.rows) if (vip.host.kind === "name") names.add(vip.host.name);
     this.#withdrawNames(names);
     const wanted = new Map<string, Service>();
+    if (this.#localService !== undefined) wanted.set(serviceName(this.#localService), this.#localService);
     for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
     for (const { service } of this.#table.rows) wanted.set(serviceName(service), service);
     const { repaired, refused } = this.#reconciler.reconcile(wanted, complete, this.#checkCreation());

@@ -13,6 +13,7 @@ import type {
   VxlanSpec,
 } from "../kernel/kernel.ts";
 import { equalIp, firstAddress, hostPrefix, type Ip } from "../lib/address.ts";
+import { isCanaryLink } from "../lib/canary.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
 import { buildIsolationRemoval } from "./isolation.ts";
@@ -169,7 +170,7 @@ function findReplacedLinks(operations: readonly Operation[]): Set<string> {
 }
 
 function hasPort(bridge: Link, observed: KernelState): boolean {
-  return observed.links.some((link) => link.master === bridge.index);
+  return observed.links.some((link) => link.master === bridge.index && !isCanaryLink(link));
 }
 
 /** Compares the attributes that require recreating the device. Changing the MAC in place would flush its neighbors. */

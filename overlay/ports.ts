@@ -1,4 +1,5 @@
 import type { Link, Operation } from "../kernel/kernel.ts";
+import { isCanaryLink } from "../lib/canary.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 import { isOverlayBridge } from "./guard/bridges.ts";
 
@@ -40,6 +41,6 @@ export function findNarrowPorts(links: readonly Link[]): NarrowPort[] {
   const mtus = new Map<number | undefined, number>(bridges.map(({ index, mtu }) => [index, mtu]));
   return links.flatMap((port) => {
     const mtu = mtus.get(port.master) ?? 0;
-    return port.kind === "veth" && port.mtu < mtu ? { port, mtu } : [];
+    return port.kind === "veth" && port.mtu < mtu && !isCanaryLink(port) ? { port, mtu } : [];
   });
 }

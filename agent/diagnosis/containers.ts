@@ -3,6 +3,7 @@ import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/link-netns.ts";
 import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
+import { isCanaryLink } from "../../lib/canary.ts";
 
 /** A container on a local bridge, as seen from inside its network namespace. */
 export interface ContainerInspection {
@@ -26,7 +27,7 @@ export function* inspectContainers(
   kernel: Kernel,
   bridges: readonly string[],
 ): Generator<readonly ContainerInspection[]> {
-  const links = kernel.links();
+  const links = kernel.links().filter((link) => !isCanaryLink(link));
   const masters = new Set(links.filter(({ name }) => bridges.includes(name)).map(({ index }) => index));
   const ports = new Map(
     links.filter(({ master }) => master !== undefined && masters.has(master)).map((port) => [port.index, port]),

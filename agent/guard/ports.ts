@@ -8,6 +8,7 @@ import { NetworkDirectory } from "../../ipam/directory.ts";
 import { leasesForInterface } from "../../ipam/lease.ts";
 import type { Link } from "../../kernel/kernel.ts";
 import { readPeerMac } from "../../kernel/link-netns.ts";
+import { isCanaryLink } from "../../lib/canary.ts";
 import { truncateList } from "../../lib/log.ts";
 import type { NetworkGuard } from "../../lib/network-guard.ts";
 import { isOverlayBridge } from "../../overlay/guard/bridges.ts";
@@ -66,7 +67,7 @@ export class PortGuard {
     const bindings = this.#readBindings();
     const links = kernel.links();
     const masters = new Set<number | undefined>(links.flatMap(({ name, index }) => (bridges.has(name) ? index : [])));
-    const ports = links.filter(({ master }) => masters.has(master));
+    const ports = links.filter((link) => masters.has(link.master) && !isCanaryLink(link));
     // The overlay reattaches a detached port, which must then still be bound.
     const detached = bridges.size === 0 ? [] : links.filter(({ master }) => master === undefined);
     const kept = new Set([...ports, ...detached].map(({ name }) => name));

@@ -2,14 +2,15 @@ import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { bindingsFeature } from "../bindings/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { dnsFeature } from "../dns/feature.ts";
-import type { Feature } from "../feature.ts";
+import type { Feature, RunningFeature } from "../feature.ts";
 import { isolationFeature } from "../isolation/feature.ts";
 import { VIP_FINDINGS } from "./findings.ts";
 import { VIP_METRICS } from "./metrics.ts";
 import { vipRoutes } from "./routes.ts";
+import type { RunningVips } from "./start.ts";
 
 /** The layer 4 load balancer (virtual IPs). */
-export const l4lbFeature: Feature = {
+export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalService">> = {
   name: "l4lb",
   isEnabled: (config) => config.l4lb !== "off",
   async start(context) {
@@ -20,7 +21,12 @@ export const l4lbFeature: Feature = {
     const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, isolation, dns, bindings });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
-    return { state: { vips: () => vips }, reload: (config) => vips.reload(config), stop: () => vips.stop() };
+    return {
+      state: { vips: () => vips },
+      reload: (config) => vips.reload(config),
+      setLocalService: (service) => vips.setLocalService(service),
+      stop: () => vips.stop(),
+    };
   },
   // Unlike `resources`, `disable` covers only the data planes that this node has recorded as used. Pinned eBPF objects
   // are not confined to a network namespace, so an unrecorded data plane can belong to another agent on the machine.

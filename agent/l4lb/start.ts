@@ -13,6 +13,7 @@ import { LabelRules } from "../../l4lb/label-rules.ts";
 import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
+import type { Service } from "../../l4lb/service.ts";
 import { parseVipSettings, type VipSettings } from "../../l4lb/settings.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import type { ViewReadiness } from "../../l4lb/view-readiness.ts";
@@ -65,6 +66,7 @@ export class RunningVips implements VipState {
   readonly #rules: LabelRules;
   readonly #cancelBindings: Cancel;
   #vips: Vips | undefined;
+  #localService: Service | undefined;
   #problem: string | undefined;
   #cancelRetry: Cancel | undefined;
   readonly #cancelWatch: Cancel | undefined;
@@ -110,6 +112,11 @@ export class RunningVips implements VipState {
     this.#onChange = onChange;
   }
 
+  setLocalService(service: Service | undefined): void {
+    this.#localService = service;
+    this.#vips?.setLocalService(service);
+  }
+
   reload(config: Config): void {
     const previous = this.#settings;
     this.#settings = parseVipSettings(config);
@@ -138,6 +145,7 @@ export class RunningVips implements VipState {
     const { log } = this.#dependencies;
     try {
       this.#vips = this.#start();
+      this.#vips.setLocalService(this.#localService);
       this.#problem = undefined;
     } catch (error) {
       const problem = messageOf(error);

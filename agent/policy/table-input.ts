@@ -2,6 +2,7 @@ import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
 import { splitWords } from "../../lib/words.ts";
+import { placeCanary } from "../../overlay/canary.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
 import { listRanges } from "../../overlay/ranges.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
@@ -22,6 +23,8 @@ export function describeTopology(
   previous: Topology | undefined,
   hasIpvs = false,
 ): Topology {
+  const own = cluster.nodes.find(({ name }) => name === self);
+  const canary = own && placeCanary(cluster, own);
   const site: Site = {
     node: self,
     networks: cluster.overlays.map((overlay) => ({
@@ -32,6 +35,7 @@ export function describeTopology(
     tunnels: listTunnelDevices(cluster.vni),
     hasIpvs,
     dns: splitWords(config.dns_addresses).map(parseIp),
+    canary: [canary?.v4, canary?.v6].filter((ip) => ip !== undefined),
   };
   const nodes = cluster.nodes.map(
     (node) => [node.name, reuse(previous?.nodes.get(node.name), describeNode(cluster, node))] as const,

@@ -2,6 +2,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
+import { formatCanaryReport } from "../../diagnosis/canary/report.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../host/dcos/migration.ts";
@@ -92,6 +93,7 @@ export function formatStatus(
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
+    ...(agent.canary === undefined ? [] : formatCanaryReport(agent.canary, now)),
     ...(agent.encryption === undefined ? [] : [`encryption      ${agent.encryption.summary}`]),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),

@@ -1,4 +1,5 @@
 import type { Link } from "../../kernel/kernel.ts";
+import { isCanaryLink } from "../../lib/canary.ts";
 import { isOverlayBridge } from "../../overlay/guard/bridges.ts";
 import { isInstalled, uninstallPlugins } from "../cni-install.ts";
 import { formatCount } from "../output.ts";
@@ -14,7 +15,7 @@ export function listContainerLinks({ kernel }: Pick<Host, "kernel">): readonly L
 export function hasOverlayContainers({ kernel }: Pick<Host, "kernel">): boolean {
   const links = kernel.links();
   const bridges = new Set(links.flatMap((link) => (isOverlayBridge(link) ? link.index : [])));
-  return links.some(({ master }) => master !== undefined && bridges.has(master));
+  return links.some((link) => link.master !== undefined && bridges.has(link.master) && !isCanaryLink(link));
 }
 
 /**

@@ -1,5 +1,5 @@
 import { Holders } from "../../firewall/holder.ts";
-import { isDockerOwner } from "../../firewall/owner.ts";
+import { isCanaryOwner, isDockerOwner } from "../../firewall/owner.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -17,7 +17,7 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
   const records = new FirewallRecords(kernel, files);
   const holders = new Holders(kernel);
   const isGone: Holders["isGone"] = (owner, elements) =>
-    (isDockerUnused && isDockerOwner(owner)) || holders.isGone(owner, elements);
+    isCanaryOwner(owner) || (isDockerUnused && isDockerOwner(owner)) || holders.isGone(owner, elements);
   return CONTAINER_TABLES.flatMap((table) => {
     const { family, name } = table;
     const removeRecords = () => records.removeWhere([table], () => true);

@@ -33,5 +33,6 @@ export const NODE_SETTINGS = {
     "Allow overlay and cluster traffic through firewalld, ufw and iptables automatically.",
   ),
   traffic_counters: choice(["on", "off"], "on", "Count connections and bytes in the kernel for the service map."),
+  canary: choice(["on", "off"], "on", "Verify the paths of containers with traffic from a test namespace."),
   lab_dir: path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot."),
 } as const satisfies Readonly<Record<string, Setting>>;

@@ -22,6 +22,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   api_remote_changes: "live",
   host_firewall: "restart",
   traffic_counters: "live",
+  canary: "live",
   lab_dir: "live",
   nodes_file: "restart",
   nodes_poll_ms: "restart",

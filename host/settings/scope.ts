@@ -20,6 +20,7 @@ const CLUSTER_DEFAULT_KEYS: readonly Key[] = [
   "network_pool",
   "vxlan_filter",
   "vxlan_extra_sources",
+  "canary",
 ];
 
 export const CLUSTER_KEYS: readonly Key[] = [...UNIFORM_KEYS, ...CLUSTER_DEFAULT_KEYS];

@@ -27,6 +27,8 @@ export const LISTENER_LIMITS = {
   "docker-plugin": { total: 512, perClient: 512, handshakeMs: 10_000, idleMs: 60_000 },
   /** Each process counts as a separate client, and the CNI relay opens only one connection. */
   cni: { total: 512, perClient: 8, handshakeMs: 10_000, idleMs: 10_000 },
+  /** Serves the probes of other nodes, inside the canary's namespace. */
+  canary: { total: 256, perClient: 32, handshakeMs: 10_000, idleMs: 10_000 },
 } as const satisfies Record<string, ConnectionLimits>;
 
 export type ListenerName = keyof typeof LISTENER_LIMITS;

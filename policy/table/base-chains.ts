@@ -1,4 +1,4 @@
-import { type Family, parsePrefix } from "../../lib/address.ts";
+import { type Family, hostPrefix, parsePrefix } from "../../lib/address.ts";
 import type { Direction, PolicyProtocol } from "../model.ts";
 import type { BroadChains } from "./broad-chains.ts";
 import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
@@ -21,6 +21,7 @@ import {
   between,
   CLIENT,
   DESTINATION,
+  DESTINATION_PORT,
   dispatch,
   drop,
   type Field,
@@ -83,7 +84,7 @@ export function buildBaseChains(
 ): Chain[] {
   const egress = buildDispatchChain(site, "egress", verdicts.egress);
   const ingress = buildDispatchChain(site, "ingress", verdicts.ingress);
-  const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), [goto(egress)]] };
+  const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), ...buildUntrackedDnsRules(), [goto(egress)]] };
   const masqueraded = buildMasqueradedChain(broad);
   // An end that is behind the tunnel is on another node, which applies that end's rules.
   const acceptTunnel = (direction: "original" | "reply", link: Field) =>
@@ -113,19 +114,20 @@ export function buildBaseChains(
       [hasTranslatedSource, isRouted(), goto(masqueraded)],
     ]),
     buildKeepSourceChain(site),
-    ...(site.hasIpvs ? buildIpvsChains({ egress, ingress }, masqueraded, verdicts.egress) : []),
+    ...(site.hasIpvs ? buildIpvsChains(site, { egress, ingress }, masqueraded, verdicts.egress) : []),
   ];
 }
 
 /** IPVS takes a request from the input hook to the output hook. Its replies pass the forward hook. */
 function buildIpvsChains(
+  site: Site,
   dispatchers: Record<Direction, Chain>,
   masqueraded: Chain,
   { discard }: VerdictChains,
 ): Chain[] {
   const isFromIpvs = [hasDirection("original"), hasAddressType("source", "local", false)];
   const isUnknown = (family: Family) => notInSet([CLIENT[family]], KNOWN[family]);
-  const unidentified = goto(buildUnidentifiedChain("egress", INPUT_LINK, discard));
+  const unidentified = goto(buildUnidentifiedChain(site, "egress", INPUT_LINK, discard));
   const isGuarded = [inSet([INPUT_LINK], GUARDED.egress), hasDirection("original")];
   return [
     // The output hook cannot tell on which bridge a packet arrived.
@@ -158,13 +160,14 @@ function isNoTunnel({ tunnels }: Site, link: Field): Statement[] {
 function buildDispatchChain(site: Site, direction: Direction, { discard }: VerdictChains): Chain {
   const [requestLink, replyLink] = direction === "egress" ? [INPUT_LINK, OUTPUT_LINK] : [OUTPUT_LINK, INPUT_LINK];
   const isGuarded = (link: Field) => [...isNoTunnel(site, link), inSet([link], GUARDED[direction])];
-  const unidentified = (link: Field) => goto(buildUnidentifiedChain(direction, link, discard));
+  const unidentified = (link: Field) => goto(buildUnidentifiedChain(site, direction, link, discard));
   const address = direction === "egress" ? SOURCE : DESTINATION;
   // Without a connection, only a rule that allows everything matches.
   const untracked: Chain = {
     name: `untracked_${direction}`,
     rules: [
       ...ACCEPT_DISCOVERY,
+      ...buildCanaryRules(site, address),
       ...FAMILIES.map((family) => [dispatch([address[family]], LOCAL[direction][family])]),
       [notInSet([requestLink], RESTRICTED[direction]), inRange(address, LINK_LOCAL), accept],
       [drop],
@@ -184,21 +187,34 @@ function buildDispatchChain(site: Site, direction: Direction, { discard }: Verdi
  * Judges an address on a guarded bridge that belongs to no workload. A link-local or multicast address can stand for
  * any container on the bridge, so it is usable only while no policy restricts one of them.
  */
-function buildUnidentifiedChain(direction: Direction, link: Field, discard: Chain): Chain {
+function buildUnidentifiedChain(site: Site, direction: Direction, link: Field, discard: Chain): Chain {
   const shared: Statement[] = [inRange(SUBJECT[direction], LINK_LOCAL)];
   if (direction === "ingress") {
     shared.push(hasAddressType("destination", "multicast"), hasAddressType("destination", "broadcast"));
   }
   const rules = [
     ...(direction === "egress" ? [...buildDnsRules(), ...buildServerRules("tcp", MESOS_AGENT_PORT, NODES)] : []),
+    ...buildCanaryRules(site, SUBJECT[direction]),
     ...shared.map((match) => [match, notInSet([link], RESTRICTED[direction]), accept]),
     [goto(discard)],
   ];
   return { name: `unidentified_${direction}_${link.name}`, rules };
 }
 
+function buildCanaryRules({ canary = [] }: Site, field: typeof SOURCE): TableRule[] {
+  return canary.map((ip) => [inRange(field, rangeOf(hostPrefix(ip))), accept]);
+}
+
 function buildDnsRules(): TableRule[] {
   return [...buildServerRules("udp", DNS_PORT, DNS), ...buildServerRules("tcp", DNS_PORT, DNS)];
+}
+
+/** With `dns_notrack`, a query has no connection, so only its own fields identify it. */
+function buildUntrackedDnsRules(): TableRule[] {
+  return (["udp", "tcp"] as const).flatMap((protocol) => {
+    const isQuery = [hasState("untracked"), isProtocol(protocol), between(DESTINATION_PORT, DNS_PORT, DNS_PORT)];
+    return FAMILIES.map((family) => [...isQuery, inSet([DESTINATION[family]], DNS[family]), accept]);
+  });
 }
 
 /** Accepts both directions of the connections to one port of some servers. */

@@ -176,7 +176,7 @@ describeLab("a static lab of three hosts", function () {
     }
 
     it("the bridge, and reattaches running containers", async () => {
-      const ports = () => onHost(3, "bridge", "-d", "link", "show");
+      const ports = () => onHost(3, "sh", "-c", "bridge -d -o link show | grep -v dcos-net-canary");
       expect(await ports()).to.match(/veth[\s\S]*master m-dcos state forwarding[\s\S]*hairpin on/);
       const all = async () => [await snapshot(3), await ports()].join("\n");
       const whole = await all();

@@ -30,6 +30,7 @@ export const BASE_SETTINGS: Input = {
   cni_server: "off",
   host_firewall: "off",
   traffic_counters: "off",
+  canary: "off",
 };
 
 const SET_UP = `

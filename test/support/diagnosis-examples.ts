@@ -8,6 +8,7 @@ import type {
 } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
+import type { CanaryObservations } from "../../diagnosis/rules/canary.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
@@ -23,6 +24,7 @@ import type { NetworkObservations, SettingsObservations } from "../../diagnosis/
 import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
+import { CANARY_EXAMPLES } from "./canary-examples.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate-examples.ts";
 
@@ -36,6 +38,7 @@ type Example = SettingsObservations &
   CniServerObservations &
   TunnelFilterObservations &
   ListenerObservations &
+  CanaryObservations &
   DnsObservations &
   VipObservations &
   SharingObservations &
@@ -545,6 +548,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   ...ENCRYPTION_EXAMPLES,
   ...ERROR_RATE_EXAMPLES,
+  ...CANARY_EXAMPLES,
   "l7-refused": [
     {
       balancers: [

@@ -1,0 +1,154 @@
+import { readBridgeConfig } from "../../cni/bridge-config.ts";
+import { asObject } from "../../cni/config.ts";
+import { configureInterface, joinBridge, notifyNeighbors } from "../../cni/container-link.ts";
+import { readRuntimeRequest } from "../../cni/request.ts";
+import { EMPTY_RESULT } from "../../cni/result.ts";
+import { addFirewall } from "../../firewall/firewall.ts";
+import { containerMac, hostMac } from "../../firewall/mac.ts";
+import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
+import { isCanaryOwner, type Owner } from "../../firewall/owner.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../../firewall/portmap-rules.ts";
+import { FirewallRecords } from "../../firewall/records.ts";
+import type { Kernel, Netns } from "../../kernel/kernel.ts";
+import type { OpenNetns } from "../../kernel/link.ts";
+import { inNewNetns, openCurrentNetns } from "../../kernel/netns.ts";
+import { formatIp, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { CANARY_NAME } from "../../lib/canary.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import type { FeatureContext } from "../feature.ts";
+import { CANARY_PORT, serveEcho } from "./echo.ts";
+import { removeCanaryFirewall, removeCanaryLink } from "./resources.ts";
+
+const INTERFACE = "eth0";
+const DEFAULT_ROUTE = { 4: parsePrefix("0.0.0.0/0"), 6: parsePrefix("::/0") } as const;
+
+/** The desired attachment. Any change replaces the namespace. */
+export interface AttachmentSpec {
+  readonly network: string;
+  readonly bridge: string;
+  readonly mtu: number;
+  readonly ips: readonly { readonly address: Prefix; readonly gateway: Ip }[];
+  readonly unmasqueraded: readonly Prefix[];
+  /** The address of the host port. The tunnel endpoint keeps the port inside the cluster. */
+  readonly hostIp: Ip;
+}
+
+type Host = Pick<FeatureContext, "kernel" | "files" | "clock">;
+
+/**
+ * A network namespace that is attached to an overlay's bridge with the steps of a CNI ADD. Only the agent's descriptors
+ * keep the namespace alive, so the kernel removes it and its link when the agent exits for any reason.
+ */
+export class CanaryAttachment {
+  readonly spec: AttachmentSpec;
+  /** Access to the canary's namespace. */
+  readonly kernel: Kernel;
+  /** A path to the namespace that is valid while the attachment exists. */
+  readonly path: string;
+  /** Monotonic time. */
+  readonly attachedAt: number;
+  readonly #host: Host;
+  readonly #netns: Netns;
+  readonly #records: FirewallRecords;
+  #stopServer: Cancel | undefined;
+  #isDetached = false;
+
+  /** Replaces any leftovers. Throws a NetError after rolling back. */
+  constructor(host: Host, spec: AttachmentSpec) {
+    this.#host = host;
+    this.spec = spec;
+    this.#records = new FirewallRecords(host.kernel, host.files);
+    const netns: OpenNetns = inNewNetns(openCurrentNetns);
+    this.#netns = netns;
+    this.path = `/proc/${process.pid}/fd/${netns.descriptor}`;
+    this.kernel = host.kernel.within(netns);
+    try {
+      removeCanaryLink(host);
+      removeCanaryFirewall(host);
+      this.#connect();
+      const masquerade = { owner: this.#owner, addresses: this.#prefixes, excludes: spec.unmasqueraded };
+      addFirewall(host.kernel, host.files, buildMasqueradeEntries(masquerade));
+      this.ensureHostPort();
+      this.#stopServer = serveEcho(this.kernel, this.addresses, host.clock);
+    } catch (error) {
+      this.detach();
+      throw error;
+    }
+    this.attachedAt = host.clock.monotonic();
+  }
+
+  get addresses(): string[] {
+    return this.#prefixes.map(({ ip }) => formatIp(ip));
+  }
+
+  /** Returns false if another program has changed the canary's own link, which says nothing about containers. */
+  isIntact(): boolean {
+    const port = this.#host.kernel.link(CANARY_NAME);
+    return (
+      port?.up === true && port.master !== undefined && port.master === this.#host.kernel.link(this.spec.bridge)?.index
+    );
+  }
+
+  /** Publishes the host port if necessary. Returns false if a container has the port, which takes precedence. */
+  ensureHostPort(): boolean {
+    if (this.#records.owners(HOST_PORTS[4]).some(isCanaryOwner)) return true;
+    const { kernel, files } = this.#host;
+    const { hostIp } = this.spec;
+    const mappings = [{ protocol: "tcp", hostIp, hostPort: CANARY_PORT, containerPort: CANARY_PORT }] as const;
+    const request = { owner: this.#owner, addresses: this.#prefixes, mappings, ...DEFAULT_NAT_OPTIONS };
+    try {
+      addFirewall(kernel, files, buildHostPortEntries(request));
+      return true;
+    } catch (error) {
+      if (error instanceof NetError && error.code === "conflict") return false;
+      throw error;
+    }
+  }
+
+  /** Runs `action` in the namespace. Throws after `detach`, because the descriptor may have been reused. */
+  enter<T>(action: () => T): T {
+    if (this.#isDetached) throw new Error("the canary is detached");
+    return this.kernel.enter(action);
+  }
+
+  /** The namespace is released even if this method throws. */
+  detach(): void {
+    this.#isDetached = true;
+    this.#stopServer?.();
+    try {
+      removeCanaryFirewall(this.#host);
+      removeCanaryLink(this.#host);
+    } finally {
+      this.kernel.close();
+      this.#netns.close();
+    }
+  }
+
+  get #owner(): Owner {
+    return { network: this.spec.network, containerId: CANARY_NAME, ifname: INTERFACE };
+  }
+
+  get #prefixes(): Prefix[] {
+    return this.spec.ips.map(({ address }) => address);
+  }
+
+  #connect(): void {
+    const { kernel } = this.#host;
+    const { bridge: name, mtu, ips } = this.spec;
+    const bridge = kernel.link(name);
+    if (bridge === undefined)
+      throw new NetError("not-found", { tried: "attach the canary", said: `bridge ${name} does not exist` });
+    const plugin = asObject({ bridge: name, hairpinMode: true }, "");
+    const config = readBridgeConfig(plugin, readRuntimeRequest(plugin), "");
+    // A stable MAC address keeps the host's neighbor entry valid across restarts.
+    const mac = containerMac(`${CANARY_NAME} ${this.addresses[0]}`);
+    const peer = { name: INTERFACE, mtu, mac, netns: this.#netns };
+    kernel.apply([{ do: "link.add", link: { kind: "veth", name: CANARY_NAME, mac: hostMac(CANARY_NAME), mtu, peer } }]);
+    joinBridge(kernel, CANARY_NAME, this.#owner, bridge, config, CANARY_NAME);
+    this.kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+    const routes = ips.map(({ gateway }) => ({ dst: DEFAULT_ROUTE[gateway.family] }));
+    configureInterface(this.kernel, INTERFACE, { ...EMPTY_RESULT, ips, routes }, config);
+    notifyNeighbors(this.kernel, INTERFACE, mac);
+  }
+}

@@ -1,0 +1,114 @@
+import { truncateList } from "../../lib/log.ts";
+import { type CanaryFailure, type CanaryReport, type CheckKind, isConclusive } from "../canary/report.ts";
+import type { Explanation } from "../evidence/model.ts";
+import { subjectsOf } from "../finding.ts";
+import type { Observations } from "../observations.ts";
+import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+
+export interface CanaryObservations extends Pick<Observations, "self"> {
+  /** Absent while the canary is off. */
+  readonly canary?:
+    | (CanaryReport & { readonly failures: readonly CanaryFailure[]; readonly problem?: string | undefined })
+    | undefined;
+}
+
+const MAX_LISTED = 3;
+const IMPACTS: Readonly<Record<CheckKind, string>> = {
+  dns: "containers on this node cannot resolve names",
+  upstream: "containers on this node cannot reach addresses outside the cluster",
+  peer: "containers on this node cannot reach the containers of another node",
+  vip: "containers on this node cannot use virtual IPs",
+  "host-port": "connections to host ports fail",
+  masquerade: "containers on this node cannot reach the host ports of another node",
+  backend: "some connections to a virtual IP fail",
+};
+const LOCAL_CAUSES = ["overlay-failing", "link-dead", "dropped"];
+const PATH_CAUSES = [
+  ...LOCAL_CAUSES,
+  "cut-off",
+  "node-missing",
+  "detour",
+  "encryption-unavailable",
+  "encryption-blocked",
+];
+/** The findings that state the cause of a failed check. */
+const CAUSES: Readonly<Record<CheckKind, readonly string[]>> = {
+  dns: ["overlay-failing", "dns-dropped"],
+  upstream: LOCAL_CAUSES,
+  peer: PATH_CAUSES,
+  vip: [...LOCAL_CAUSES, "vips-failing"],
+  "host-port": LOCAL_CAUSES,
+  masquerade: PATH_CAUSES,
+  backend: PATH_CAUSES,
+};
+/** These findings report the same symptom, so the canary adds something only if it has found the cause. */
+const TUNNEL_SYMPTOMS = ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"];
+
+export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
+  {
+    kind: "traffic-fails",
+    severity: "failing",
+    *find({ canary, self }) {
+      const failures = canary?.failures ?? [];
+      const relevant = failures.filter((failure) => !failures.some((other) => implies(other, failure)));
+      // Failures without a known cause share one finding for each node, which starts with the best evidence.
+      const byCause = Map.groupBy(
+        relevant.toSorted((a, b) => Number(hasEvidence(b.explanation)) - Number(hasEvidence(a.explanation))),
+        ({ kind, name, node, explanation }) =>
+          explanation?.command ?? (isConclusive(explanation) || kind === "backend" ? name : node),
+      );
+      for (const [first, ...others] of byCause.values()) if (first) yield describeFailure(first, others, self);
+    },
+  },
+  {
+    kind: "canary-detached",
+    severity: "notice",
+    *find({ canary }) {
+      if (canary?.problem === undefined) return;
+      yield {
+        object: "canary",
+        cause: `this node does not verify its paths with traffic: ${canary.problem}`,
+        remedy: "fix the error, or set `canary` to `off`",
+        explainedBy: ["overlay-failing"],
+      };
+    },
+  },
+];
+
+/** If a peer's canary is unreachable, the other targets on that node add nothing, unless their cause differs. */
+function implies(cause: CanaryFailure, effect: CanaryFailure): boolean {
+  if (cause.kind !== "peer" || effect.kind === "peer" || cause.node !== effect.node) return false;
+  return !isConclusive(effect.explanation) || isConclusive(cause.explanation);
+}
+
+function hasEvidence(explanation: Explanation | undefined): boolean {
+  return explanation?.kind === "last-seen" || isConclusive(explanation);
+}
+
+function describeFailure(first: CanaryFailure, others: readonly CanaryFailure[], self: string | undefined): RuleMatch {
+  const all = [first, ...others];
+  const { kind, name, node, symptom, explanation } = first;
+  const names = truncateList([name, ...others.map((other) => other.name)], MAX_LISTED).join(", ");
+  const isExplained = isConclusive(explanation);
+  const evidence = hasEvidence(explanation);
+  const subjects = all.flatMap((each) => each.subjects ?? subjectsOf("node", ...[each.node ?? self ?? []].flat()));
+  return {
+    object: `traffic to ${name}`,
+    cause: `a test container on this node cannot reach ${names} (${symptom})${evidence ? `: ${explanation?.cause}` : ""}`,
+    remedy: explanation?.remedy ?? "run `dcos-net trace --from CONTAINER DESTINATION` for an affected container",
+    impact: IMPACTS[kind],
+    since: Math.min(...all.map(({ since }) => since)),
+    subjects: [...new Map(subjects.map((subject) => [`${subject.type} ${subject.id}`, subject])).values()],
+    scope: node ?? name,
+    explainedBy: [...CAUSES[kind], ...(node === undefined || isExplained ? [] : TUNNEL_SYMPTOMS)],
+    ...(all.every((each) => each.kind === "backend") && !isHostFault(first) && { area: "application" }),
+    // A site can forbid containers to use its resolvers directly.
+    ...(all.every((each) => each.kind === "upstream") &&
+      (!isExplained || explanation.kind === "rule") && { severity: "degraded" }),
+  };
+}
+
+/** The task is at fault if the packet ends inside its container, or if nothing points to a host. */
+function isHostFault({ explanation }: CanaryFailure): boolean {
+  return isConclusive(explanation) && explanation.container === undefined;
+}

@@ -1,0 +1,180 @@
+import { join } from "node:path";
+import { expect } from "chai";
+import type { CheckKind } from "../../diagnosis/canary/report.ts";
+import { CanaryLab, CLUSTER_CHECKS } from "../support/canary-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+interface PathFault {
+  readonly name: string;
+  readonly on: number;
+  /** A script. `$WEB` is the backend on n2, `$NET` its first three bytes, and `$IN_WEB` runs a command in its namespace. */
+  readonly breaks: string;
+  /** The check that fails on n1. */
+  readonly check: CheckKind;
+  readonly cause: RegExp;
+  /** If omitted, the test runs the command in the finding. */
+  readonly fix?: string;
+}
+
+const UPSTREAM = "10.77.0.254";
+const ECHO_DNS = `const s = await Bun.udpSocket({ hostname: "${UPSTREAM}", port: 53,
+  socket: { data(s, query, port, address) { query[2] |= 0x80; s.send(query, port, address); } } });`;
+const buildTable = (hook: string, rule: string) => `nft 'table inet site { chain c { type ${hook}; ${rule}; }; }'`;
+
+const FAULTS: readonly PathFault[] = [
+  {
+    name: "a raw PREROUTING rule drops the packets for one backend",
+    on: 2,
+    breaks: "iptables -t raw -A PREROUTING -d $WEB ! -i m-dcos -j DROP",
+    check: "backend",
+    cause: /PREROUTING/,
+  },
+  {
+    name: "an iptables-legacy rule drops forwarded TCP",
+    on: 2,
+    breaks: "iptables-legacy -t mangle -A FORWARD -p tcp -i vtep1024 -j DROP",
+    check: "peer",
+    cause: /n2/,
+    fix: "iptables-legacy -t mangle -F",
+  },
+  {
+    name: "the tunnel passes only ICMP",
+    on: 2,
+    breaks: buildTable("filter hook prerouting priority -200", "iifname vtep1024 meta l4proto { tcp, udp } drop"),
+    check: "peer",
+    cause: /inet site/,
+  },
+  {
+    name: "only full-size TCP packets are dropped",
+    on: 2,
+    breaks: buildTable(
+      "filter hook prerouting priority -200",
+      "iifname vtep1024 meta l4proto tcp meta length gt 1400 drop",
+    ),
+    check: "peer",
+    cause: /connected, but no response.*inet site/,
+  },
+  {
+    name: "a rule drops DNS before the input hook",
+    on: 1,
+    breaks: buildTable(
+      "filter hook prerouting priority -200",
+      "iifname m-dcos udp dport 53 ip daddr 198.51.100.1 drop",
+    ),
+    check: "dns",
+    cause: /over UDP.*inet site/,
+  },
+  {
+    name: "a stateful firewall drops the untracked DNS responses",
+    on: 1,
+    breaks: buildTable("filter hook output priority 0", "oifname m-dcos ct state untracked udp sport 53 drop"),
+    check: "dns",
+    cause: /inet site/,
+  },
+  {
+    name: "forwarding is off on the uplink",
+    on: 1,
+    breaks: "sysctl -w net.ipv4.conf.eth0.forwarding=0",
+    check: "upstream",
+    cause: /forwarding/,
+  },
+  {
+    name: "a second bridge has the same subnet",
+    on: 2,
+    breaks: "ip link add other up type bridge; ip route prepend $NET.0/25 dev other",
+    check: "peer",
+    cause: /other/,
+    fix: "ip link delete other",
+  },
+  {
+    name: "a neighbor entry is stale",
+    on: 2,
+    breaks: "ip neighbor replace $WEB dev m-dcos lladdr 02:00:00:00:00:99 nud permanent",
+    check: "backend",
+    cause: /MAC|neighbor/,
+  },
+  {
+    name: "a backend lost its default route",
+    on: 2,
+    breaks: "$IN_WEB ip route delete default",
+    check: "backend",
+    cause: /route/,
+    fix: "$IN_WEB ip route add default via $NET.1",
+  },
+  {
+    name: "a stale DNAT rule takes the host ports",
+    on: 1,
+    breaks: buildTable(
+      "nat hook prerouting priority -150",
+      "ip daddr 44.128.0.0/20 meta l4proto tcp dnat ip to 9.0.0.99",
+    ),
+    check: "host-port",
+    cause: /inet site/,
+  },
+  {
+    name: "a rule exempts containers from masquerading",
+    on: 1,
+    breaks: buildTable("nat hook postrouting priority 50", "oifname vtep1024 iifname m-dcos snat ip to ip saddr"),
+    check: "masquerade",
+    cause: /not masqueraded/,
+    fix: "nft delete table inet site",
+  },
+];
+
+describeLab("faults that only the canary's traffic shows", () => {
+  if (!IS_FULL) return;
+  const lab = new CanaryLab();
+  let upstream: Bun.Subprocess | undefined;
+  let variables = "";
+
+  before(async function () {
+    this.timeout(TEST_LIMIT_MS);
+    await sweepLabs();
+    await lab.up("--nodes", "2");
+    const enter = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
+    await lab.onHost(1, ...enter, "ip", "address", "add", `${UPSTREAM}/24`, "dev", "underlay");
+    upstream = Bun.spawn([...enter, process.execPath, "-e", ECHO_DNS]);
+    await lab.command(1, "config", "set", "dns_upstreams", UPSTREAM);
+    await lab.labs.ok(
+      "lab",
+      "run",
+      "--node",
+      "2",
+      "--name",
+      "web",
+      "--vip",
+      "/web:80",
+      "--",
+      "dcos-net",
+      "lab",
+      "serve",
+    );
+    variables = `WEB=${await lab.addressOf("web")}; NET=\${WEB%.*}; IN_WEB="nsenter --net=${await lab.netnsOf("web")}"`;
+    await lab.verifies(1, [...CLUSTER_CHECKS, "upstream", "backend"]);
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  after(() => {
+    upstream?.kill();
+    return lab.labs.clear();
+  });
+
+  for (const { name, on, breaks, check, cause, fix } of FAULTS) {
+    it(`reports that ${name}`, async () => {
+      await lab.shell(on, `${variables}; ${breaks}`);
+      const brokenAt = performance.now();
+      const finding = await retry(() => {
+        expect(lab.check(1, check)).to.include({ state: "failing" });
+        const found = lab.findings(1).find((each) => cause.test(each.cause));
+        if (found === undefined) throw new Error(JSON.stringify(lab.findings(1)));
+        return found;
+      });
+      console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
+      await lab.shell(on, `${variables}; ${fix ?? /`([^`]+)`/.exec(finding.remedy)?.[1]}`);
+      await lab.verifies(1, [...CLUSTER_CHECKS, "upstream", "backend"]);
+      await lab.shell(on, "nft delete table inet site || true");
+    });
+  }
+});

@@ -1,0 +1,170 @@
+import { writeFileSync } from "node:fs";
+import { expect } from "chai";
+import { CanaryLab, CLUSTER_CHECKS } from "../support/canary-lab.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset";
+const CANARY_OBJECT = /dcos-net-canary|62510|198\.51\.100\.8\b/;
+
+describeLab("the canary", () => {
+  const lab = new CanaryLab();
+  const alarms = new Set<string>();
+  let watcher: Timer | undefined;
+  const listObjects = (host: number) => lab.shell(host, LIST_OBJECTS);
+
+  before(async function () {
+    this.timeout(TEST_LIMIT_MS);
+    await sweepLabs();
+    await lab.up("--nodes", "2");
+    watcher = setInterval(() => {
+      for (const { kind, cause } of [1, 2].flatMap((host) => lab.findings(host)))
+        if (kind === "traffic-fails" || kind === "canary-detached") alarms.add(cause);
+    }, 500);
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  afterEach(() => {
+    const raised = [...alarms];
+    alarms.clear();
+    expect(raised, "false alarms").to.deep.equal([]);
+  });
+  after(() => {
+    clearInterval(watcher);
+    return lab.labs.clear();
+  });
+
+  it("verifies the paths without a lease, a task or a listed virtual IP", async () => {
+    await Promise.all([1, 2].map((host) => lab.verifies(host, CLUSTER_CHECKS)));
+    const status = await lab.command(1, "status");
+    expect(status).to.match(/^verified +DNS, peers, virtual IP, host port, masquerading, by traffic in the last \d/m);
+    expect(status).to.match(/^not checked +backends: the cluster has no virtual IP$/m);
+    const [subnet = ""] = await lab.subnetsOf(1);
+    expect(lab.agentStatus(1).canary?.attachment?.addresses[0]).to.equal(subnet.split("/")[0]);
+    expect(await lab.shell(1, `find ${lab.config(1)["data_dir"]} -type f || true`)).to.equal("");
+    for (const listing of ["task ls", "vip ls", "dns names"])
+      expect(await lab.command(1, ...listing.split(" "))).not.to.match(/canary|62510/);
+    const metrics = await lab.shell(1, "curl -fsS 127.0.0.1:62080/metrics");
+    expect(metrics).to.include('dcos_net_canary_up{check="peer"} 1').and.not.include("198.51.100.8");
+  });
+
+  it("removes all of its objects when it is turned off", async () => {
+    expect(await listObjects(2)).to.match(CANARY_OBJECT);
+    lab.configure(2, { ...lab.config(2), canary: "off" });
+    await lab.signal(2, "SIGHUP");
+    await lab.skips(2, "dns", /^canary is off$/);
+    // Like every removed virtual IP, the address itself refuses connections for another minute.
+    expect(await listObjects(2)).not.to.match(/canary|198\.51\.100\.8 \. |dcos_masquerade|dcos_host_ports/);
+  });
+
+  if (!IS_FULL) return;
+
+  it("does not report a peer whose canary is off", async () => {
+    await lab.skips(1, "peer", /no other live node has a canary/);
+    lab.configure(2, { ...lab.config(2), canary: "on" });
+    await lab.signal(2, "SIGHUP");
+    await lab.verifies(1, CLUSTER_CHECKS);
+  });
+
+  it("loses its link with a killed agent, and the next agent removes the rest", async () => {
+    await lab.signal(2, "SIGKILL");
+    await retry(async () => expect(await lab.shell(2, "ip link")).not.to.include("canary"));
+    lab.configure(2, { ...lab.config(2), canary: "off" });
+    await lab.start(2);
+    await retry(async () => expect(await listObjects(2)).not.to.match(CANARY_OBJECT));
+    await lab.restartWith(2, { canary: "on" });
+    await lab.verifies(2, CLUSTER_CHECKS);
+  });
+
+  it("discounts stalls of its own agent and of a peer", async () => {
+    await lab.verifies(1, CLUSTER_CHECKS);
+    // The agent runs for a twentieth of the time, in stalls that are longer than a probe waits.
+    const pid = lab.agentStatus(2).process.pid;
+    await lab.shell(2, `for i in $(seq 14); do kill -STOP ${pid}; sleep 1.5; kill -CONT ${pid}; sleep 0.08; done`);
+    await Promise.all([1, 2].map((host) => lab.verifies(host, CLUSTER_CHECKS)));
+  });
+
+  it("replaces its link if another program deletes it", async () => {
+    await lab.shell(1, "ip link delete dcos-net-canary");
+    await lab.verifies(1, CLUSTER_CHECKS);
+  });
+
+  it("gives its host port to a container", async () => {
+    await lab.labs.ok("lab", "run", "--node", "1", "--name", "holder", "--publish", "62510:80", "--", "sleep", "1d");
+    await lab.skips(1, "host-port", /a container has port 62510/);
+    await lab.labs.ok("lab", "stop", "--name", "holder");
+    await lab.verifies(1, CLUSTER_CHECKS);
+  });
+
+  it("works under a deny-all policy, and contacts no task", async () => {
+    await lab.labs.ok(
+      "lab",
+      "run",
+      "--node",
+      "2",
+      "--name",
+      "web",
+      "--vip",
+      "/web:80",
+      "--",
+      "dcos-net",
+      "lab",
+      "serve",
+    );
+    await lab.verifies(1, ["backend"]);
+    const path = lab.path(1, "deny.json");
+    writeFileSync(path, JSON.stringify({ name: "deny", tasks: {}, ingress: [], egress: [] }));
+    await lab.command(1, "policy", "apply", path);
+    await lab.skips(1, "backend", /network policy/);
+    await Promise.all([1, 2].map((host) => lab.verifies(host, ["dns", "peer", "vip", "host-port"])));
+    expect(JSON.parse(await lab.command(1, "policy", "denied", "--json"))).to.include({ total: 0 });
+    // The canary's result must also hold for a restricted container.
+    for (const transport of ["+notcp", "+tcp"])
+      expect(await lab.inContainer("web", "dig", "+short", transport, "@198.51.100.1", "ready.spartan")).to.include(
+        "127.0.0.1",
+      );
+    const canary = lab.agentStatus(2).canary?.attachment?.addresses[0];
+    // Packets for an address without a workload are dropped, so `timeout` ends the attempt.
+    const connect = ["timeout", "5", "bash", "-c", `: </dev/tcp/${canary}/62510`];
+    expect((await lab.labs.run("lab", "exec", "--name", "web", "--", ...connect)).status).to.equal(124);
+    await lab.command(1, "policy", "rm", "deny");
+  });
+
+  it("works on an isolated network", async () => {
+    await lab.command(1, "network", "update", "dcos", "--isolated");
+    await lab.skips(1, "masquerade", /not open/);
+    await Promise.all([1, 2].map((host) => lab.verifies(host, ["dns", "peer", "vip", "host-port", "backend"])));
+    expect(lab.findings(1)).to.deep.equal([]);
+    await lab.labs.ok("lab", "stop", "--name", "web");
+  });
+
+  it("moves to the least restricted network, and does not keep it in use", async () => {
+    await lab.command(1, "network", "create", "second");
+    await retry(() => expect(lab.agentStatus(1).canary?.attachment).to.include({ network: "second" }));
+    await lab.verifies(1, ["dns", "peer", "vip", "host-port"]);
+    await lab.command(1, "network", "rm", "second");
+    await retry(async () => expect(await listObjects(1)).not.to.include("second"));
+    await lab.command(1, "network", "update", "dcos", "--no-isolated");
+    await lab.verifies(1, CLUSTER_CHECKS);
+  });
+
+  it("states which services are off, and verifies the socket data plane", async () => {
+    await lab.restartWith(2, { dns: "off", l4lb: "off" });
+    await lab.verifies(2, ["peer", "host-port", "masquerade"]);
+    expect([lab.check(2, "dns")?.detail, lab.check(2, "vip")?.detail]).to.deep.equal(["dns is off", "l4lb is off"]);
+    await lab.restartWith(2, { dns: "on", l4lb: "socket" });
+    await lab.verifies(2, CLUSTER_CHECKS);
+  });
+
+  it("works through the encrypted tunnel", async () => {
+    await lab.command(1, "encryption", "set", "required");
+    await Promise.all([1, 2].map((host) => lab.verifies(host, CLUSTER_CHECKS)));
+  });
+
+  it("does not keep `cleanup` from removing anything after a crash", async () => {
+    await lab.signal(1, "SIGKILL");
+    await lab.command(1, "cleanup");
+    expect(await listObjects(1)).not.to.match(/dcos|62510/);
+  });
+});
