@@ -7,8 +7,8 @@ import type {
   UnreachableNode,
 } from "../../diagnosis/observations.ts";
 import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
-import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
 import type { CanaryObservations } from "../../diagnosis/rules/canary.ts";
+import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
 import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
 import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
 import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
