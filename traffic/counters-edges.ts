@@ -2,7 +2,7 @@ import { formatIp, ipFromBytes } from "../lib/address.ts";
 import { fromHex } from "../lib/bytes.ts";
 import type { CounterDelta } from "./counters-baseline.ts";
 import { type Edge, type EdgeCounts, type EdgeTraffic, NO_COUNTS } from "./edge.ts";
-import { type CounterKind, KINDS, PROTOCOLS, SAMPLING_RATE } from "./table.ts";
+import { type CounterKind, KINDS, PROTOCOLS, SAMPLING_RATES } from "./table.ts";
 
 /** The length of a padded port or of the kind field, in hexadecimal digits. */
 const WORD_DIGITS = 8;
@@ -12,10 +12,10 @@ const CONTRIBUTIONS: Readonly<Record<CounterKind, readonly [keyof EdgeCounts, (d
   attempts: ["attempts", ({ packets }) => packets],
   accepted: ["accepted", ({ packets }) => packets],
   resets: ["resets", ({ packets }) => packets],
-  sent: ["sentBytes", ({ bytes }) => bytes],
-  received: ["receivedBytes", ({ bytes }) => bytes],
-  sent_sample: ["sentBytes", ({ bytes }) => bytes * SAMPLING_RATE],
-  received_sample: ["receivedBytes", ({ bytes }) => bytes * SAMPLING_RATE],
+  sent_large: ["sentBytes", ({ bytes }) => bytes * SAMPLING_RATES.large],
+  received_large: ["receivedBytes", ({ bytes }) => bytes * SAMPLING_RATES.large],
+  sent_small: ["sentBytes", ({ bytes }) => bytes * SAMPLING_RATES.small],
+  received_small: ["receivedBytes", ({ bytes }) => bytes * SAMPLING_RATES.small],
 };
 
 /** Combines the increments of kernel counters into edges. */

@@ -19,7 +19,7 @@ export interface EdgeCounts {
   readonly accepted: number;
   /** TCP attempts that were answered with a reset. An attempt that is neither accepted nor reset had no answer. */
   readonly resets: number;
-  /** Bytes from the client, including IP headers. Small packets are sampled, so this is an estimate. */
+  /** Bytes from the client, including IP headers. Packets are sampled, so this is an estimate. */
   readonly sentBytes: number;
   /** Bytes to the client, estimated in the same way. */
   readonly receivedBytes: number;

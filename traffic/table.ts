@@ -10,15 +10,22 @@ export const MAX_COUNTERS = 32_768;
 export const COUNTER_TIMEOUT_MS = 120_000;
 /** The time for which the `resumed` sets remember when a counter's packets began. */
 export const RESUMED_TIMEOUT_MS = 60_000;
-/** Bytes are counted for one in this many packets below `LARGE_PACKET_BYTES`. */
-export const SAMPLING_RATE = 32;
-/** Such packets are rare and expensive anyway, and sampling them would distort single downloads. */
-const LARGE_PACKET_BYTES = 16_384;
+/** Bytes are counted for one in this many packets. Large packets carry most bytes and cost more anyway. */
+export const SAMPLING_RATES = { large: 16, small: 64 } as const;
+const LARGE_PACKET_BYTES = 8192;
 /** The conntrack label bit that marks a connection whose first reply has been counted. */
 const ANSWERED_LABEL = 120;
 
 /** A counter's kind is stored in its key by index, so change the order only together with a set name. */
-export const KINDS = ["attempts", "accepted", "resets", "sent", "received", "sent_sample", "received_sample"] as const;
+export const KINDS = [
+  "attempts",
+  "accepted",
+  "resets",
+  "sent_large",
+  "received_large",
+  "sent_small",
+  "received_small",
+] as const;
 export type CounterKind = (typeof KINDS)[number];
 export const PROTOCOLS = ["tcp", "udp"] as const;
 
@@ -98,8 +105,7 @@ function buildChains(vxlanPort: number): Record<string, readonly string[]> {
   // Most packets of an established connection evaluate only these rules, without any set lookup.
   const everyPacket = [
     "ct status & assured == 0 jump opening",
-    `meta length >= ${LARGE_PACKET_BYTES} goto large`,
-    `numgen random mod ${SAMPLING_RATE} == 0 goto sample`,
+    `numgen random mod ${SAMPLING_RATES.large} == 0 goto sample`,
   ];
   const hostPacket = [`udp dport ${vxlanPort} accept`, ...everyPacket];
   const unanswered = `ct label & ${ANSWERED_LABEL} != ${ANSWERED_LABEL}`;
@@ -121,8 +127,12 @@ function buildChains(vxlanPort: number): Record<string, readonly string[]> {
       "tcp flags & rst == rst goto resets",
       "meta l4proto udp goto accepted",
     ],
-    large: ["jump select", "ct direction original goto sent", "goto received"],
-    sample: ["jump select", "ct direction original goto sent_sample", "goto received_sample"],
+    sample: [
+      `meta length >= ${LARGE_PACKET_BYTES} goto large`,
+      `numgen random mod ${SAMPLING_RATES.small / SAMPLING_RATES.large} == 0 goto small`,
+    ],
+    large: ["jump select", "ct direction original goto sent_large", "goto received_large"],
+    small: ["jump select", "ct direction original goto sent_small", "goto received_small"],
     // Returns only for the connections of this node's clients, so that the cluster counts each connection once.
     select: [
       "meta l4proto != tcp meta l4proto != udp accept",

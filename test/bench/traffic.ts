@@ -57,6 +57,8 @@ async function measureCounting(runs: number): Promise<Measurement[]> {
     // The same namespaces and connections serve both sides. A dormant table has no hooks.
     const slice = (flags: string) => async () => {
       for (const number of NODES) network.node(number).kernel.nftables.run([`add table inet ${TRAFFIC_TABLE}${flags}`]);
+      // The kernel finishes a change of hooks in the background.
+      await Bun.sleep(30);
       const rates: number[] = [];
       for (const { measure } of workloads) rates.push(await measure());
       return rates;

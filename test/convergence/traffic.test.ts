@@ -1,3 +1,4 @@
+import { IS_FULL } from "../support/level.ts";
 import { NODES_FILE, PEER, SELF } from "./host.ts";
 import type { Model } from "./model.ts";
 import { readNftables } from "./observe.ts";
@@ -37,4 +38,4 @@ const model: Model = {
     setting === "on" ? [/^counted$/, /^traffic-counters$/] : [/^not counted$/],
 };
 
-describeConvergence(model);
+if (IS_FULL) describeConvergence(model);

@@ -132,19 +132,19 @@ describe("traffic counters", () => {
     expect(await read()).to.deep.equal({ "tcp 10.77.0.5 10.77.0.6 80 10.77.0.6": "1/1/0" });
   });
 
-  it("estimates the bytes of small packets, and counts those of large packets exactly", async () => {
-    const [small, large] = [40_000, 10];
+  it("estimates the bytes of small and large packets", async () => {
+    const [small, large] = [40_000, 8000];
     const send = (count: number, bytes: number, port: number) =>
       network.web.enter(() => {
         const script = `exec 3>/dev/udp/192.0.2.2/${port}; dd if=/dev/zero bs=${bytes} count=${count} >&3`;
         return Bun.spawn(["bash", "-ec", script], { stderr: "ignore" }).exited;
       });
     shell("nft add rule inet host forward udp dport 84 drop");
-    expect([await send(small, 72, 83), await send(large, 19_972, 84)]).to.deep.equal([0, 0]);
+    expect([await send(small, 72, 83), await send(large, 8172, 84)]).to.deep.equal([0, 0]);
     const bytes = new Map((await readEdges()).map(({ port, sentBytes }) => [port, sentBytes]));
-    // The kernel's random numbers cannot be seeded. This range is seven standard deviations wide on each side.
-    expect(bytes.get(83)).to.be.within(small * 80, small * 120);
-    expect(bytes.get(84)).to.equal(large * 20_000);
+    // The kernel's random numbers cannot be seeded. The ranges allow seven standard deviations.
+    expect(bytes.get(83)).to.be.within(small * 72, small * 128);
+    expect(bytes.get(84)).to.be.within(large * 5700, large * 10_700);
   });
 
   it("neither loses nor repeats counts across a restart or a change of its input", async () => {
