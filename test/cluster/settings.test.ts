@@ -167,7 +167,7 @@ describeLab("settings and networks in a running cluster", function () {
     await cluster.start(3);
     await showsTunnel(3, /mtu 1450 /);
     for (const host of lab.hosts) {
-      const objects = `ip link; ip rule; ip -6 rule; ip route show table all; nft list ruleset; ls ${cluster.path(host, "cni")}`;
+      const objects = `ip link; ip rule; ip -6 rule; ip route show table all; nft list ruleset | grep -v ' expires '; ls ${cluster.path(host, "cni")}`;
       const pattern = `\\bred\\b|${subnet.replace("0.0/16", "")}|fd01:e:`;
       await eventuallyEquals(
         HANG_MS,

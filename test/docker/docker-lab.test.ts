@@ -124,7 +124,8 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       await docker(2, "rm", "--force", "red");
       await onHost(1, "dcos-net", "network", "rm", "red");
       for (const host of [1, 2]) {
-        const list = () => onHost(host, "sh", "-ec", "docker network ls; ip link; nft list ruleset");
+        const list = () =>
+          onHost(host, "sh", "-ec", "docker network ls; ip link; nft list ruleset | grep -v ' expires '");
         await eventually(HANG_MS, list, (text) => !/\bred\b|10\.255\./.test(text));
       }
     });

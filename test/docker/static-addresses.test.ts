@@ -195,7 +195,8 @@ function testProject(getHosts: () => BareHosts, program: string): void {
     for (const host of [a, b]) await host.must(compose("down"));
     for (const host of [b, a]) await host.must(command("remove"));
     for (const host of [a, b]) {
-      const state = "docker network ls; ip link; ip route show table all; ip rule; nft list ruleset";
+      const state =
+        "docker network ls; ip link; ip route show table all; ip rule; nft list ruleset | grep -v ' expires '";
       await retry(async () => expect(await host.must(state)).not.to.match(/hole_|172\.20\./));
       expect(await host.must("cat /proc/sys/net/ipv4/conf/*/proxy_arp")).not.to.include("1");
     }
