@@ -45,6 +45,8 @@ class RulesetEvaluator {
   #isRewritten = false;
   /** Counts the rules that may have accepted or diverted the packet. */
   #escapes = 0;
+  /** The nesting depths of the current chains from which the packet may already have returned. */
+  readonly #mayHaveReturned = new Set<number>();
 
   constructor(ruleset: Ruleset, flow: Flow) {
     this.#ruleset = ruleset;
@@ -60,9 +62,10 @@ class RulesetEvaluator {
   }
 
   #evaluateChain(chain: Chain, depth: number): Outcome {
+    this.#mayHaveReturned.delete(depth);
     for (const rule of chain.rules) {
       const outcome = this.#evaluateRule(chain, rule, depth);
-      if (outcome === "return") return "next";
+      if (outcome === "return" || (outcome === "accept" && this.#mayHaveReturned.has(depth))) return "next";
       if (outcome !== "next") return outcome;
     }
     return "next";
@@ -79,8 +82,9 @@ class RulesetEvaluator {
       }
       if ("map" in step) return this.#evaluateMap(chain, rule, step.map, matches, depth);
       if ("verdict" in step) return this.#applyVerdict(chain, rule, step.verdict, matches, depth);
-      if (step.truth === false) return "next";
-      matches = step.truth === undefined ? undefined : matches;
+      const truth = this.#isRewritten ? undefined : step.truth;
+      if (truth === false) return "next";
+      matches = truth && matches;
     }
     return "next";
   }
@@ -102,7 +106,7 @@ class RulesetEvaluator {
     const ordered = (pairs as [unknown, NftObject][]).toSorted(([a], [b]) => Number(a === "*") - Number(b === "*"));
     let isReached = matches;
     for (const [element, verdict] of ordered) {
-      const truth = evaluateMatch({ op: "==", left: key, right: element }, this.#flow);
+      const truth = this.#isRewritten ? undefined : evaluateMatch({ op: "==", left: key, right: element }, this.#flow);
       if (truth === false) continue;
       const [[kind, value] = ["", undefined]] = Object.entries(verdict);
       const outcome = this.#applyVerdict(chain, rule, [kind, value], truth && isReached, depth);
@@ -126,6 +130,7 @@ class RulesetEvaluator {
       this.#isCertain = wasCertain;
       return this.dropper === undefined ? "next" : "drop";
     }
+    if (matches !== true && (kind === "return" || kind === "goto")) this.#mayHaveReturned.add(depth);
     if (kind === "jump" || kind === "goto") return this.#followJump(chain, kind, value, matches, depth);
     // If this rule may have accepted or diverted the packet, all later verdicts are uncertain.
     if (matches !== true) this.#recordEscape();
@@ -191,6 +196,7 @@ function classifyStatement(statement: unknown, { text }: Rule, flow: Flow): Step
   const { type, name, key } = (value ?? {}) as NftObject;
   if (kind === "match") return { truth: evaluateMatch(value, flow) };
   if (kind === "vmap") return { map: value as NftObject };
+  if (kind === "reject" && !canReject(type, flow)) return { truth: false };
   if (VERDICTS.has(kind)) return { verdict: [kind, value] };
   if (CONDITIONS.has(kind)) return { truth: undefined };
   if (kind === "xt" && type === "match") return { truth: evaluateExtension(String(name), text, flow) };
@@ -198,6 +204,12 @@ function classifyStatement(statement: unknown, { text }: Rule, flow: Flow): Step
   // Setting a mark changes no header, but computing its value can end the rule.
   if (kind === "mangle" && JSON.stringify(key).includes('"mark"')) return { truth: undefined };
   return NEUTRAL.has(kind === "xt" ? String(name) : kind) ? undefined : { rewrites: true };
+}
+
+/** The type of a reject statement implies a protocol match, which nft omits when it lists the rule. */
+function canReject(type: unknown, flow: Flow): boolean {
+  if (type === "tcp reset") return flow.protocol === "tcp";
+  return type !== (getIpHeader(flow) === "ip" ? "icmpv6" : "icmp");
 }
 
 /** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */

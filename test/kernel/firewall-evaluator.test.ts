@@ -118,6 +118,14 @@ describe("the firewall evaluator against the kernel", function () {
     expect(Math.min(counts.dropped, counts.passed), "an evaluator that never decides").to.be.above(RULESETS / 10);
   });
 
+  it("applies the protocol match that a reject statement implies", async () => {
+    for (const rule of ["meta nfproto ipv6 reject", "meta nfproto ipv4 reject", "reject with tcp reset"]) {
+      load(["add table inet site", `add chain inet site c { ${INPUT} }`, `add rule inet site c ${rule}`]);
+      for (const flow of FLOWS)
+        expect(evaluate(flow).dropper !== undefined, rule).to.equal(await isDroppedByKernel(flow));
+    }
+  });
+
   it("finds the reject rule behind firewalld's rule for translated connections", async () => {
     const rules = ["ct state { established, related } accept", "ct status dnat accept", "reject"];
     load([
