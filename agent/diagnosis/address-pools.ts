@@ -1,4 +1,3 @@
-import { findLeakedLeases } from "../../cni/leaked-leases.ts";
 import { leaseNetwork } from "../../cnm-driver/lease.ts";
 import type { ExhaustedPool } from "../../diagnosis/rules/capacity.ts";
 import { bootId } from "../../host/process.ts";
@@ -8,6 +7,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatPrefix, halves, type Prefix } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
+import { findLeakedLeases } from "./leaked-leases.ts";
 
 /** The network address, the gateway and the broadcast address. */
 const RESERVED_ADDRESSES = 3;

@@ -1,5 +1,5 @@
 import { type Command, Option } from "commander";
-import { findLeakedLeases } from "../../cni/leaked-leases.ts";
+import { findLeakedLeases } from "../../agent/diagnosis/leaked-leases.ts";
 import { formatCount, show, table } from "../../host/output.ts";
 import { bootId } from "../../host/process.ts";
 import type { HeldLease } from "../../ipam/directory.ts";

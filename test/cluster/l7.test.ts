@@ -8,7 +8,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { buildDefinition } from "../support/pool-api.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
@@ -54,7 +54,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
       };
       const rule = "table ip block { chain in { type filter hook input priority 0; tcp dport 80 drop; }; }";
       await lab.inContainer("shop1", "nft", rule);
-      await lab.onHost(1, "sh", "-c", "curl -s --max-time 30 http://10.77.0.1/; true");
+      await lab.onHost(1, "sh", "-c", `curl -s --max-time ${REPLY_SECONDS} http://10.77.0.1/; true`);
       const [finding] = await eventually(HANG_MS, unreachable, ({ length }) => length > 0);
       expect(finding?.cause).to.match(/^HAProxy cannot connect to task .*: no answer$/);
       const trace = ["lab", "exec", "--node", "1", "--", "sh", "-c", /`(.*)`/.exec(finding?.remedy ?? "")?.[1] ?? ""];

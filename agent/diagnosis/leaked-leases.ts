@@ -1,8 +1,8 @@
-import type { HeldLease } from "../ipam/directory.ts";
-import type { LeaseStore } from "../ipam/store.ts";
-import type { Link } from "../kernel/kernel.ts";
-import { bridgeName } from "../overlay/subnet.ts";
-import { attachmentAlias, networkAlias } from "./container-link.ts";
+import { attachmentAlias, networkAlias } from "../../cni/container-link.ts";
+import type { HeldLease } from "../../ipam/directory.ts";
+import type { LeaseStore } from "../../ipam/store.ts";
+import type { Link } from "../../kernel/kernel.ts";
+import { bridgeName } from "../../overlay/subnet.ts";
 
 /** An ADD that is still running can have a lease and no link. */
 const MIN_AGE_MS = 60_000;
