@@ -92,8 +92,11 @@ function run(program: string, verb: Verb, call: Call, host: Host, options: Deleg
   const stdout = utf8.decode(child.stdout);
   const stderr = utf8.decode(child.stderr);
   if (stderr !== "") host.writeStderr(stderr);
-  if (child.exitCode === 0) return stdout;
-  if (child.exitCode !== null) throw pluginError(program, stdout, stderr);
+  // A plugin that exceeds the output limit can notice the closed pipe and exit before the signal arrives.
+  if (child.exitCode !== null && !child.exitedDueToMaxBuffer) {
+    if (child.exitCode === 0) return stdout;
+    throw pluginError(program, stdout, stderr);
+  }
   killGroup(child.pid);
   const tried = `run ${verb} of the plugin ${program}`;
   if (child.exitedDueToTimeout) {
