@@ -68,7 +68,7 @@ export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
       yield {
         object: "canary",
         cause: `this node does not verify its paths with traffic: ${canary.problem}`,
-        remedy: "fix the error, or set `canary` to `off`",
+        remedy: "fix the error, or turn off the canary setting",
         explainedBy: ["overlay-failing"],
       };
     },

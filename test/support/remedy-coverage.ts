@@ -50,6 +50,7 @@ export const RUN_BY_FILE: readonly (readonly [...Printed, file: string])[] = [
   ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
+  ["traffic-fails", "nft delete rule", "test/cluster/canary-faults.test.ts"],
 ];
 
 /** Programs that no test runs as printed, with the reason. */
