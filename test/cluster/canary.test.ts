@@ -6,7 +6,8 @@ import { describeLab, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset";
+/** Omits the traffic counters, whose elements expire. */
+const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset | sed '/^table inet dcos_traffic /,/^}/d'";
 const CANARY_OBJECT = /dcos-net-canary|62510|198\.51\.100\.8\b/;
 
 describeLab("the canary", () => {

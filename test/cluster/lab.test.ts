@@ -240,7 +240,9 @@ describeLab("a static lab of three hosts", function () {
   it("keeps working when an agent is killed, and the restarted agent changes nothing", async () => {
     const killed = (await status()).nodes[1]?.agent.pid ?? 0;
     const whole = await snapshot(2);
-    const links = await onHost(2, "ip", "-o", "-br", "link");
+    // The canary's link ends with the agent.
+    const listLinks = () => onHost(2, "sh", "-c", "ip -o -br link | grep -v dcos-net-canary");
+    const links = await listLinks();
     process.kill(killed, "SIGKILL");
     const down = await eventually(
       HANG_MS,
@@ -260,7 +262,7 @@ describeLab("a static lab of three hosts", function () {
       (answer) => answer.status === 0,
     );
     expect(await snapshot(2)).to.equal(whole);
-    expect(await onHost(2, "ip", "-o", "-br", "link")).to.equal(links);
+    expect(await listLinks()).to.equal(links);
     const { counts } = JSON.parse(await labs.ok("--config", config, "status", "--json")).agent;
     expect(counts.changes).to.equal(0);
   });
