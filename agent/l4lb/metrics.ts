@@ -5,6 +5,7 @@ import type { VipReport } from "../../l4lb/report.ts";
 import { collectBackends, type VipRow } from "../../l4lb/row.ts";
 import { serviceName } from "../../l4lb/service.ts";
 import { compareIp } from "../../lib/address.ts";
+import { memoLast, memoWeak } from "../../lib/memo.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;
@@ -55,20 +56,15 @@ export const VIP_METRICS: readonly Metric[] = [
     "Number of unreachable nodes, which are excluded from load balancing.",
     ({ state }) => [...state.facts().nodes.values()].filter(({ liveness }) => liveness === "unreachable").length,
   ),
-  gauge("dcos_net_l4lb_local_backends", "Number of backends that run on this node.", (sources) => {
-    const self = sources.state.self.id;
-    const isLocal = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
-    return fromReport((vips) => sum(vips, (row) => (isLocal(row) ? collectBackends(row).filter(isLocal).length : 0)))(
-      sources,
-    );
-  }),
+  gauge("dcos_net_l4lb_local_backends", "Number of backends that run on this node.", (sources) =>
+    fromReport((vips) => sum(vips, localBackendCounter(sources.state.self.id)))(sources),
+  ),
   labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) => {
-    const vips = state.vips()?.current();
-    const members = vips === undefined ? [] : [...vips.rows()].flatMap((row) => row.members);
-    return countBy(
-      CAUSES,
-      members.flatMap(({ drain }) => drain?.cause ?? []),
-    );
+    const causes: (typeof CAUSES)[number][] = [];
+    for (const { members } of state.vips()?.current()?.rows() ?? []) {
+      for (const { drain } of members) if (drain !== undefined) causes.push(drain.cause);
+    }
+    return countBy(CAUSES, causes);
   }),
   gauge(
     "dcos_net_l4lb_problems",
@@ -163,6 +159,13 @@ function sum(vips: VipReport, value: (row: VipRow) => number): number {
   for (const row of vips.rows()) total += value(row);
   return total;
 }
+
+/** Caches each row's count, because collecting the backends of thousands of rows would stall every scrape. */
+const localBackendCounter = memoLast((self: string) => {
+  const isLocal = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
+  const tally = memoWeak((row: VipRow) => ({ count: collectBackends(row).filter(isLocal).length }));
+  return (row: VipRow): number => (isLocal(row) ? tally(row).count : 0);
+});
 
 function countConnections({ state }: MetricSources): [string, number][] {
   const vips = state.vips()?.current();
