@@ -209,7 +209,6 @@ async function startAgent(
     run_dir: paths.runDir,
     state_dir: paths.stateDir,
     cni_dir: paths.cniDir,
-    cni_log_file: paths.cniLog,
     data_dir: paths.leases,
     task_dir: paths.tasks,
   };
@@ -222,7 +221,8 @@ async function startAgent(
       host.enter(() =>
         Bun.spawn([executable, "--config", paths.config, "agent"], {
           cwd: "/",
-          env: { PATH: process.env["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin" },
+          // Earlier releases reject this setting in the file, and must be able to take over a lab host.
+          env: { PATH: process.env["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin", DCOS_NET_CNI_LOG_FILE: paths.cniLog },
           stdio: ["ignore", log, log],
           detached: true,
         }),

@@ -124,7 +124,8 @@ export class ClusterLab {
     const script =
       'config=$1 log=$2; shift 2; setsid env "$@" dcos-net --config "$config" agent >>"$log" 2>&1 </dev/null &';
     const files = [this.path(number, "config.json"), this.path(number, "agent.log")];
-    await this.onHost(number, "sh", "-c", script, "sh", ...files, ...variables);
+    const cniLog = `DCOS_NET_CNI_LOG_FILE=${this.path(number, "cni.log")}`;
+    await this.onHost(number, "sh", "-c", script, "sh", ...files, cniLog, ...variables);
     await eventually(HANG_MS, pid, (now) => now !== before);
   }
 
