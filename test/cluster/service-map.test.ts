@@ -15,7 +15,8 @@ import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 const WEB = "web.lab.l4lb.thisdcos.directory";
-const DOWNLOAD_BYTES = 4_000_000;
+/** The kernel samples packets at random. At this size, half of the total is more than seven standard deviations. */
+const DOWNLOAD_BYTES = 400_000_000;
 const MARKUP = "<img src=x onerror=alert(1)>";
 
 describeLab("the service map", function () {
@@ -148,7 +149,7 @@ describeLab("the service map", function () {
     await page.getByRole("heading", { name: "Traffic from clients on this node" }).waitFor();
     expect(await readLegends())
       .to.include("3 failures")
-      .and.to.match(/ [2-6](?:\.\d+)? MB to clients/);
+      .and.to.match(/ [2-5]\d\d(?:\.\d+)? MB to clients/);
   });
 
   it("is accessible in both themes and fits a phone", async () => {

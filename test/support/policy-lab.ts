@@ -82,7 +82,8 @@ export class PolicyLab extends ClusterLab {
     const listNames = async () =>
       (await this.api<PolicyListBody>(node, "/v1/policies")).policies.map(({ document }) => document.name);
     const request = documents.length > 0 ? { apply: documents, prune: true } : { remove: await listNames() };
-    const { revision } = await this.api<PolicyChangeBody>(node, "/v1/policies", request);
+    // A restarted agent refuses changes until its initial sync has finished.
+    const { revision } = await retry(() => this.api<PolicyChangeBody>(node, "/v1/policies", request));
     await this.waitForRevision(revision, nodes);
   }
 
