@@ -2,7 +2,7 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
-import { formatCanaryReport } from "../../diagnosis/canary/report.ts";
+import { formatCanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../host/dcos/migration.ts";
@@ -85,6 +85,8 @@ export function formatStatus(
     ...applications.flatMap((finding) => formatFindingWithFix(finding, now)),
   ];
   if (agent === undefined) return lines;
+  const isInactive = findings.some(({ kind }) => kind === "agent-ended" || kind === "agent-hung");
+  const canary = isInactive ? agent.canary && reportNothingChecked("the agent is not working") : agent.canary;
   const ago = (at: string) => `${formatAge(now - Date.parse(at))} ago`;
   const { node, process: agentProcess, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
   return [
@@ -93,7 +95,7 @@ export function formatStatus(
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
-    ...(agent.canary === undefined ? [] : formatCanaryReport(agent.canary, now)),
+    ...(canary === undefined ? [] : formatCanaryReport(canary, now)),
     ...(agent.encryption === undefined ? [] : [`encryption      ${agent.encryption.summary}`]),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),

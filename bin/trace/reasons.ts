@@ -5,6 +5,7 @@ import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { diagnoseListener } from "../../diagnosis/listening.ts";
 import { NO_ANSWER } from "../../kernel/client-socket.ts";
+import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
 
@@ -88,15 +89,20 @@ function namesEndpoint(object: string, address: string, port: number): boolean {
   return [address, `${address}:${port}`, `[${address}]:${port}`].some((name) => words.includes(name));
 }
 
-/** Returns a failing network finding about the other node that has the address. */
+/** Returns a failing network finding about the other node that has the address, or about its subnet. */
 function findPathFinding({ nodes, findings }: TraceContext, address: string): Finding | undefined {
   const node = findNodeByAddress(nodes, address);
   if (node === undefined || node.self === true) return undefined;
   // An agent of an older release reports no area or subjects.
   return findings.find(
-    ({ severity, area, subjects }) =>
+    ({ severity, area, subjects, object }) =>
       severity === "failing" &&
       area === "network" &&
-      subjects.some(({ type, id }) => type === "node" && id === node.id),
+      (subjects.some(({ type, id }) => type === "node" && id === node.id) || subnetContains(object, address)),
   );
+}
+
+function subnetContains(subnet: string, address: string): boolean {
+  const prefix = tryParsePrefix(subnet);
+  return prefix !== undefined && contains(prefix, parseIp(address));
 }

@@ -243,6 +243,10 @@ export const WALKS: readonly Walk[] = [
     steps: {
       "dcos-net ipam show": { prints: /SIZE.*ORPHANED.*dcos/s },
       "dcos-net ipam check": { before: ": >/var/lib/cni/networks/dcos/9.0.0.99", status: 1, prints: /9\.0\.0\.99/ },
+      "dcos-net ipam gc --network dcos --leaked": {
+        before: "cd /var/lib/cni/networks/dcos; printf 'gone\\r\\neth0' >9.0.0.98; touch -d '1 hour ago' 9.0.0.98",
+        prints: /9\.0\.0\.98/,
+      },
       "dcos-net ipam gc --network": { prints: /9\.0\.0\.99/ },
       "dcos-net ipam gc --valid": { prints: /9\.0\.0\.\d+/, verify: "dcos-net ipam check" },
     },

@@ -139,6 +139,17 @@ describe("the agent status", () => {
     expect(firstLine("notice")).to.equal("healthy");
   });
 
+  it("claims no verified path once the agent has exited", () => {
+    const now = Date.parse("2026-01-01T00:01:00.000Z");
+    const since = new Date(now).toISOString();
+    const agent = status({ canary: { checks: [{ kind: "dns", state: "verified", verifiedAt: since }] } });
+    const ended = { kind: "agent-ended", severity: "failing", object: "agent", cause: "exited", remedy: "", since };
+    const canaryLines = (findings) =>
+      formatStatus({ healthy: false, findings, agent }, now).filter((line) => /^(?:verified|not checked)/.test(line));
+    expect(canaryLines([])).to.deep.equal(["verified        DNS, by traffic in the last 1 s"]);
+    expect(canaryLines([ended])).to.deep.equal(["not checked     all paths: the agent is not working"]);
+  });
+
   it("is printed with findings first and recent repairs last", () => {
     const agent = status({ repaired: [{ at: "2026-01-01T00:00:30.000Z", objects: ["add link vtep1024"] }] });
     const lines = formatStatus({ healthy: true, findings: [], agent }, Date.parse("2026-01-01T00:01:00.000Z"));
