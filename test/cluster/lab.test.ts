@@ -176,7 +176,7 @@ describeLab("a static lab of three hosts", function () {
     }
 
     it("the bridge, and reattaches running containers", async () => {
-      const ports = () => onHost(3, "sh", "-c", "bridge -d -o link show | grep -v dcos-net-canary");
+      const ports = () => onHost(3, "sh", "-c", "bridge -d -o link show | sed /dcos-net-canary/d");
       expect(await ports()).to.match(/veth[\s\S]*master m-dcos state forwarding[\s\S]*hairpin on/);
       const all = async () => [await snapshot(3), await ports()].join("\n");
       const whole = await all();
@@ -241,7 +241,7 @@ describeLab("a static lab of three hosts", function () {
     const killed = (await status()).nodes[1]?.agent.pid ?? 0;
     const whole = await snapshot(2);
     // The canary's link ends with the agent.
-    const listLinks = () => onHost(2, "sh", "-c", "ip -o -br link | grep -v dcos-net-canary");
+    const listLinks = () => onHost(2, "sh", "-c", "ip -o -br link | sed /dcos-net-canary/d");
     const links = await listLinks();
     process.kill(killed, "SIGKILL");
     const down = await eventually(
