@@ -193,6 +193,15 @@ describeLab(`joining a cluster across release ${LATEST_RELEASE}`, function () {
   });
   afterEach(() => hosts?.stop());
 
+  /** A released `leave` takes the canary for a container, and rejects its setting, so the file is restored. */
+  async function withoutCanary(host: typeof hosts.a): Promise<void> {
+    const file = "/etc/dcos-net/config.json";
+    await host.must(`cp -p ${file} ${file}.saved && jq '.canary = "off"' ${file}.saved >${file}`);
+    await host.must(`kill -HUP $('${EXECUTABLE}' status --json | jq .agent.process.pid)`);
+    await retry(async () => expect(await host.must("ip -br link")).not.to.include("dcos-net-canary"));
+    await host.must(`mv ${file}.saved ${file}`);
+  }
+
   /** Each host then leaves with the other's executable, which must read the files that `init` or `join` wrote. */
   async function joinAndLeave(master: string, agent: string): Promise<void> {
     const { a, b } = hosts;
@@ -215,6 +224,7 @@ describeLab(`joining a cluster across release ${LATEST_RELEASE}`, function () {
         await host.must(`'${client}' status && ping -c 1 -W ${PROBE_SECONDS} ${peer}`);
       });
     }
+    if (agent === EXECUTABLE) await withoutCanary(b);
     await b.must(`'${master}' leave && test ! -e /etc/dcos-net/config.json`);
     await a.must(`'${agent}' leave --force && test ! -e /etc/dcos-net/config.json`);
   }
