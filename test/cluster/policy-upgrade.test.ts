@@ -62,7 +62,7 @@ for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
       await lab.start(2);
       await lab.prints(1, "policy ls", /enforced on 2 of 2 nodes/);
       await lab.expectConnection("blog", "old", "refused");
-      await lab.prints(1, "status", /^(?!.*network policy)/s);
+      await lab.prints(1, "status", /^healthy\nnode /);
     });
   });
 }
