@@ -52,7 +52,9 @@ describePeer("an agent that is killed while serving Docker", { programs: ["curl"
     const links = await node.machine.script(`
       ip -o -d link show vetheeeeeeeeeee | grep -oE 'mtu [0-9]+|master [^ ]+|hairpin o[nf]+|isolated o[nf]+|alias.*'
       ip -n box -o -d link show eth0 | grep -oE 'mtu [0-9]+|ether [^ ]+'
-      nft list ruleset | grep -E 'comment "[^"]*docker' | tr -s ' \\t'
+      # The canary's elements come and go in the same sets, so put each element on its own line.
+      nft list ruleset | sed -E 's/elements = [{]//; s/(,| [}])$//; s/, /\\n/g' | grep -E 'comment "[^"]*docker' |
+        sed -E 's/^\\s+//' | sort
       cat /var/lib/leases-n1/dcos.docker/9.0.0.254 | wc -l
       ls /var/lib/leases-n1/dcos.docker /var/lib/leases-n1/dcos.docker6 /var/lib/dcos-net/docker
     `);
