@@ -18,7 +18,7 @@ export interface CanaryPlacement {
 /** Selects the least restricted overlay in which the node has a CNI bridge with an IPv4 subnet. */
 export function placeCanary({ overlays }: Pick<Cluster, "overlays">, node: ClusterNode): CanaryPlacement | undefined {
   const usable = overlays.filter(({ enabled, project, gateway }) => enabled && (project ?? gateway) === undefined);
-  for (const overlay of usable.sort((a, b) => rankRestriction(a) - rankRestriction(b))) {
+  for (const overlay of usable.sort((a, b) => rankRestriction(a) - rankRestriction(b) || rankName(a) - rankName(b))) {
     const subnets = node.subnets.get(overlay.name);
     const v4 = findSpareAddress(subnets?.v4);
     if (v4 !== undefined) return { overlay, v4, v6: findSpareAddress(subnets?.v6) };
@@ -28,6 +28,11 @@ export function placeCanary({ overlays }: Pick<Cluster, "overlays">, node: Clust
 
 export function isOpenOverlay(overlay: Overlay): boolean {
   return rankRestriction(overlay) === 0;
+}
+
+/** A new network must not draw the canary away from the default network, which most containers use. */
+function rankName({ name }: Overlay): number {
+  return name === "dcos" ? 0 : 1;
 }
 
 function rankRestriction({ closed, internal, isolated }: Overlay): number {
