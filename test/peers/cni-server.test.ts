@@ -50,7 +50,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
       (handler) => handler === "server",
     );
   const startAgent = () =>
-    machine.script(`DCOS_NET_DNS=off DCOS_NET_L4LB=off setsid -f \
+    machine.script(`DCOS_NET_DNS=off DCOS_NET_L4LB=off DCOS_NET_CANARY=off setsid -f \
       dcos-net agent --nodes /run/test/nodes.json --node only </dev/null >>/run/test/agent.log 2>&1`);
 
   /** Runs `script` while an ADD is blocked on the firewall lock, after it has created its address and link. */
