@@ -3,6 +3,7 @@ import { tmpdir, uptime } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { formatStatus } from "../../../bin/commands/status.ts";
+import type { Finding } from "../../../diagnosis/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../host/process.ts";
 import { type AgentStatus, assessHealth, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
@@ -143,8 +144,17 @@ describe("the agent status", () => {
     const now = Date.parse("2026-01-01T00:01:00.000Z");
     const since = new Date(now).toISOString();
     const agent = status({ canary: { checks: [{ kind: "dns", state: "verified", verifiedAt: since }] } });
-    const ended = { kind: "agent-ended", severity: "failing", object: "agent", cause: "exited", remedy: "", since };
-    const canaryLines = (findings) =>
+    const ended: Finding = {
+      kind: "agent-ended",
+      severity: "failing",
+      area: "network",
+      subjects: [],
+      object: "agent",
+      cause: "exited",
+      remedy: "",
+      since,
+    };
+    const canaryLines = (findings: readonly Finding[]) =>
       formatStatus({ healthy: false, findings, agent }, now).filter((line) => /^(?:verified|not checked)/.test(line));
     expect(canaryLines([])).to.deep.equal(["verified        DNS, by traffic in the last 1 s"]);
     expect(canaryLines([ended])).to.deep.equal(["not checked     all paths: the agent is not working"]);
