@@ -14,7 +14,7 @@ import {
   type TestNamespace,
 } from "./overlay-network.ts";
 import { testCluster } from "./overlay-suite.ts";
-import { setBridgedFirewall } from "./vip-network.ts";
+import { disableIcmpRateLimits, setBridgedFirewall } from "./vip-network.ts";
 import { REPLY_MS, retry } from "./wait.ts";
 
 /** The keys that restrict each overlay, by overlay name. */
@@ -56,8 +56,7 @@ export class ClosedNetwork {
       const { kernel } = this.hosts.node(number);
       kernel.apply(addAddresses("eth0", [`fd00::${number}/64`]));
       setBridgedFirewall(kernel, false);
-      kernel.setSysctl("net/ipv4/icmp_ratemask", "0");
-      kernel.setSysctl("net/ipv6/icmp/ratelimit", "0");
+      disableIcmpRateLimits(kernel);
       kernel.setSysctl("net/ipv4/conf/all/rp_filter", "1");
     }
   }

@@ -99,6 +99,13 @@ function build(node: Kernel, ends: Readonly<Record<"vclient" | "vjob" | "vfar", 
   setBridgedFirewall(node, false);
   node.setSysctl("net/ipv4/ip_forward", "1");
   node.setSysctl("net/ipv6/conf/all/forwarding", "1");
+  disableIcmpRateLimits(node);
+}
+
+/** Otherwise, earlier tests could use up the ICMP error for a datagram, which is not retransmitted. */
+export function disableIcmpRateLimits(kernel: Kernel): void {
+  kernel.setSysctl("net/ipv4/icmp_ratemask", "0");
+  kernel.setSysctl("net/ipv6/icmp/ratelimit", "0");
 }
 
 /**
