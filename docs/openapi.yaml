@@ -456,7 +456,7 @@ paths:
               additionalProperties: false
               required: [flow]
               properties:
-                flow: { type: object, additionalProperties: false, required: [protocol, sourcePort], properties: { protocol: { enum: [tcp, udp, icmp] }, source: { type: string }, sourcePort: { type: integer, minimum: 1, maximum: 65535 }, destination: { type: string } } }
+                flow: { type: object, additionalProperties: false, required: [protocol], properties: { destinationPort: { type: integer, minimum: 1, maximum: 65535 }, serverPorts: { type: array, maxItems: 3, items: { type: integer, minimum: 1, maximum: 65535 } }, protocol: { enum: [tcp, udp, icmp] }, source: { type: string }, sourcePort: { type: integer, minimum: 1, maximum: 65535 }, destination: { type: string } } }
                 peers: { type: array, maxItems: 4, items: { type: string } }
                 clientNode: { type: string }
                 servers: { type: array, maxItems: 8, items: { type: string } }

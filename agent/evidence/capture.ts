@@ -1,3 +1,4 @@
+import { matchAttempt, selectAttempt } from "../../diagnosis/evidence/attempt.ts";
 import type { CapturedFlow, EvidenceEvent, NamespaceEvidence, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import { findLastSighting } from "../../diagnosis/evidence/route.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
@@ -46,6 +47,8 @@ export class LocalCapture {
       family: (flow.source ?? flow.destination ?? "").includes(":") ? 6 : 4,
       protocol: flow.protocol,
       port: flow.sourcePort,
+      serverPorts: [...new Set([flow.destinationPort ?? [], flow.serverPorts ?? []].flat())],
+      client: flow.source,
       tunnelPorts: [...new Set(kernel.links().flatMap(({ vxlan }) => vxlan?.port ?? []))].slice(0, 4),
     };
     this.#host = { kernel, netns: kernel.netns() };
@@ -67,17 +70,29 @@ export class LocalCapture {
     else this.#drops = this.#attempt("no drop reasons", () => new DropTrace(dropLayout, filter));
   }
 
-  /** Ends the capture and returns its events. */
-  finish(): NodeCapture {
+  /** Ends the capture and returns its events. `attempt` is the client's port, if another node has selected one. */
+  finish(attempt?: number): NodeCapture {
+    const { flow } = this.#options;
     try {
       const { drops = [], isTruncated = false } = this.#attempt("no drop reasons", () => this.#drops?.finish()) ?? {};
       if (isTruncated) this.#limits.push("some drop reasons were lost");
-      for (const site of this.#sites) site.result = this.#attempt("no nftables trace", () => site.trace?.finish());
+      const seen = this.#sites.flatMap(({ trace }) => this.#attempt("no nftables trace", () => trace?.read()) ?? []);
+      const sourcePort = flow.sourcePort ?? attempt ?? selectAttempt(flow, seen);
+      const isOfAttempt = flow.sourcePort === undefined ? matchAttempt(seen, sourcePort) : () => true;
+      // Only the sender can tell which attempt a tunnel packet carries.
+      const isSelected = (packet: Packet) => packet.isTunnel || isOfAttempt(packet);
+      for (const site of this.#sites)
+        site.result = this.#attempt("no nftables trace", () => site.trace?.finish(isSelected));
       // The backend of a virtual IP is known only now.
       const destination = findLastSighting(this.#host.result?.events ?? [], "request")?.packet.destination ?? "";
       const target = this.#options.containers.find(({ addresses }) => addresses.includes(destination));
       if (target !== undefined) this.#attempt("the server's container was not examined", () => this.#open(target));
-      return { namespaces: this.#sites.map((site) => this.#describe(site, drops)), limits: this.#limits };
+      const selected = drops.filter(({ event }) => isSelected(event.packet));
+      return {
+        sourcePort,
+        namespaces: this.#sites.map((site) => this.#describe(site, selected)),
+        limits: this.#limits,
+      };
     } finally {
       this.close();
     }

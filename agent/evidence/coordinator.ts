@@ -52,8 +52,13 @@ export class CaptureCoordinator {
     const local = await this.#join(self, () => sessions.start(request, self.id, named));
     const participants = [...nodes.keys()].map((id) => others.find((each) => each.id === id) ?? local);
     const collect = async (): Promise<CaptureResult> => {
-      const results = await Promise.all(participants.map((participant) => this.#collect(participant)));
-      const evidence = selectFlow({ flow: request.flow, nodes: results });
+      const { flow } = request;
+      // The client's node selects one attempt, and the other nodes then report the same one.
+      const first = flow.sourcePort === undefined ? await this.#collect(participants[0] ?? local) : undefined;
+      const results = await Promise.all(
+        participants.map((each, index) => (index === 0 && first) || this.#collect(each, first?.sourcePort)),
+      );
+      const evidence = selectFlow({ flow, nodes: results });
       return { evidence, explanation: explain(evidence, request.servers) };
     };
     const id = crypto.randomUUID();
@@ -91,14 +96,14 @@ export class CaptureCoordinator {
     }
   }
 
-  async #collect(participant: Participant): Promise<NodeEvidence> {
+  async #collect(participant: Participant, sourcePort?: number): Promise<NodeEvidence> {
     const empty = { node: participant.name, namespaces: [], limits: [] };
     if ("gap" in participant) return { ...empty, gap: participant.gap };
     try {
       // This node's result also passes the response schema, which removes control characters.
       return {
         ...empty,
-        ...(await this.options.rpc.call(participant.id, FINISH_CAPTURE, { id: participant.session })),
+        ...(await this.options.rpc.call(participant.id, FINISH_CAPTURE, { id: participant.session, sourcePort })),
       };
     } catch (error) {
       return { ...empty, gap: this.#describeGap(error) };

@@ -1,6 +1,6 @@
 import * as v from "valibot";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
-import { CONDITIONS } from "../../diagnosis/evidence/model.ts";
+import { type CapturedFlow, CONDITIONS } from "../../diagnosis/evidence/model.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { strictObject } from "../../lib/schema.ts";
 
@@ -11,6 +11,7 @@ export const MAX_DURATION_MS = 30_000;
 export const CALL_TIMEOUT_MS = 3000;
 const MAX_PEERS = 4;
 const MAX_SERVERS = 8;
+const MAX_SERVER_PORTS = 3;
 const MAX_TEXT = 300;
 /** These bounds exceed what a capture produces, so that a later release can raise its limits. */
 const MAX_EVENTS = 1000;
@@ -18,6 +19,7 @@ const MAX_NAMESPACES = 16;
 
 const integer = (min: number, max: number) => v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
 const list = <Item extends v.GenericSchema>(item: Item, max: number) => v.pipe(v.array(item), v.maxLength(max));
+const port = integer(1, 65_535);
 const name = v.pipe(v.string(), v.nonEmpty(), v.maxLength(255));
 const address = v.pipe(
   v.string(),
@@ -33,20 +35,28 @@ const text = v.pipe(
 const flowFields = {
   protocol: v.picklist(["tcp", "udp", "icmp"]),
   source: v.optional(address),
-  sourcePort: integer(1, 65_535),
+  sourcePort: v.optional(port),
+  destinationPort: v.optional(port),
+  serverPorts: v.optional(list(port, MAX_SERVER_PORTS)),
   destination: v.optional(address),
 };
-type Addresses = { readonly source?: string | undefined; readonly destination?: string | undefined };
 const NO_ADDRESS = "needs a source or a destination, both of one address family";
 
-function hasAddresses({ source, destination }: Addresses): boolean {
+function hasAddresses({ source, destination }: CapturedFlow): boolean {
   return new Set([source, destination].flatMap((each) => each?.includes(":") ?? [])).size === 1;
+}
+
+const NO_PORT = "needs a sourcePort, or a destinationPort for TCP or UDP";
+
+function hasPort({ protocol, sourcePort, destinationPort }: CapturedFlow): boolean {
+  return sourcePort !== undefined || (protocol !== "icmp" && destinationPort !== undefined);
 }
 
 export const captureRequest = strictObject({
   flow: v.pipe(
     strictObject(flowFields),
     v.check((flow) => hasAddresses(flow), NO_ADDRESS),
+    v.check((flow) => hasPort(flow), NO_PORT),
   ),
   peers: v.optional(list(name, MAX_PEERS), []),
   clientNode: v.optional(name),
@@ -107,6 +117,7 @@ export const START_CAPTURE = defineMethod({
     flow: v.pipe(
       v.object(flowFields),
       v.check((flow) => hasAddresses(flow), NO_ADDRESS),
+      v.check((flow) => hasPort(flow), NO_PORT),
     ),
     servers: list(address, MAX_SERVERS),
     durationMs: integer(100, MAX_DURATION_MS + CALL_TIMEOUT_MS),
@@ -118,8 +129,9 @@ export const START_CAPTURE = defineMethod({
 /** Only the node that started a capture can finish it. */
 export const FINISH_CAPTURE = defineMethod({
   name: "capture.finish",
-  request: v.object({ id: name }),
+  request: v.object({ id: name, sourcePort: v.optional(port) }),
   response: v.object({
+    sourcePort: v.optional(port),
     namespaces: list(
       v.object({
         container: v.optional(v.object({ name: text, netns: text })),

@@ -70,12 +70,13 @@ export class CaptureSessions {
     }
   }
 
-  finish(id: string, caller: string): NodeCapture {
+  /** `sourcePort` is the attempt that the client's node has selected. */
+  finish(id: string, caller: string, sourcePort?: number): NodeCapture {
     const session = this.#sessions.get(id);
     if (session?.caller !== caller) throw unknownCaptureError();
     this.#sessions.delete(id);
     session.cancel();
-    return this.#collect(session);
+    return this.#collect(session, sourcePort);
   }
 
   stop(): void {
@@ -87,17 +88,17 @@ export class CaptureSessions {
     this.#sessions.clear();
   }
 
-  #collect({ state, table }: Session): NodeCapture {
+  #collect({ state, table }: Session, sourcePort?: number): NodeCapture {
     if (!(state instanceof LocalCapture)) return state;
     this.#usedTables.delete(table);
-    return state.finish();
+    return state.finish(sourcePort);
   }
 
   #expire(id: string): void {
     const session = this.#sessions.get(id);
     if (session === undefined) return;
-    const { namespaces, limits } = this.#collect(session);
-    session.state = { namespaces, limits: [...limits, "the capture reached its time limit before the probe ended"] };
+    const { limits, ...result } = this.#collect(session);
+    session.state = { ...result, limits: [...limits, "the capture reached its time limit before the probe ended"] };
     session.cancel = this.host.clock.schedule(RESULT_LIFETIME_MS, () => this.#sessions.delete(id));
   }
 

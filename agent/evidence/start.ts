@@ -32,7 +32,9 @@ export class RunningEvidence implements RunningFeature {
       source.rpc.handle(START_CAPTURE, async (request, caller) => ({
         id: await (await this.#load()).sessions.start(request, caller),
       })),
-      source.rpc.handle(FINISH_CAPTURE, async ({ id }, caller) => (await this.#load()).sessions.finish(id, caller)),
+      source.rpc.handle(FINISH_CAPTURE, async ({ id, sourcePort }, caller) =>
+        (await this.#load()).sessions.finish(id, caller, sourcePort),
+      ),
     ];
   }
 

@@ -1,13 +1,20 @@
 import type { Direction, KernelEvent, Packet, TracedProtocol } from "../../kernel/trace/events.ts";
 
-/** One client's traffic. The client must use a port that is known before the capture starts. */
+/** One client's traffic. */
 export interface CapturedFlow {
   readonly protocol: TracedProtocol;
   /** The client's address before any SNAT. Either this address or `destination` is required. */
   readonly source?: string | undefined;
-  /** The client's port, or the identifier of an ICMP echo. */
-  readonly sourcePort: number;
-  /** The address that the client connects to. It identifies the flow only if `source` is absent. */
+  /**
+   * The client's port, or the identifier of an ICMP echo. If it is absent, the capture selects the first attempt to
+   * reach `destinationPort` that gets no reply, and the result's flow has that attempt's port.
+   */
+  readonly sourcePort?: number | undefined;
+  /** Required without `sourcePort`. */
+  readonly destinationPort?: number | undefined;
+  /** Without `sourcePort`: up to three ports that DNAT may lead to. Another node needs them to follow SNAT. */
+  readonly serverPorts?: readonly number[] | undefined;
+  /** The address that the client connects to. It identifies the flow only if `source` or `sourcePort` is absent. */
   readonly destination?: string | undefined;
 }
 
@@ -45,6 +52,8 @@ export interface NamespaceEvidence {
 
 /** The result of a capture on one node. */
 export interface NodeCapture {
+  /** The port of the selected attempt, for a flow without `sourcePort`. */
+  readonly sourcePort?: number | undefined;
   readonly namespaces: readonly NamespaceEvidence[];
   /** The parts of the capture that were unavailable, such as drop reasons on an old kernel. */
   readonly limits: readonly string[];

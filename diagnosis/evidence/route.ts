@@ -1,4 +1,5 @@
 import type { Direction, Packet, SeenEvent } from "../../kernel/trace/events.ts";
+import { matchAttempt } from "./attempt.ts";
 import type { CapturedFlow, Evidence, EvidenceEvent, NamespaceEvidence } from "./model.ts";
 
 /** An event with the namespace in which it happened. */
@@ -15,13 +16,18 @@ export interface Located<Event extends EvidenceEvent = EvidenceEvent> {
  * changes the client's address.
  */
 export function selectFlow(evidence: Evidence): Evidence {
+  const { flow } = evidence;
   const clients = findClientAddresses(evidence);
-  const belongs = ({ packet }: EvidenceEvent) => packet.isTunnel || clients.has(clientOf(packet));
+  const sourcePort = flow.sourcePort ?? evidence.nodes.find((node) => node.sourcePort !== undefined)?.sourcePort;
+  const all = evidence.nodes.flatMap(({ namespaces }) => namespaces.flatMap(({ events }) => events));
+  const isOfAttempt = flow.sourcePort === undefined ? matchAttempt(all, sourcePort) : () => true;
+  const belongs = ({ packet }: EvidenceEvent) =>
+    isOfAttempt(packet) && (packet.isTunnel || clients.has(clientOf(packet)));
   const nodes = evidence.nodes.map((node) => ({
     ...node,
     namespaces: node.namespaces.map((namespace) => ({ ...namespace, events: namespace.events.filter(belongs) })),
   }));
-  return { ...evidence, nodes };
+  return { flow: { ...flow, sourcePort }, nodes };
 }
 
 function clientOf({ direction, source, destination }: Packet): string {

@@ -8,7 +8,7 @@ import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSele
 
 const REG_VERDICT = 0;
 export const CMP_EQ = 0;
-const CMP_NEQ = 1;
+export const CMP_NEQ = 1;
 const CT_STATUS = 2;
 /** IPS_DST_NAT of nf_conntrack_common.h. */
 const STATUS_DNAT = 32;
@@ -193,7 +193,7 @@ export function compare(operator: number, value: Uint8Array): Write {
   });
 }
 
-function bitwise(mask: Uint8Array): Write {
+export function bitwise(mask: Uint8Array): Write {
   return expression("bitwise", (data) => {
     u32(1, REG_1)(data);
     u32(2, REG_1)(data);

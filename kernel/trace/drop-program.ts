@@ -15,8 +15,8 @@ export const RECORD = {
   device: 16,
   network: 32,
   transport: 72,
-  location: 152,
-  bytes: 216,
+  location: 160,
+  bytes: 224,
 } as const;
 export const MAX_DROPS = 128;
 
@@ -90,9 +90,11 @@ function matchPatterns(code: BpfAssembler, patterns: readonly PacketPattern[]): 
   for (const [index, { protocol, fields }] of patterns.entries()) {
     const next = code.uniqueLabel("next");
     code.jumpIf("r9", "!=", protocol, next);
-    for (const { offset, bytes, value } of fields) {
+    for (const { isNetwork, isAnyBit, offset, bytes, value } of fields) {
       const swapped = bytes === 1 ? value : (value >> 8) | ((value & 0xff) << 8);
-      code.load(bytes, "r1", "r10", RECORD_AT + RECORD.transport + offset).jumpIf("r1", "!=", swapped, next);
+      code.load(bytes, "r1", "r10", RECORD_AT + (isNetwork ? RECORD.network : RECORD.transport) + offset);
+      if (isAnyBit) code.compute("and", "r1", swapped).jumpIf("r1", "==", 0, next);
+      else code.jumpIf("r1", "!=", swapped, next);
     }
     code.store(4, "r10", RECORD_AT + RECORD.pattern, index);
     code.jump("matched").label(next);

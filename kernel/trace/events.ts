@@ -7,7 +7,10 @@ export interface PacketFilter {
   readonly family: 4 | 6;
   readonly protocol: TracedProtocol;
   /** The client's port, or the identifier of an ICMP echo. */
-  readonly port: number;
+  readonly port?: number | undefined;
+  /** Without `port`, the filter selects the connection attempts to these ports, and all attempts of `client`. */
+  readonly serverPorts?: readonly number[] | undefined;
+  readonly client?: string | undefined;
   /** The UDP ports of VXLAN tunnels whose packets may carry the flow. */
   readonly tunnelPorts: readonly number[];
 }

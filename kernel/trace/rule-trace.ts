@@ -6,7 +6,7 @@ import { encodeBatchFrame, encodeTableRemoval, TABLE_IS_OWNED } from "../nft/bat
 import { NftListing } from "../nft/listing.ts";
 import { threadPath } from "../thread.ts";
 import { TraceDecoder } from "./decoder.ts";
-import { isOwnTable, type PacketFilter, type RuleEvent, type SeenEvent } from "./events.ts";
+import { isOwnTable, type Packet, type PacketFilter, type RuleEvent, type SeenEvent } from "./events.ts";
 import { listPatterns } from "./headers.ts";
 import { listFilteredDevices } from "./ingress.ts";
 import { encodeTraceTable, listCheckpoints, listIngressCheckpoints, type TraceTable } from "./table.ts";
@@ -35,7 +35,7 @@ export interface RuleTraceOptions {
 }
 
 /**
- * Traces one flow through netfilter in one namespace. The kernel queues the events in the socket until {@link finish},
+ * Traces one flow through netfilter in one namespace. The kernel queues the events in the socket until {@link read},
  * and removes the tables if the process dies.
  */
 export class RuleTrace {
@@ -45,6 +45,7 @@ export class RuleTrace {
   readonly #decoder: TraceDecoder;
   readonly #tables: TraceTable[] = [];
   #isClosed = false;
+  #isComplete = true;
 
   /** Throws if the kernel cannot trace, or if the caller lacks the permission. */
   constructor(kernel: Kernel, { table: name, filter, isHost }: RuleTraceOptions) {
@@ -82,14 +83,19 @@ export class RuleTrace {
     return this.#tables.some(({ family }) => family === "bridge");
   }
 
-  /** Returns the events and ends the trace. */
-  finish(): TraceResult {
+  /** Reads and returns all events so far. */
+  read(): TraceResult["events"] {
+    this.#isComplete &&= this.#listener.readQueued(MAX_MESSAGES, (message) => this.#decoder.take(message));
+    return this.#decoder.events;
+  }
+
+  /** Returns the selected events that {@link read} has read, and ends the trace. */
+  finish(isSelected: (packet: Packet) => boolean): TraceResult {
     try {
-      const isComplete = this.#listener.readQueued(MAX_MESSAGES, (message) => this.#decoder.take(message));
-      const { events } = this.#decoder;
+      const events = this.#decoder.events.filter(({ packet }) => isSelected(packet));
       return {
         events: this.#kernel.enter(() => addRuleTexts(events.slice(0, MAX_TRACE_EVENTS))),
-        isTruncated: !isComplete || events.length > MAX_TRACE_EVENTS,
+        isTruncated: !this.#isComplete || events.length > MAX_TRACE_EVENTS,
       };
     } finally {
       this.close();

@@ -1,9 +1,9 @@
 import type { Request } from "../netlink.ts";
 import { encodeCommands, encodeIngressChain, encodeRule, encodeTable } from "../nft/batch.ts";
 import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "../nft/expression.ts";
-import { CMP_EQ, compare, immediate, verdict } from "../nft/rule.ts";
+import { bitwise, CMP_EQ, CMP_NEQ, compare, immediate, verdict } from "../nft/rule.ts";
 import type { Hook, SeenEvent } from "./events.ts";
-import type { PacketPattern } from "./headers.ts";
+import type { FieldMatch, PacketPattern } from "./headers.ts";
 
 // The temporary table of a capture. It sets `meta nftrace` and never changes a packet's fate. It does not use
 // connection tracking, because a `ct` expression would enable tracking in the whole namespace.
@@ -11,6 +11,7 @@ import type { PacketPattern } from "./headers.ts";
 /** Constants from linux/netfilter/nf_tables.h. */
 const META_NFTRACE = 12;
 const META_L4PROTO = 16;
+const NETWORK_HEADER = 1;
 const TRANSPORT_HEADER = 2;
 
 /** Each rule marks at most this many packets per second, so that tracing a busy flow stays cheap. */
@@ -93,10 +94,7 @@ function compileMarker({ protocol, fields }: PacketPattern, index: number): Writ
   return [
     integerExpression("meta", [REG_1, META_L4PROTO]),
     compare(CMP_EQ, Uint8Array.of(protocol)),
-    ...fields.flatMap(({ offset, bytes, value }) => [
-      integerExpression("payload", [REG_1, TRANSPORT_HEADER, offset, bytes]),
-      compare(CMP_EQ, bytes === 1 ? Uint8Array.of(value) : Uint8Array.of(value >> 8, value)),
-    ]),
+    ...fields.flatMap(compileField),
     expression("limit", (data) => {
       data.attribute(1, Uint8Array.of(0, 0, 0, 0, 0, 0, 0, MAX_PACKETS_PER_SECOND));
       data.attribute(2, Uint8Array.of(0, 0, 0, 0, 0, 0, 0, 1));
@@ -112,4 +110,10 @@ function compileMarker({ protocol, fields }: PacketPattern, index: number): Writ
     }),
     immediate(verdict("goto", patternChain(index))),
   ];
+}
+
+function compileField({ isNetwork, isAnyBit, offset, bytes, value }: FieldMatch): Write[] {
+  const load = integerExpression("payload", [REG_1, isNetwork ? NETWORK_HEADER : TRANSPORT_HEADER, offset, bytes]);
+  const data = bytes === 1 ? Uint8Array.of(value) : Uint8Array.of(value >> 8, value);
+  return isAnyBit ? [load, bitwise(data), compare(CMP_NEQ, new Uint8Array(bytes))] : [load, compare(CMP_EQ, data)];
 }

@@ -383,6 +383,27 @@ describe("kernel evidence", () => {
     for (const started of captures) expect((await coordinator.finish(started)).explanation.kind).to.equal("unseen");
   });
 
+  it("selects the failing attempt of a client whose port is unknown", async () => {
+    network.run("n2", chain("inet", "forward", "policy accept"));
+    network.run("n1", chain("inet", "forward", "tcp dport 81 drop"));
+    for (const [to, family] of [
+      [VIP, 4],
+      [WEB[6], 6],
+    ] as const) {
+      const flow = { protocol: "tcp", source: CLIENT[family], destination: to, destinationPort: 80 };
+      const started = await coordinator.start({ flow, peers: ["n2"] });
+      const sockets = [80, 81, 80, 80].map((port) => ({ port, socket: openSocket(to) }));
+      const failing = sockets[2]?.socket.port;
+      network.run("n2", `nft add rule inet other c tcp sport ${failing} drop`);
+      for (const { port, socket } of sockets) await socket.connect(parseIp(to), port, 20).finally(() => socket.close());
+      const { evidence, explanation } = await coordinator.finish(started);
+      expect(evidence.flow.sourcePort).to.equal(failing);
+      expect(explanation.cause).to.include(
+        `rule \`tcp sport ${failing} drop\` of chain c (table inet other) on node n2`,
+      );
+    }
+  });
+
   it("marks the capture of a busy flow as incomplete", async () => {
     const socket = openSocket(WEB[4], "udp");
     const started = await coordinator.start({ flow: { protocol: "udp", source: CLIENT[4], sourcePort: socket.port } });
@@ -435,6 +456,7 @@ describe("kernel evidence", () => {
       [{ flow: { ...IDLE_FLOW, destination: WEB[6] } }, "one address family"],
       [{ flow: { ...IDLE_FLOW, source: "client" } }, "flow.source: is not an IP address"],
       [{ flow: { ...IDLE_FLOW, sourcePort: 0 } }, "flow.sourcePort"],
+      [{ flow: { protocol: "udp", source: CLIENT[4] } }, "needs a sourcePort"],
       [{ flow: IDLE_FLOW, durationMs: 30_001 }, "durationMs"],
       [{ flow: IDLE_FLOW, peer: "n2" }, "did you mean peers?"],
       [{ flow: IDLE_FLOW, peers: ["n2", "n3"] }, 'node "n3" is unknown'],

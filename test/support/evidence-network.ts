@@ -68,7 +68,7 @@ export class EvidenceNetwork {
       const stopServing = rpc.handle(START_CAPTURE, async (body, caller) => ({
         id: await sessions.start(body, caller),
       }));
-      rpc.handle(FINISH_CAPTURE, ({ id: session }, caller) => sessions.finish(session, caller));
+      rpc.handle(FINISH_CAPTURE, (body, caller) => sessions.finish(body.id, caller, body.sourcePort));
       this.#stops.push(() => sessions.stop());
       return { rpc, sessions, stopServing };
     };
@@ -102,20 +102,20 @@ export class EvidenceNetwork {
       link set lo up
       link set eth0 address ${uplink?.(number)} up
       address add 10.0.0.${number}/24 dev eth0
-      neigh add 10.0.0.${other} lladdr ${uplink?.(other)} dev eth0
+      neigh replace 10.0.0.${other} lladdr ${uplink?.(other)} dev eth0
       link add vtep1024 address ${tunnel?.(number)} up type vxlan id 1024 dstport 64000 remote 10.0.0.${other}
       address add 44.128.0.${number}/20 dev vtep1024
       address add fd01:a::${number}/64 dev vtep1024
-      neigh add 44.128.0.${other} lladdr ${tunnel?.(other)} dev vtep1024
-      neigh add fd01:a::${other} lladdr ${tunnel?.(other)} dev vtep1024
+      neigh replace 44.128.0.${other} lladdr ${tunnel?.(other)} dev vtep1024
+      neigh replace fd01:a::${other} lladdr ${tunnel?.(other)} dev vtep1024
       route add 9.0.${other}.0/24 via 44.128.0.${other}
       route add fd01:${other}::/64 via fd01:a::${other}
       link add m-dcos address ${bridge?.(number)} up type bridge
       address add 9.0.${number}.1/24 dev m-dcos
       address add fd01:${number}::1/64 dev m-dcos
       link add veth0 master m-dcos up type veth peer name eth0 netns ${this.places[container].path}
-      neigh add 9.0.${number}.2 lladdr ${inner?.(number)} dev m-dcos
-      neigh add fd01:${number}::2 lladdr ${inner?.(number)} dev m-dcos\nEND`,
+      neigh replace 9.0.${number}.2 lladdr ${inner?.(number)} dev m-dcos
+      neigh replace fd01:${number}::2 lladdr ${inner?.(number)} dev m-dcos\nEND`,
     );
     this.run(
       container,
@@ -125,8 +125,8 @@ export class EvidenceNetwork {
       link set eth0 address ${inner?.(number)} up
       address add 9.0.${number}.2/24 dev eth0
       address add fd01:${number}::2/64 dev eth0 nodad
-      neigh add 9.0.${number}.1 lladdr ${bridge?.(number)} dev eth0
-      neigh add fd01:${number}::1 lladdr ${bridge?.(number)} dev eth0
+      neigh replace 9.0.${number}.1 lladdr ${bridge?.(number)} dev eth0
+      neigh replace fd01:${number}::1 lladdr ${bridge?.(number)} dev eth0
       route add default via 9.0.${number}.1
       route add default via fd01:${number}::1\nEND`,
     );
