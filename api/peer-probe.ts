@@ -14,6 +14,3 @@ export interface PeerProbeBody {
   readonly result: string;
   readonly milliseconds: number;
 }
-
-/** The permitted source ports. They are above Linux's ephemeral range, so they are rarely in use. */
-export const PROBE_PORTS = { min: 61_000, max: 61_999 } as const;

@@ -45,6 +45,11 @@ export interface Finding {
   readonly owner?: string;
   /** The effect on clients. Always present if the severity is `failing`. */
   readonly impact?: string;
+  /**
+   * Set if the problem stops a whole path. `tunnel` means that a firewall rule drops tunnel packets. `containers` means
+   * that local containers cannot reach the containers of the node in `subjects`.
+   */
+  readonly blocks?: "tunnel" | "containers";
 }
 
 /** Sorts by severity, then by age, because the oldest finding is the most likely root cause. */

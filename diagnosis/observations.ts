@@ -242,6 +242,11 @@ export interface RemoteFinding {
   readonly remedy: string;
   /** Unix time in milliseconds. */
   readonly since: number;
+  /** Older releases omit this field and the following ones. */
+  readonly area?: string;
+  /** The ID of the task that has the problem. */
+  readonly task?: string;
+  readonly blocks?: string;
 }
 
 export interface ListenerMismatch {

@@ -150,7 +150,7 @@ paths:
                 node: { type: string }
                 address: { type: string }
                 port: { type: integer, minimum: 1, maximum: 65535 }
-                sourcePort: { type: integer, minimum: 61000, maximum: 61999 }
+                sourcePort: { type: integer, minimum: 61900, maximum: 61999 }
       responses:
         "200": { description: The result of the connection attempt, content: { application/json: { schema: { type: object, required: [result, milliseconds], properties: { result: { type: string }, milliseconds: { type: number } } } } } }
         default: { $ref: "#/components/responses/Error" }
@@ -582,6 +582,7 @@ components:
         kind: { type: string }
         severity: { enum: [failing, degraded, notice] }
         area: { enum: [network, application] }
+        blocks: { type: string, enum: [tunnel, containers] }
         subjects:
           type: array
           items:

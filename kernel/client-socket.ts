@@ -6,47 +6,82 @@ import { readLocalPort } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 
-const SOCKET_TYPES = { tcp: 1, udp: 2 } as const;
+/** The socket type and protocol. A `syn` socket is a raw IPv4 socket that receives whole TCP packets. */
+const KINDS = { tcp: [1, 0], udp: [2, 0], syn: [3, 6] } as const;
 const SOCK_NONBLOCK = 0o4000;
 const SOCK_CLOEXEC = 0o2000000;
+const SOL_SOCKET = 1;
+const SO_REUSEADDR = 2;
+const SO_LINGER = 13;
+const MSG_NOSIGNAL = 0x4000;
 const EAGAIN = 11;
 const EINPROGRESS = 115;
+const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
+const NO_LINGER = new Uint8Array(Int32Array.of(1, 0).buffer);
 const MAX_READ_BYTES = 65_536;
 const MIN_POLL_INTERVAL_MS = 2;
 
 /** The result of an operation that timed out. Other failures are errno names. */
 export const NO_ANSWER = "no answer";
 
+export type SocketKind = keyof typeof KINDS;
+
+export interface ProbeFlow {
+  readonly source: Ip;
+  readonly sourcePort: number;
+  readonly destination: Ip;
+  readonly port: number;
+}
+
+/** A byte count, which is 0 if the call would block, or an errno name. */
+export type Transfer = number | string;
+
 /** A nonblocking socket that is bound before it connects, so that a capture can select its packets by source port. */
 export class ClientSocket {
-  readonly protocol: "tcp" | "udp";
-  readonly port: number;
+  readonly protocol: SocketKind;
   readonly #fd: number;
+  #connectError: string | undefined;
 
-  private constructor(protocol: "tcp" | "udp", fd: number) {
+  private constructor(protocol: SocketKind, source: Ip, port: number, isRecurring: boolean) {
+    const tried = `open an IPv${source.family} ${protocol} socket`;
+    const [type, number] = KINDS[protocol];
     this.protocol = protocol;
-    this.port = readLocalPort(fd);
-    this.#fd = fd;
-  }
-
-  /** Opens a socket in the current network namespace. If `port` is 0, the kernel chooses one. Throws a NetError. */
-  static open(protocol: "tcp" | "udp", family: Family, port = 0): ClientSocket {
-    const tried = `open an IPv${family} ${protocol} socket`;
-    const fd = systemCall(tried, "socket", AF[family], SOCKET_TYPES[protocol] | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
+    this.#fd = systemCall(tried, "socket", AF[source.family], type | SOCK_NONBLOCK | SOCK_CLOEXEC, number);
     try {
-      const address = encodeSocketAddress(AF[family], { family, value: 0n }, port);
-      systemCall(tried, "bind", fd, address, address.length);
-      return new ClientSocket(protocol, fd);
+      if (isRecurring) this.#setOption(SO_REUSEADDR, ENABLED);
+      if (isRecurring && protocol === "tcp") this.#setOption(SO_LINGER, NO_LINGER);
+      const address = encodeSocketAddress(AF[source.family], source, port);
+      systemCall(tried, "bind", this.#fd, address, address.length);
     } catch (error) {
-      trySystemCall("close", fd);
+      this.close();
       throw error;
     }
   }
 
+  /** Opens a socket in the current network namespace. If `port` is 0, the kernel chooses one. Throws a NetError. */
+  static open(protocol: "tcp" | "udp", family: Family, port = 0): ClientSocket {
+    return new ClientSocket(protocol, { family, value: 0n }, port, false);
+  }
+
+  /**
+   * Opens a socket for a recurring probe and starts to connect. A TCP socket closes with a reset, which leaves no state
+   * in TIME_WAIT. Throws a NetError if the socket cannot be created or bound.
+   */
+  static dial(protocol: SocketKind, { source, sourcePort, destination, port }: ProbeFlow): ClientSocket {
+    const socket = new ClientSocket(protocol, source, sourcePort, true);
+    const errno = socket.#beginConnect(destination, port);
+    if (errno !== 0 && errno !== EINPROGRESS) socket.#connectError = errnoName(errno);
+    return socket;
+  }
+
+  /** The source port. */
+  get port(): number {
+    return readLocalPort(this.#fd);
+  }
+
   /** Returns `connected`, {@link NO_ANSWER} or an errno name. A UDP socket sends nothing and returns immediately. */
   async connect(ip: Ip, port: number, limitMs: number): Promise<string> {
-    const address = encodeSocketAddress(AF[ip.family], ip, port);
-    const started = -trySystemCall("connect", this.#fd, address, address.length);
+    const started = this.#beginConnect(ip, port);
     const errno =
       started === EINPROGRESS
         ? await poll(limitMs, () => (isReady(this.#fd) ? readSocketError(this.#fd) : undefined))
@@ -55,30 +90,54 @@ export class ClientSocket {
     return errno === 0 ? "connected" : errnoName(errno);
   }
 
+  /** Sends without waiting. A TCP socket accepts no data until it is connected. */
+  write(bytes: Uint8Array): Transfer {
+    if (this.#connectError !== undefined) return this.#connectError;
+    return toTransfer(trySystemCall("sendto", this.#fd, bytes, bytes.length, MSG_NOSIGNAL, null));
+  }
+
+  /** Receives without waiting. Returns `EOF` if the other end has closed the connection. */
+  read(buffer: Uint8Array): Transfer {
+    const result = trySystemCall("read", this.#fd, buffer, buffer.length);
+    return result === 0 ? "EOF" : toTransfer(result);
+  }
+
   /** Sends a message that fits in the send buffer. Returns an errno name if the kernel rejects the message. */
   send(message: Uint8Array): string | undefined {
-    const sent = trySystemCall("write", this.#fd, message, message.length);
-    return sent < 0 ? errnoName(-sent) : undefined;
+    const sent = this.write(message);
+    return typeof sent === "string" ? sent : undefined;
   }
 
   /** Returns the next datagram or stream data, {@link NO_ANSWER} or an errno name. A closed stream returns no bytes. */
   async receive(limitMs: number): Promise<Uint8Array | string> {
     const buffer = new Uint8Array(MAX_READ_BYTES);
-    const count = await poll(limitMs, () => {
-      const result = trySystemCall("read", this.#fd, buffer, buffer.length);
-      return result === -EAGAIN ? undefined : result;
-    });
-    if (count === undefined) return NO_ANSWER;
-    return count < 0 ? errnoName(-count) : buffer.slice(0, count);
+    const result = await poll(limitMs, () => this.read(buffer) || undefined);
+    if (result === "EOF") return new Uint8Array(0);
+    return typeof result === "number" ? buffer.slice(0, result) : (result ?? NO_ANSWER);
   }
 
   close(): void {
     trySystemCall("close", this.#fd);
   }
+
+  #setOption(name: number, value: Uint8Array): void {
+    trySystemCall("setsockopt", this.#fd, SOL_SOCKET, name, value, value.length);
+  }
+
+  /** Returns an errno, or 0. */
+  #beginConnect(ip: Ip, port: number): number {
+    const address = encodeSocketAddress(AF[ip.family], ip, port);
+    return -trySystemCall("connect", this.#fd, address, address.length);
+  }
+}
+
+function toTransfer(result: number): Transfer {
+  if (result >= 0) return result;
+  return result === -EAGAIN ? 0 : errnoName(-result);
 }
 
 /** The interval grows to a tenth of the elapsed time, because slow operations rarely succeed. */
-async function poll(limitMs: number, check: () => number | undefined): Promise<number | undefined> {
+async function poll<T>(limitMs: number, check: () => T | undefined): Promise<T | undefined> {
   const start = systemClock.monotonic();
   for (;;) {
     const elapsedMs = systemClock.monotonic() - start;

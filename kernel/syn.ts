@@ -1,4 +1,6 @@
 import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { PROBE_PORTS } from "../lib/probe-ports.ts";
+import type { ProbeFlow } from "./client-socket.ts";
 import { trySendDatagram } from "./datagram.ts";
 import { checksum, encodeSocketAddress, IP_HEADER, openProbeSocket } from "./echo.ts";
 import { errnoName } from "./errno.ts";
@@ -15,18 +17,15 @@ const RST = 0x04;
 /** Enough for an IP header with options and the TCP ports. */
 const RECEIVE_BYTES = 64;
 
-/** The source ports of the probes. They lie above the kernel's default ephemeral range. */
-export const SYN_PORTS = { first: 61_000, count: 1000 } as const;
-
 /**
- * A classic BPF program that keeps only SYN and RST segments for {@link SYN_PORTS}. Without it, the socket would get a
+ * A classic BPF program that keeps only SYN and RST segments for the probes' ports. Without it, the socket would get a
  * copy of all TCP traffic to its address. Each row is `code, jt, jf, k`.
  */
 const FILTER = [
   [0xb1, 0, 0, 0], // x = IP header length
   [0x48, 0, 0, 2], // a = destination port
-  [0x35, 0, 4, SYN_PORTS.first],
-  [0x35, 3, 0, SYN_PORTS.first + SYN_PORTS.count],
+  [0x35, 0, 4, PROBE_PORTS.tunnel.min],
+  [0x35, 3, 0, PROBE_PORTS.tunnel.max + 1],
   [0x50, 0, 0, 13], // a = flags
   [0x45, 0, 1, SYN | RST],
   [0x06, 0, 0, RECEIVE_BYTES],
@@ -62,17 +61,8 @@ export class SynSocket {
 
   /** Sends a SYN that is zero-padded to an IP packet size of `bytes`. Returns an errno name on failure. */
   send(to: Ip, sourcePort: number, port: number, sequence: number, bytes: number): string | undefined {
-    const length = Math.max(TCP_HEADER, bytes - IP_HEADER);
-    const summed = new Uint8Array(PSEUDO_HEADER + length);
-    summed.set([...ipBytes(this.#from), ...ipBytes(to), 0, IPPROTO_TCP, length >> 8, length & 0xff]);
-    const header = new DataView(summed.buffer, PSEUDO_HEADER);
-    header.setUint16(0, sourcePort);
-    header.setUint16(2, port);
-    header.setUint32(4, sequence);
-    header.setUint16(12, ((TCP_HEADER / 4) << 12) | SYN);
-    header.setUint16(14, 0xffff);
-    header.setUint16(16, checksum(summed));
-    const result = trySendDatagram(this.#fd, summed.slice(PSEUDO_HEADER), encodeSocketAddress(to));
+    const segment = encodeSyn({ source: this.#from, sourcePort, destination: to, port }, sequence, bytes);
+    const result = trySendDatagram(this.#fd, segment, encodeSocketAddress(to));
     return result < 0 ? errnoName(-result) : undefined;
   }
 
@@ -91,4 +81,27 @@ export class SynSocket {
   close(): void {
     trySystemCall("close", this.#fd);
   }
+}
+
+/** Builds a TCP connection request over IPv4, zero-padded to an IP packet size of `bytes`. */
+export function encodeSyn({ source, sourcePort, destination, port }: ProbeFlow, sequence: number, bytes = 0) {
+  const length = Math.max(TCP_HEADER, bytes - IP_HEADER);
+  const summed = new Uint8Array(PSEUDO_HEADER + length);
+  summed.set([...ipBytes(source), ...ipBytes(destination), 0, IPPROTO_TCP, length >> 8, length & 0xff]);
+  const header = new DataView(summed.buffer, PSEUDO_HEADER);
+  header.setUint16(0, sourcePort);
+  header.setUint16(2, port);
+  header.setUint32(4, sequence);
+  header.setUint16(12, ((TCP_HEADER / 4) << 12) | SYN);
+  header.setUint16(14, 0xffff);
+  header.setUint16(16, checksum(summed));
+  return summed.slice(PSEUDO_HEADER);
+}
+
+/** Returns true if an IPv4 packet from the flow's destination is a TCP segment of that flow. */
+export function isReplyTo({ sourcePort, port }: ProbeFlow, packet: Uint8Array): boolean {
+  const offset = ((packet[0] ?? 0) & 0x0f) * 4;
+  if (packet.length < offset + TCP_HEADER) return false;
+  const header = new DataView(packet.buffer, packet.byteOffset + offset);
+  return header.getUint16(0) === port && header.getUint16(2) === sourcePort;
 }

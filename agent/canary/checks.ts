@@ -171,6 +171,7 @@ export class CanaryChecks {
         {
           kind: "peer",
           name: `containers on ${peer.name}${ip.family === 6 ? " over IPv6" : ""}`,
+          isWholePath: ip.family === 4,
           node: peer.node.name,
         },
         // The payload exceeds the segment size, so both directions carry a packet of the full MTU.

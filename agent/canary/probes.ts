@@ -1,7 +1,8 @@
 import { u16 } from "../../dns/message.ts";
 import { encodeName } from "../../dns/name.ts";
+import { ClientSocket, type ProbeFlow } from "../../kernel/client-socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { encodeSyn, isReplyTo, type ProbeFlow, ProbeSocket } from "../../kernel/probe-socket.ts";
+import { encodeSyn, isReplyTo } from "../../kernel/syn.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { encodeEchoRequest, readEchoedAddress } from "./echo.ts";
 
@@ -85,7 +86,7 @@ export class Prober {
 
   /** Returns the reply or a symptom. */
   async #exchange(flow: ProbeFlow, exchange: Exchange): Promise<Uint8Array | string> {
-    const socket = this.#kernel.enter(() => new ProbeSocket(exchange.socket, flow));
+    const socket = this.#kernel.enter(() => ClientSocket.dial(exchange.socket, flow));
     const transfer = new Transfer(socket, exchange);
     try {
       let result = transfer.advance();
@@ -106,11 +107,11 @@ export class Prober {
 class Transfer {
   sent = 0;
   #received = 0;
-  readonly #socket: ProbeSocket;
+  readonly #socket: ClientSocket;
   readonly #exchange: Exchange;
   readonly #buffer: Uint8Array;
 
-  constructor(socket: ProbeSocket, exchange: Exchange) {
+  constructor(socket: ClientSocket, exchange: Exchange) {
     this.#socket = socket;
     this.#exchange = exchange;
     this.#buffer = new Uint8Array(exchange.maxBytes);
@@ -119,12 +120,12 @@ class Transfer {
   /** Returns the reply, an errno name, or undefined if the exchange must wait. */
   advance(): Uint8Array | string | undefined {
     const { socket: kind, request, isComplete } = this.#exchange;
-    const sent = this.sent < request.length ? this.#socket.send(request.subarray(this.sent)) : 0;
+    const sent = this.sent < request.length ? this.#socket.write(request.subarray(this.sent)) : 0;
     if (typeof sent === "string") return sent;
     this.sent += sent;
     // The limit keeps a flood of unrelated datagrams from blocking the agent.
     for (let reads = 0; reads < 64; reads++) {
-      const count = this.#socket.receive(this.#buffer.subarray(this.#received));
+      const count = this.#socket.read(this.#buffer.subarray(this.#received));
       if (count === 0) break;
       if (typeof count === "string") return count;
       const reply = this.#buffer.subarray(0, this.#received + count);

@@ -11,6 +11,7 @@ import type {
 } from "../../diagnosis/observations.ts";
 import type { Peer } from "../../diagnosis/paths/prober.ts";
 import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
+import { toReport } from "../../diagnosis/rules/remote.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
@@ -407,5 +408,5 @@ function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
   return findings
     .filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined)
     .slice(0, MAX_REPORTED)
-    .map(({ object, cause, remedy, since }) => ({ object, cause, remedy, since: Date.parse(since) }));
+    .map(toReport);
 }

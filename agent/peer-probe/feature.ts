@@ -1,8 +1,8 @@
 import * as v from "valibot";
 import { validateBody } from "../../api/body.ts";
-import { PROBE_PORTS } from "../../api/peer-probe.ts";
 import { post } from "../../api/route-builders.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
+import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 import { strictObject } from "../../lib/schema.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -14,7 +14,7 @@ const portBetween = (min: number, max: number) => v.pipe(v.number(), v.integer()
 const TARGET = {
   address: v.pipe(v.string(), v.ip()),
   port: portBetween(1, 65_535),
-  sourcePort: v.optional(portBetween(PROBE_PORTS.min, PROBE_PORTS.max)),
+  sourcePort: v.optional(portBetween(PROBE_PORTS.trace.min, PROBE_PORTS.trace.max)),
 };
 const probeRequest = strictObject({ node: v.pipe(v.string(), v.maxLength(200)), ...TARGET });
 

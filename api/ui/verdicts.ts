@@ -152,8 +152,8 @@ export class Verdicts {
 }
 
 /** A failed canary check of only IPv6 or only a host port leaves the other traffic to the peer working. */
-function cutsPath({ kind, severity, object }: Finding): boolean {
-  return severity === "failing" && (kind !== CANARY_KIND || /^traffic to containers on \S+$/.test(object));
+function cutsPath({ kind, severity, blocks }: Finding): boolean {
+  return severity === "failing" && (kind !== CANARY_KIND || blocks === "containers");
 }
 
 /** A peer that drops only pings still carries connections. */

@@ -1,10 +1,11 @@
 import { randomInt } from "node:crypto";
 import { findNodeByAddress, type NodeEntry } from "../../api/nodes.ts";
-import { type PeerProbeBody, PROBE_PORTS } from "../../api/peer-probe.ts";
+import type { PeerProbeBody } from "../../api/peer-probe.ts";
 import { type ProbeResult, probe } from "../../l4lb/probe.ts";
 import { formatIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 import { type Captured, type CaptureTarget, describeAgentError } from "./capture.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
@@ -68,7 +69,7 @@ export async function traceIngress(context: TraceContext, connection: Connection
     const send = async (sourcePort?: number) =>
       (await context.query("/v1/probes", { node: peer.id, address, port, sourcePort })) as PeerProbeBody;
     const repeat = () => {
-      const sourcePort = randomInt(PROBE_PORTS.min, PROBE_PORTS.max + 1);
+      const sourcePort = randomInt(PROBE_PORTS.trace.min, PROBE_PORTS.trace.max + 1);
       const flow = { protocol: "tcp", sourcePort } as const;
       return capturer.run(flow, connection, async () => (await send(sourcePort)).result, peer.id);
     };

@@ -24,6 +24,8 @@ export interface CheckTarget {
   /** The ID of the target's node, unless it is this node. */
   readonly node?: string | undefined;
   readonly subjects?: readonly Subject[];
+  /** Set if a failure means that no container on the node is reachable. */
+  readonly isWholePath?: boolean;
 }
 
 /** A failure that repeated attempts have confirmed. */

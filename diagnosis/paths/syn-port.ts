@@ -1,7 +1,8 @@
 import type { Echo } from "../../kernel/echo.ts";
-import { SYN_PORTS, type SynSocket } from "../../kernel/syn.ts";
+import type { SynSocket } from "../../kernel/syn.ts";
 import { equalIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 import type { EchoPort } from "./prober.ts";
 
 /** Carries the prober's probes in TCP SYN segments. An answer has no payload, so its port identifies the probe. */
@@ -20,7 +21,8 @@ export class SynPort implements EchoPort {
   }
 
   send(to: Ip, identifier: number, content: Uint8Array, bytes: number): string | undefined {
-    const sourcePort = SYN_PORTS.first + (this.#count % SYN_PORTS.count);
+    const { min, max } = PROBE_PORTS.tunnel;
+    const sourcePort = min + (this.#count % (max - min + 1));
     this.#count += 1;
     this.#sent.set(sourcePort, { from: to, identifier, content });
     // Like the kernel's initial sequence numbers, this one grows with time, so conntrack accepts a reused port.

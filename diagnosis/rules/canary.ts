@@ -100,6 +100,7 @@ function describeFailure(first: CanaryFailure, others: readonly CanaryFailure[],
     since: Math.min(...all.map(({ since }) => since)),
     subjects: [...new Map(subjects.map((subject) => [`${subject.type} ${subject.id}`, subject])).values()],
     scope: node ?? name,
+    ...(all.some(({ isWholePath }) => isWholePath) && { blocks: "containers" }),
     explainedBy: [...CAUSES[kind], ...(node === undefined || isExplained ? [] : TUNNEL_SYMPTOMS)],
     ...(all.every((each) => each.kind === "backend") && !isHostFault(first) && { area: "application" }),
     // A site can forbid containers to use its resolvers directly.

@@ -2,6 +2,7 @@ import { HOST_LINK } from "../firewall/dns.ts";
 import type { DropRule } from "../firewall/ruleset.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+import type { CanaryObservations } from "./canary.ts";
 
 const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {
   tunnel: {
@@ -27,15 +28,7 @@ const OUTGOING_TUNNEL = {
   impact: "local containers cannot reach containers on other nodes",
 };
 
-interface FirewallObservations extends Observations {
-  /** The part of the canary's report that can disprove a simulated drop. */
-  readonly canary?:
-    | {
-        readonly attachment?: { readonly bridge: string };
-        readonly checks: readonly { readonly kind: string; readonly state: string }[];
-      }
-    | undefined;
-}
+type FirewallObservations = Observations & CanaryObservations;
 
 /** Rules that detect third-party firewalls blocking cluster traffic. */
 export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
@@ -46,7 +39,11 @@ export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
       for (const rule of observations.droppers ?? []) {
         if (!rule.isCertain || isSeenWorking(rule, observations)) continue;
         if (isDisproved("peer", rule.sourceLinks, observations)) continue;
-        yield { ...describeDrop(rule), suppresses: CONSEQUENCES[rule.traffic] };
+        yield {
+          ...describeDrop(rule),
+          suppresses: CONSEQUENCES[rule.traffic],
+          ...(rule.traffic === "tunnel" && { blocks: "tunnel" }),
+        };
       }
     },
   },

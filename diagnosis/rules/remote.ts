@@ -1,4 +1,4 @@
-import { subjectsOf } from "../finding.ts";
+import { type Finding, subjectsOf } from "../finding.ts";
 import type { PathObservation, RemoteFinding } from "../observations.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
 
@@ -9,10 +9,11 @@ export const REMOTE_RULES: readonly DiagnosisRule[] = [
     severity: "degraded",
     suppresses: ["tunnel-silent", "tunnel-lossy"],
     *find({ remoteFindings = [], paths = [] }) {
-      for (const reported of remoteFindings) {
+      for (const reported of remoteFindings.map(completeOlderReport)) {
         const { node, name, object, cause, remedy, since } = reported;
         const found = { object: `${name}: ${object}`, cause, remedy: `on ${name}: ${remedy}`, since, owner: node };
-        if (!blocksTunnel(reported)) yield { ...found, ...classify(reported), suppresses: [] };
+        // Only a rule that drops tunnel packets explains lost probes.
+        if (reported.blocks !== "tunnel") yield { ...found, ...classify(reported), suppresses: [] };
         else if (!paths.some((path) => path.node === node && isBroken(path))) yield { ...found, scope: node };
         else {
           const impact = `local containers cannot reach containers on ${name}`;
@@ -23,18 +24,27 @@ export const REMOTE_RULES: readonly DiagnosisRule[] = [
   },
 ];
 
-/**
- * Only a rule that drops tunnel packets explains lost probes. Nodes publish no kind, so the check uses the wording
- * that all releases share.
- */
-function blocksTunnel({ object, cause }: RemoteFinding): boolean {
-  return object === "firewall" && / drops .*\btunnel\b/.test(cause);
+/** Returns the fields of a finding that its node publishes. */
+export function toReport(finding: Finding): Omit<RemoteFinding, "node" | "name"> {
+  const { object, cause, remedy, since, area, subjects, blocks } = finding;
+  const task = subjects.find(({ type }) => type === "task")?.id;
+  return { object, cause, remedy, since: Date.parse(since), area, ...(task && { task }), ...(blocks && { blocks }) };
 }
 
-/** Every release names a task as `task ID (ADDRESS)`, and reports a task only for a fault of its application. */
-function classify({ object }: RemoteFinding): Pick<RuleMatch, "area" | "subjects"> {
+/**
+ * Older releases publish only text, whose wording can no longer change. They name a task as `task ID (ADDRESS)`, and
+ * report a task only for a fault of its application.
+ */
+function completeOlderReport(reported: RemoteFinding): RemoteFinding {
+  const { object, cause, area } = reported;
+  if (area !== undefined) return reported;
+  if (object === "firewall" && / drops .*\btunnel\b/.test(cause)) return { ...reported, blocks: "tunnel" };
   const task = /^task (.+) \([^()]+\)$/.exec(object)?.[1];
-  return task === undefined ? {} : { area: "application", subjects: subjectsOf("task", task) };
+  return task === undefined ? reported : { ...reported, area: "application", task };
+}
+
+function classify({ area, task }: RemoteFinding): Pick<RuleMatch, "area" | "subjects"> {
+  return { ...(area === "application" && { area }), ...(task && { subjects: subjectsOf("task", task) }) };
 }
 
 function isBroken({ silentMs, dropsPings }: PathObservation): boolean {

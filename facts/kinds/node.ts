@@ -132,6 +132,12 @@ export interface NodeProblem {
   readonly remedy: string;
   /** Unix time in milliseconds, on the node's clock. */
   readonly since: number;
+  /** The finding's area. Older releases omit this field and the following ones. */
+  readonly area?: string;
+  /** The ID of the task that has the problem. */
+  readonly task?: string;
+  /** The path that the problem stops, such as `tunnel`. */
+  readonly blocks?: string;
 }
 
 /** A node's subnet request (AgentNetworkConfig in the DC/OS overlay module). */
@@ -239,6 +245,9 @@ const nodeBody = object<NodeBody>({
         cause: text(LIMIT.sentence),
         remedy: text(LIMIT.sentence),
         since: natural,
+        area: maybe(label),
+        task: maybe(text(LIMIT.sentence)),
+        blocks: maybe(label),
       }),
       LIMIT.troubles,
     ),

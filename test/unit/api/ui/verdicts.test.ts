@@ -50,11 +50,10 @@ describe("the states in the web UI", () => {
   });
 
   it("fails a peer's tasks if the canary cannot reach its containers, and degrades them for a narrower fault", () => {
-    const assess = (object: string): string[] =>
-      listImpairedTasks(stateWith([finding("traffic-fails", { object, subjects: subjectsOf("node", "a1") })]));
-    expect(assess("traffic to containers on a1").join()).to.match(/^a1 failing/);
-    expect(assess("traffic to containers on a1 over IPv6").join()).to.match(/^a1 degraded/);
-    expect(assess("traffic to a host port of a1").join()).to.match(/^a1 degraded/);
+    const assess = (fields: Partial<Finding>): string[] =>
+      listImpairedTasks(stateWith([finding("traffic-fails", { ...fields, subjects: subjectsOf("node", "a1") })]));
+    expect(assess({ blocks: "containers" }).join()).to.match(/^a1 failing/);
+    expect(assess({}).join()).to.match(/^a1 degraded/);
   });
 
   it("treats a peer that drops only pings as working", () => {

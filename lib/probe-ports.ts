@@ -1,0 +1,10 @@
+/**
+ * The source ports of probes from a node's own addresses. They lie above Linux's ephemeral range, so they are rarely in
+ * use. The ranges are disjoint, because a capture and a raw socket both select packets by port.
+ */
+export const PROBE_PORTS = {
+  /** The SYN segments that confirm the results of tunnel pings. */
+  tunnel: { min: 61_000, max: 61_899 },
+  /** The connections that a node opens for another node's trace. */
+  trace: { min: 61_900, max: 61_999 },
+} as const;
