@@ -87,6 +87,32 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
   };
 }
 
+/** Returns the reply direction of the current namespace's entry for `tuple`, or undefined if there is none. */
+export function readReplyTuple(tuple: Tuple): Tuple | undefined {
+  const { family } = tuple.source;
+  const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
+  writer.nest(CTA_TUPLE_ORIG | NLA_F_NESTED, (original) => {
+    original.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
+      ip.attribute(family === 4 ? CTA_IP_V4_SRC : CTA_IP_V6_SRC, ipBytes(tuple.source));
+      ip.attribute(family === 4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, ipBytes(tuple.destination));
+    });
+    original.nest(CTA_TUPLE_PROTO | NLA_F_NESTED, (proto) => {
+      proto.attributeU8(CTA_PROTO_NUM, tuple.protocol).attributeU16Network(CTA_PROTO_SRC_PORT, tuple.sourcePort);
+      proto.attributeU16Network(CTA_PROTO_DST_PORT, tuple.destinationPort);
+    });
+  });
+  const request = { message: writer.finish(), tried: () => "read a tracked connection" };
+  const socket = Netlink.open(NETLINK_NETFILTER);
+  try {
+    return socket.get(request, (answer) => decodeTuple(messageAttributes(answer).get(CTA_TUPLE_REPLY)));
+  } catch (error) {
+    if (hasErrno(error, "ENOENT")) return undefined;
+    throw error;
+  } finally {
+    socket.close();
+  }
+}
+
 /** Dumps both address families in one scan of the hash table. Kernels before 5.19 also return flows without NAT. */
 export function buildTranslatedDumpRequest(): Request {
   const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(0).u8(0).u16(0);

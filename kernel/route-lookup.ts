@@ -11,6 +11,10 @@ const RTA_SRC = 2;
 const RTA_IIF = 3;
 const RTA_OIF = 4;
 const RTA_TABLE = 15;
+const RTA_MARK = 16;
+const RTA_IP_PROTO = 27;
+const RTA_SPORT = 28;
+const RTA_DPORT = 29;
 const RTM_F_LOOKUP_TABLE = 0x1000;
 /** RTN_BLACKHOLE, RTN_UNREACHABLE, RTN_PROHIBIT and RTN_THROW. */
 const REJECTING_TYPES = [6, 7, 8, 9];
@@ -19,9 +23,14 @@ const HEADER = 12;
 /** The packet fields used in a route lookup. */
 export interface RoutedPacket {
   readonly to: Ip;
-  readonly from?: Ip;
+  readonly from?: Ip | undefined;
   /** Ingress link index. Omit it for locally generated packets. */
-  readonly incoming?: number;
+  readonly incoming?: number | undefined;
+  readonly mark?: number | undefined;
+  /** Only TCP and UDP. Kernels before 4.17 ignore it. */
+  readonly transport?:
+    | { readonly protocol: number; readonly sourcePort: number; readonly destinationPort: number }
+    | undefined;
 }
 
 /** The result of a route lookup. */
@@ -45,7 +54,7 @@ export function lookUpRoutes(packets: readonly RoutedPacket[]): (RouteLookupResu
   }
 }
 
-function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteLookupResult | undefined {
+function lookUp(socket: Netlink, { to, from, incoming, mark, transport }: RoutedPacket): RouteLookupResult | undefined {
   const bits = to.family === 4 ? 32 : 128;
   const writer = new MessageWriter(RTM_GETROUTE, NLM_F_REQUEST)
     .u8(AF[to.family])
@@ -61,11 +70,18 @@ function lookUp(socket: Netlink, { to, from, incoming }: RoutedPacket): RouteLoo
   writer.attribute(RTA_DST, ipBytes(to));
   if (from !== undefined) writer.attribute(RTA_SRC, ipBytes(from));
   if (incoming !== undefined) writer.attributeU32(RTA_IIF, incoming);
+  if (mark !== undefined) writer.attributeU32(RTA_MARK, mark);
+  if (transport !== undefined) {
+    writer.attributeU8(RTA_IP_PROTO, transport.protocol).attributeU16Network(RTA_SPORT, transport.sourcePort);
+    writer.attributeU16Network(RTA_DPORT, transport.destinationPort);
+  }
   try {
     return socket.get({ message: writer.finish(), tried: () => "look up a route" }, decodeRouteLookup);
   } catch (error) {
     // These errors indicate a missing route, or an unreachable, blackhole or prohibit rule or route.
-    if (["ENETUNREACH", "EHOSTUNREACH", "EINVAL", "EACCES"].some((errno) => hasErrno(error, errno))) return undefined;
+    // EXDEV comes from the reverse-path filter.
+    if (["ENETUNREACH", "EHOSTUNREACH", "EINVAL", "EACCES", "EXDEV"].some((errno) => hasErrno(error, errno)))
+      return undefined;
     throw error;
   }
 }

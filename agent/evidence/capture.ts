@@ -1,16 +1,18 @@
 import { matchAttempt, selectAttempt } from "../../diagnosis/evidence/attempt.ts";
-import type { CapturedFlow, EvidenceEvent, NamespaceEvidence, NodeCapture } from "../../diagnosis/evidence/model.ts";
-import { findLastSighting } from "../../diagnosis/evidence/route.ts";
+import type { CapturedFlow, ConditionEvent, NamespaceEvidence, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { type Drop, type DropLayout, DropTrace } from "../../kernel/trace/drop-trace.ts";
 import type { Packet, PacketFilter } from "../../kernel/trace/events.ts";
 import { RuleTrace, type TraceResult } from "../../kernel/trace/rule-trace.ts";
 import { messageOf } from "../../lib/error.ts";
-import { inspectFilters, inspectHost, inspectServer } from "./conditions.ts";
+import { listInspections } from "./conditions.ts";
 import type { AttachedContainer } from "./containers.ts";
+import type { Scene, Site } from "./scene.ts";
 
 /** Each traced container adds a table and two sockets. */
 export const MAX_TRACED_CONTAINERS = 4;
+/** Includes the host and the containers that are opened only to read their state. */
+const MAX_SITES = 12;
 
 export interface CaptureOptions {
   readonly kernel: Kernel;
@@ -20,13 +22,16 @@ export interface CaptureOptions {
   readonly containers: readonly AttachedContainer[];
   /** The layout, or the reason that the kernel has none. */
   readonly dropLayout: DropLayout | string;
+  readonly listTaskAddresses: Scene["listTaskAddresses"];
 }
 
 /** An open namespace of a capture. */
-interface Site {
-  readonly kernel: Kernel;
+interface OpenSite extends Site {
   readonly netns: Netns;
-  readonly container?: AttachedContainer;
+  readonly conditions: ConditionEvent[];
+  events: Site["events"];
+  isTraced: boolean;
+  watchesNat: boolean;
   trace?: RuleTrace | undefined;
   result?: TraceResult | undefined;
 }
@@ -35,8 +40,8 @@ interface Site {
 export class LocalCapture {
   readonly #options: CaptureOptions;
   readonly #limits: string[] = [];
-  readonly #host: Site;
-  readonly #sites: Site[];
+  readonly #host: OpenSite;
+  readonly #sites: OpenSite[];
   #drops: DropTrace | undefined;
 
   /** A part that the kernel does not support becomes a limit in the result. */
@@ -51,7 +56,7 @@ export class LocalCapture {
       client: flow.source,
       tunnelPorts: [...new Set(kernel.links().flatMap(({ vxlan }) => vxlan?.port ?? []))].slice(0, 4),
     };
-    this.#host = { kernel, netns: kernel.netns() };
+    this.#host = createSite(kernel, kernel.netns());
     this.#sites = [this.#host];
     this.#host.trace = this.#attempt("no nftables trace", () => new RuleTrace(kernel, { table, filter, isHost: true }));
     if (this.#host.trace?.tracesBridges === false) this.#limits.push("the kernel lacks nftables' bridge family");
@@ -81,18 +86,16 @@ export class LocalCapture {
       const isOfAttempt = flow.sourcePort === undefined ? matchAttempt(seen, sourcePort) : () => true;
       // Only the sender can tell which attempt a tunnel packet carries.
       const isSelected = (packet: Packet) => packet.isTunnel || isOfAttempt(packet);
-      for (const site of this.#sites)
+      for (const site of this.#sites) {
         site.result = this.#attempt("no nftables trace", () => site.trace?.finish(isSelected));
-      // The backend of a virtual IP is known only now.
-      const destination = findLastSighting(this.#host.result?.events ?? [], "request")?.packet.destination ?? "";
-      const target = this.#options.containers.find(({ addresses }) => addresses.includes(destination));
-      if (target !== undefined) this.#attempt("the server's container was not examined", () => this.#open(target));
-      const selected = drops.filter(({ event }) => isSelected(event.packet));
-      return {
-        sourcePort,
-        namespaces: this.#sites.map((site) => this.#describe(site, selected)),
-        limits: this.#limits,
-      };
+        // The tracepoint reports the drops of all namespaces, including those that are not part of this node.
+        site.events = [...(site.result?.events ?? []), ...selectDrops(site, drops, isSelected)];
+        site.isTraced = site.result !== undefined;
+        site.watchesNat = site.result?.watchesNat ?? false;
+      }
+      this.#inspect({ ...flow, sourcePort });
+      for (const site of this.#sites) if (site.trace === undefined) site.events = selectDrops(site, drops, isSelected);
+      return { sourcePort, namespaces: this.#sites.map((site) => this.#describe(site)), limits: this.#limits };
     } finally {
       this.close();
     }
@@ -107,52 +110,46 @@ export class LocalCapture {
     }
   }
 
-  /** Returns undefined if the container is already open or has exited. */
-  #open(container: AttachedContainer): Site | undefined {
-    if (this.#sites.some((site) => site.container === container)) return undefined;
+  /** Returns undefined if the container has exited, or if too many are open. */
+  #open(container: AttachedContainer): OpenSite | undefined {
+    const known = this.#sites.find((site) => site.container === container);
+    if (known !== undefined || this.#sites.length >= MAX_SITES) return known;
     const netns = this.#host.kernel.openNetns(container.path);
     if (netns?.id !== container.id) return void netns?.close();
-    const site = { kernel: this.#host.kernel.within(netns), netns, container };
+    const site = { ...createSite(this.#host.kernel.within(netns), netns), container };
     this.#sites.push(site);
     return site;
   }
 
-  #describe(site: Site, allDrops: readonly Drop[]): NamespaceEvidence {
-    const { kernel, netns, container, result } = site;
-    // The tracepoint reports the drops of all namespaces, including those that are not part of this node.
-    const drops = allDrops.filter((drop) => netns.id.endsWith(`:${drop.netns}`)).map(({ event }) => event);
-    const events: EvidenceEvent[] = [...(result?.events ?? []), ...drops];
-    const isTruncated = result?.isTruncated ?? false;
-    const conditions = this.#attempt("the last point was not examined", () => {
-      const request = this.#findUnansweredRequest(site);
-      return [
-        ...(container === undefined ? inspectHost(kernel, events, this.#options.containers) : []),
-        ...(request === undefined ? [] : inspectServer(kernel, request, this.#options.flow.protocol)),
-        ...inspectFilters(kernel, drops),
-      ];
-    });
+  #inspect(flow: CapturedFlow): void {
+    const { containers, listTaskAddresses } = this.#options;
+    const open = (container: AttachedContainer) => this.#open(container);
+    for (const inspect of listInspections({
+      flow,
+      host: this.#host,
+      sites: this.#sites,
+      containers,
+      open,
+      listTaskAddresses,
+    }))
+      for (const [where, event] of this.#attempt("the last point was not examined", inspect) ?? [])
+        this.#sites.find((site) => site === where)?.conditions.push(event);
+  }
+
+  #describe({ container, result, isTraced, events, conditions }: OpenSite): NamespaceEvidence {
     return {
       container: container && { name: container.name ?? this.#pickAddress(container), netns: container.path },
-      isTraced: result !== undefined,
-      isTruncated,
-      events: [...events, ...(isTruncated ? [] : (conditions ?? []))],
+      isTraced,
+      isTruncated: result?.isTruncated ?? false,
+      events: [...events, ...conditions],
+      neighborDrops: result?.neighborDrops,
     };
   }
 
   #pickAddress({ addresses }: AttachedContainer): string {
     const { source, destination = "" } = this.#options.flow;
-    return addresses.find((each) => each.includes(":") === (source ?? destination).includes(":")) ?? "without address";
-  }
-
-  /** Returns the request that was delivered to the namespace, unless the namespace has sent a reply. */
-  #findUnansweredRequest({ container, result }: Site): Packet | undefined {
-    const events = result?.events ?? this.#host.result?.events ?? [];
-    const last = findLastSighting(events, "request");
-    if (last?.position !== "end" || last.packet.isTunnel || findLastSighting(events, "reply")) return undefined;
-    if (result !== undefined) return last.hook === "input" && last.family !== "bridge" ? last.packet : undefined;
-    return last.hook === "postrouting" && container?.addresses.includes(last.packet.destination)
-      ? last.packet
-      : undefined;
+    const isOfFamily = (address: string) => address.includes(":") === (source ?? destination).includes(":");
+    return addresses.find(isOfFamily) ?? addresses[0] ?? "without address";
   }
 
   #attempt<T>(consequence: string, action: () => T): T | undefined {
@@ -163,4 +160,14 @@ export class LocalCapture {
       return undefined;
     }
   }
+}
+
+function createSite(kernel: Kernel, netns: Netns): OpenSite {
+  return { kernel, netns, events: [], conditions: [], isTraced: false, watchesNat: false };
+}
+
+function selectDrops({ netns }: OpenSite, drops: readonly Drop[], isSelected: (packet: Packet) => boolean) {
+  return drops.flatMap(({ netns: inode, event }) =>
+    netns.id.endsWith(`:${inode}`) && isSelected(event.packet) ? event : [],
+  );
 }

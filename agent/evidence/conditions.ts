@@ -1,94 +1,147 @@
-import type { ConditionEvent, EvidenceEvent } from "../../diagnosis/evidence/model.ts";
-import { findLastSighting } from "../../diagnosis/evidence/route.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
-import { readPeerMac } from "../../kernel/link-netns.ts";
+import { readLinkFlags } from "../../kernel/link-state.ts";
 import { listForeignPriorities } from "../../kernel/range-filter/clsact.ts";
-import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
-import type { DropEvent, Packet, SeenEvent, TracedProtocol } from "../../kernel/trace/events.ts";
-import { equalIp, formatIp, parseIp } from "../../lib/address.ts";
-import type { AttachedContainer } from "./containers.ts";
+import type { Direction, DropEvent, Packet } from "../../kernel/trace/events.ts";
+import { formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
+import { inspectSegment, openEndpoint } from "./link-layer.ts";
+import { inspectNat } from "./nat-state.ts";
+import { inspectReturnRoute, inspectRouting, inspectUnsent } from "./routing.ts";
+import { findLink, findOwnAddress, listSightings, type Observation, observe, type Scene, type Site } from "./scene.ts";
 
 // The kernel stops some packets without a drop reason, or with one that has several meanings. These functions read the
 // state that applies at the packet's last point. They also work on kernels without drop reasons.
 
-/** Examines the host's forwarding path for both directions of the flow. */
-export function inspectHost(
-  kernel: Kernel,
-  events: readonly EvidenceEvent[],
-  containers: readonly AttachedContainer[],
-): ConditionEvent[] {
-  return (["request", "reply"] as const).flatMap((direction) => {
-    const last = findLastSighting(events, direction);
-    if (last === undefined) return [];
-    const routed = findLastSighting(
-      events.filter((event) => event.type === "seen" && event.family !== "bridge"),
-      direction,
-    );
-    const target = containers.find(({ addresses }) => addresses.includes(last.packet.destination));
-    const found =
-      (target && (findWrongMac(kernel, last, target) ?? findHairpinOff(last, target))) ??
-      (routed && findForwardingOff(kernel, last, routed));
-    return found ?? [];
+/** Lists independent inspections, in the order of their precedence. */
+export function listInspections(scene: Scene): (() => Observation[])[] {
+  return [
+    ...(["request", "reply"] as const).map((direction) => () => inspectPath(scene, direction)),
+    () => inspectServer(scene),
+    () => scene.sites.flatMap((site) => inspectNat(scene, site)),
+    () => scene.sites.flatMap(inspectFilters),
+    () => inspectEnds(scene),
+  ];
+}
+
+function inspectPath(scene: Scene, direction: Direction): Observation[] {
+  const { host } = scene;
+  const containers = scene.sites.filter((site) => site !== host);
+  const hasLeft = (site: Site) => /^(?:output|postrouting)$/.test(listSightings(site, direction).at(-1)?.hook ?? "");
+  const receivers = containers
+    .filter((site) => !hasLeft(site))
+    .flatMap((site) => inspectRouting(scene, site, direction));
+  const [frames, packets] = [listSightings(host, direction, "bridge"), listSightings(host, direction)];
+  const last = packets.at(-1);
+  if (last === undefined && frames.length === 0) {
+    const sender = host.isTraced ? containers.find(hasLeft) : undefined;
+    return sender === undefined
+      ? []
+      : [...inspectRouting(scene, sender, direction), ...inspectEgress(scene, sender, direction)];
+  }
+  // With br_netfilter, the IP hooks also see frames that the bridge does not pass up to the host.
+  const entry = frames.findLast(({ hook }) => hook === "prerouting");
+  if (entry === undefined || frames.some(({ hook }) => hook === "input"))
+    return [...inspectRouting(scene, host, direction), ...inspectEgress(scene, host, direction), ...receivers];
+  const sender = openEndpoint(scene, ({ name }) => name === entry.incoming);
+  const bridge = findLink(host, sender?.port?.master);
+  if (sender === undefined || bridge === undefined) return receivers;
+  const isTranslated = last !== undefined && last.packet.destination !== frames[0]?.packet.destination;
+  if (!isTranslated) return [...inspectSegment(scene, entry.packet, sender), ...receivers];
+  // br_netfilter routes a translated frame before the bridge sees it again, and drops it if that fails.
+  const routing = frames.some(({ hook }) => hook === "forward") ? [] : inspectRouting(scene, host, direction);
+  return [...routing, ...inspectSegment(scene, last.packet, { site: host, link: bridge }, sender.port), ...receivers];
+}
+
+function inspectEgress(scene: Scene, site: Site, direction: Direction): Observation[] {
+  const last = listSightings(site, direction).at(-1);
+  const link =
+    last?.hook === "postrouting" && last.position === "end" ? site.kernel.link(last.outgoing ?? "lo") : undefined;
+  if (last === undefined || link === undefined) return [];
+  const known = site.container?.ports.find(({ peer }) => peer === link.index && link.kind === "veth");
+  return inspectSegment(scene, last.packet, { site, link, port: known && scene.host.kernel.linkAt(known.index) });
+}
+
+/** Examines the namespace that the request was delivered to, if the server sent no reply. */
+function inspectServer(scene: Scene): Observation[] {
+  const sent = listSightings(scene.host, "request").at(-1);
+  // The backend of a virtual IP is known only now.
+  const target = scene.containers.find(({ addresses }) => addresses.includes(sent?.packet.destination ?? ""));
+  const opened = target && scene.open(target);
+  return [...new Set([...scene.sites, opened ?? scene.host])].flatMap((site) => {
+    const isInferred = site === opened && !site.isTraced;
+    const witness = isInferred ? scene.host : site;
+    const last = listSightings(witness, "request").at(-1);
+    if (last?.position !== "end" || last.packet.isTunnel || listSightings(witness, "reply").length > 0) return [];
+    if (last.hook !== (isInferred ? "postrouting" : "input")) return [];
+    return [
+      ...inspectReturnRoute(scene, site, last.packet),
+      ...(scene.flow.protocol === "tcp" ? inspectListener(site, last.packet) : []),
+    ];
   });
 }
 
-function findWrongMac(kernel: Kernel, last: SeenEvent, { ports }: AttachedContainer): ConditionEvent | undefined {
-  const { packet } = last;
-  // A frame that the bridge passes up to the host is addressed to the bridge.
-  if (packet.destinationMac === undefined || last.hook !== "postrouting") return undefined;
-  const macs = ports.map(({ index }) => kernel.enter(() => readPeerMac(index)));
-  if (macs.length === 0 || macs.includes(undefined) || macs.includes(packet.destinationMac)) return undefined;
-  return { type: "condition", condition: "wrong-mac", packet, value: macs[0] };
-}
-
-function findHairpinOff(last: SeenEvent, { ports }: AttachedContainer): ConditionEvent | undefined {
-  const port = ports.find(({ name }) => name === last.incoming);
-  const isAtBridge = last.family === "bridge" && last.hook === "prerouting" && last.position === "end";
-  if (!isAtBridge || port?.bridgePort?.hairpin !== false) return undefined;
-  return { type: "condition", condition: "hairpin-off", packet: last.packet, device: port.name };
-}
-
-function findForwardingOff(kernel: Kernel, last: SeenEvent, routed: SeenEvent): ConditionEvent | undefined {
-  const { hook, position, incoming, packet } = routed;
-  // With br_netfilter, the bridge's input hook follows the IP prerouting hook.
-  const isAtRouting = hook === "prerouting" && position === "end" && (last === routed || last.hook === "input");
-  if (!isAtRouting || incoming === undefined) return undefined;
-  const destination = parseIp(packet.destination);
-  const scope = destination.family === 4 ? `ipv4/conf/${incoming}` : "ipv6/conf/all";
-  if (kernel.sysctl(`net/${scope}/forwarding`) !== "0") return undefined;
-  if (kernel.addresses().some(({ address }) => equalIp(address.ip, destination))) return undefined;
-  return { type: "condition", condition: "forwarding-off", packet, device: incoming };
-}
-
-/** Examines the namespace that `request` was delivered to, if the server sent no reply. */
-export function inspectServer(kernel: Kernel, request: Packet, protocol: TracedProtocol): ConditionEvent[] {
-  const [to, from] = [parseIp(request.source), parseIp(request.destination)];
-  const [route] = kernel.enter(() => lookUpRoutes([{ to, from }]));
-  if (route === undefined) return [{ type: "condition", condition: "no-return-route", packet: request }];
-  if (protocol !== "tcp") return [];
-  const diag = kernel.enter(() => SocketDiag.open());
+function inspectListener(site: Site, request: Packet): Observation[] {
+  const { family } = parseIp(request.destination);
+  const diag = site.kernel.enter(() => SocketDiag.open());
   try {
     const listener = diag
       .overflowing(request.destinationPort)
       .find(({ ip, isDual }) =>
-        ip.value === 0n ? ip.family === from.family || isDual : formatIp(ip) === request.destination,
+        ip.value === 0n ? ip.family === family || isDual : formatIp(ip) === request.destination,
       );
-    if (listener === undefined) return [];
-    return [{ type: "condition", condition: "accept-queue-full", packet: request, value: String(listener.queued) }];
+    return listener === undefined
+      ? []
+      : [observe(site, request, "accept-queue-full", { value: String(listener.queued) })];
   } finally {
     diag.close();
   }
 }
 
 /** Identifies the filter behind a tc drop. The kernel does not name it, so it must be the device's only one. */
-export function inspectFilters(kernel: Kernel, drops: readonly DropEvent[]): ConditionEvent[] {
-  const drop = drops.findLast(({ reason }) => reason === "TC_INGRESS" || reason === "TC_EGRESS");
+function inspectFilters(site: Site): Observation[] {
+  const { kernel, events } = site;
+  const drop = events.findLast(
+    (event): event is DropEvent => event.type === "drop" && /^TC_(?:IN|E)GRESS$/.test(event.reason),
+  );
   const link = drop?.device === undefined ? undefined : kernel.link(drop.device);
   if (drop === undefined || link === undefined) return [];
   const priorities = listForeignPriorities(kernel, link, drop.reason === "TC_INGRESS" ? "ingress" : "egress");
-  if (priorities.length !== 1) return [];
+  return priorities.length === 1
+    ? [observe(site, drop.packet, "tc-filter", { device: link.name, value: `${priorities}` })]
+    : [];
+}
+
+/** Examines the state that matters even if no packet was seen on this node. */
+function inspectEnds(scene: Scene): Observation[] {
+  const { flow, host, sites } = scene;
+  const { destination, sourcePort = 0, destinationPort = 0 } = flow;
+  if (destination === undefined) return [];
+  const source = flow.source ?? (destination.includes(":") ? "::" : "0.0.0.0");
+  const packet = { direction: "request", isTunnel: false, source, destination, sourcePort, destinationPort } as const;
+  const own = findOwnAddress(host, destination);
+  const found =
+    own === undefined
+      ? []
+      : [
+          observe(host, packet, "local-address", {
+            device: own.dev,
+            address: destination,
+            value: formatPrefix(own.address),
+          }),
+        ];
+  if (sites.some(({ events }) => events.length > 0)) return found;
+  const client = flow.source === undefined ? host : sites.find((site) => findOwnAddress(site, source) !== undefined);
   return [
-    { type: "condition", condition: "tc-filter", packet: drop.packet, device: link.name, value: `${priorities}` },
+    ...found,
+    ...(client?.isTraced ? inspectUnsent(scene, client, packet) : []),
+    ...listXdpPrograms(host, packet),
   ];
+}
+
+/** XDP drops a packet before any hook or tracepoint sees it. */
+function listXdpPrograms(host: Site, packet: Packet): Observation[] {
+  const uplinks = new Set(host.kernel.addresses().map(({ dev }) => dev));
+  return host.kernel.links().flatMap(({ index, name }) => {
+    const mode = uplinks.has(name) ? host.kernel.enter(() => readLinkFlags(index))?.xdp : undefined;
+    return mode === undefined ? [] : [observe(host, packet, "xdp", { device: name, value: mode })];
+  });
 }

@@ -2,7 +2,7 @@ import { readdirSync, readlinkSync } from "node:fs";
 import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
 import { listPeerNetnsIds, readNetnsId } from "../../kernel/link-netns.ts";
 import { listNetnsPaths, tryOpenNetns } from "../../kernel/netns-list.ts";
-import { formatIp } from "../../lib/address.ts";
+import { contains, formatIp, type Prefix, parseIp } from "../../lib/address.ts";
 
 /** A namespace with a display name, such as the canary's. */
 export interface NamedNamespace {
@@ -26,7 +26,12 @@ export function* listAttachedContainers(
   kernel: Kernel,
   named: readonly NamedNamespace[],
 ): Generator<void, AttachedContainer[]> {
-  const ports = kernel.enter(listPeerNetnsIds).filter(({ link }) => link.master !== undefined);
+  const hostAddresses = kernel.addresses();
+  const isDetached = ({ kind, name }: Link) =>
+    kind === "veth" && !hostAddresses.some(({ dev, scope }) => dev === name && scope === "global");
+  const ports = kernel.enter(listPeerNetnsIds).filter(({ link }) => link.master !== undefined || isDetached(link));
+  const bridges = kernel.links().flatMap(({ kind, name }) => (kind === "bridge" ? name : []));
+  const subnets = hostAddresses.flatMap(({ dev, address }) => (bridges.includes(dev) ? address : []));
   if (ports.length === 0 && named.length === 0) return [];
   const containers: AttachedContainer[] = [];
   const seen = new Set<string>();
@@ -43,12 +48,20 @@ export function* listAttachedContainers(
       const own = ports.filter(({ netnsId }) => netnsId !== undefined && netnsId === nsid).map(({ link }) => link);
       const name = named.find((each) => each.netns === path)?.name;
       if (own.length === 0 && name === undefined) continue;
-      containers.push({ path, id: netns.id, name, addresses: listAddresses(kernel, netns), ports: own });
+      const addresses = listAddresses(kernel, netns);
+      if (name !== undefined || belongsToBridge(own, addresses, subnets))
+        containers.push({ path, id: netns.id, name, addresses, ports: own });
     } finally {
       netns.close();
     }
   }
   return containers;
+}
+
+/** A container whose port was removed from its bridge still has an address in the bridge's subnet. */
+function belongsToBridge(ports: readonly Link[], addresses: readonly string[], subnets: readonly Prefix[]): boolean {
+  const isInSubnet = (address: string) => subnets.some((subnet) => contains(subnet, parseIp(address)));
+  return ports.some(({ master }) => master !== undefined) || addresses.some(isInSubnet);
 }
 
 /** Lists the namespaces that this process holds open. The canary's namespace has no other path. */

@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
 import { type CapturedFlow, CONDITIONS } from "../../diagnosis/evidence/model.ts";
+import { RULE_VERDICTS } from "../../kernel/trace/events.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { strictObject } from "../../lib/schema.ts";
 
@@ -15,6 +16,7 @@ const MAX_SERVER_PORTS = 3;
 const MAX_TEXT = 300;
 /** These bounds exceed what a capture produces, so that a later release can raise its limits. */
 const MAX_EVENTS = 1000;
+const MAX_WORDS = 32;
 const MAX_NAMESPACES = 16;
 
 const integer = (min: number, max: number) => v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
@@ -75,11 +77,22 @@ const packet = v.object({
   destinationPort: integer(0, 65_535),
   isReset: v.optional(v.boolean()),
   destinationMac: v.optional(text),
+  ttl: v.optional(v.number()),
+  bytes: v.optional(v.number()),
+  mark: v.optional(v.number()),
 });
+const family = v.picklist(["inet", "ip", "ip6", "arp", "bridge", "netdev", "unknown"]);
+const words = v.optional(list(text, MAX_WORDS));
+const ruleFields = {
+  table: text,
+  chain: text,
+  handle: v.optional(integer(0, Number.MAX_SAFE_INTEGER)),
+  text: v.optional(text),
+};
 const hookFields = {
   packet,
   traceId: v.number(),
-  family: v.picklist(["inet", "ip", "ip6", "bridge", "netdev", "unknown"]),
+  family,
   hook: v.picklist(["ingress", "prerouting", "input", "forward", "output", "postrouting"]),
   incoming: v.optional(text),
   outgoing: v.optional(text),
@@ -88,17 +101,14 @@ const event = v.variant("type", [
   v.object({
     type: v.literal("seen"),
     ...hookFields,
-    position: v.picklist(["start", "end", "before-legacy", "after-legacy"]),
+    position: v.picklist(["start", "end", "nat", "before-legacy", "after-legacy"]),
     legacyTable: v.optional(v.picklist(["raw", "mangle", "filter", "security"])),
   }),
   v.object({
     type: v.literal("rule"),
     ...hookFields,
-    verdict: v.picklist(["drop", "queue", "dnat"]),
-    table: text,
-    chain: text,
-    handle: v.optional(integer(0, Number.MAX_SAFE_INTEGER)),
-    text: v.optional(text),
+    ...ruleFields,
+    verdict: v.picklist(RULE_VERDICTS),
     target: v.optional(v.object({ address, port: integer(0, 65_535) })),
   }),
   v.object({ type: v.literal("drop"), packet, reason: text, location: text, device: v.optional(text) }),
@@ -107,7 +117,14 @@ const event = v.variant("type", [
     packet,
     condition: v.picklist(CONDITIONS),
     device: v.optional(text),
+    address: v.optional(address),
     value: v.optional(text),
+    gateway: v.optional(address),
+    ports: words,
+    route: words,
+    policy: words,
+    isPolicyAtFault: v.optional(v.boolean()),
+    isReturn: v.optional(v.boolean()),
   }),
 ]);
 
@@ -138,6 +155,9 @@ export const FINISH_CAPTURE = defineMethod({
         isTraced: v.boolean(),
         isTruncated: v.boolean(),
         events: list(event, MAX_EVENTS),
+        neighborDrops: v.optional(
+          list(v.object({ ...ruleFields, family, subject: address, port: v.optional(text) }), MAX_EVENTS),
+        ),
       }),
       MAX_NAMESPACES,
     ),

@@ -7,6 +7,7 @@ import type { Files } from "../../lib/files.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { LocalCapture } from "./capture.ts";
 import { listAttachedContainers, type NamedNamespace } from "./containers.ts";
+import type { Scene } from "./scene.ts";
 import { TRACE_TABLES } from "./tables.ts";
 
 /** A capture that has reached its time limit keeps its result for this long. */
@@ -26,6 +27,7 @@ export interface SessionHost {
   readonly clock: Clock;
   /** The DC/OS mode supports kernels without nftables, and never loads it next to the host's iptables. */
   readonly isDcosMode?: boolean;
+  readonly listTaskAddresses?: Scene["listTaskAddresses"] | undefined;
 }
 
 interface Session {
@@ -47,7 +49,7 @@ export class CaptureSessions {
 
   /** Returns the session's ID. Rejects with `busy` if too many captures are running. */
   async start(request: SessionRequest, caller: string, named: readonly NamedNamespace[] = []): Promise<string> {
-    const { kernel, clock } = this.host;
+    const { kernel, clock, listTaskAddresses = () => [] } = this.host;
     if (this.host.isDcosMode)
       throw new NetError("conflict", { tried: "start a capture", said: "the DC/OS mode does not use nftables" });
     const table = TRACE_TABLES.find((each) => !this.#usedTables.has(each));
@@ -60,7 +62,7 @@ export class CaptureSessions {
       if (this.#isStopped)
         throw new NetError("unavailable", { tried: "start a capture", said: "the agent is stopping" });
       const id = crypto.randomUUID();
-      const state = new LocalCapture({ ...request, kernel, table, containers, dropLayout });
+      const state = new LocalCapture({ ...request, kernel, table, containers, dropLayout, listTaskAddresses });
       const cancel = clock.schedule(request.durationMs, () => this.#expire(id));
       this.#sessions.set(id, { caller, table, state, cancel });
       return id;

@@ -70,12 +70,27 @@ export class RunningEvidence implements RunningFeature {
     const { kernel, files, config, clock, isStatic } = this.context;
     this.#loaded ??= Promise.all([import("./sessions.ts"), import("./coordinator.ts")]).then(
       ([{ CaptureSessions }, { CaptureCoordinator }]) => {
-        const sessions = new CaptureSessions({ kernel, files, clock, isDcosMode: isDcosMode(config) });
+        const listTaskAddresses = (address: string) => this.#listTaskAddresses(address);
+        const sessions = new CaptureSessions({
+          kernel,
+          files,
+          clock,
+          listTaskAddresses,
+          isDcosMode: isDcosMode(config),
+        });
         const findNode = (node: string) => this.#findNode(node);
         return { sessions, coordinator: new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, findNode }) };
       },
     );
     return this.#loaded;
+  }
+
+  #listTaskAddresses(address: string): string[] {
+    for (const { body } of this.context.state.facts().tasks.values()) {
+      const addresses = body.addresses.map((each) => each.address);
+      if (body.state === "running" && addresses.includes(address)) return addresses;
+    }
+    return [];
   }
 
   #findNode(node: string): CaptureNode | undefined {

@@ -15,7 +15,7 @@ export function listTraceTables({ nftables }: Kernel): ManagedResource[] {
     }
   };
   return TRACE_TABLES.flatMap((table) =>
-    ["inet", "bridge", "netdev"]
+    ["inet", "bridge", "netdev", "arp"]
       .filter((family) => exists(family, table))
       .map((family) => ({
         what: `table ${family} ${table}`,

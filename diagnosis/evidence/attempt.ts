@@ -29,7 +29,7 @@ function isAnswer(event: EvidenceEvent): boolean {
  */
 export function matchAttempt(events: readonly EvidenceEvent[], port: number | undefined): (packet: Packet) => boolean {
   const isInner = ({ isTunnel, direction, sourcePort, destinationPort }: Packet) =>
-    !isTunnel && (direction === "request" ? sourcePort : destinationPort) === port;
+    !isTunnel && (direction === "request" ? sourcePort : destinationPort) === (port ?? 0);
   const outerPorts = new Set<number>();
   for (const [index, { packet }] of events.entries()) {
     const previous = events[index - 1];

@@ -1,9 +1,9 @@
 import type { DropEvent, TracedProtocol } from "../../kernel/trace/events.ts";
 import type { ConditionEvent } from "./model.ts";
-import { findLastSighting, type Located, ofType } from "./route.ts";
+import { findLastSighting, type Located } from "./route.ts";
 import { buildCommand, type Conclusion, describePacket, describePlace, quoteWord, suggest } from "./wording.ts";
 
-// Explains drop reasons (include/net/dropreason-core.h) and the conditions that were found at the packet's last point.
+// Explains drop reasons (include/net/dropreason-core.h).
 
 interface KnownReason {
   /** Matches the kernel's name for the reason, or `in FUNCTION` for a drop without a reason. */
@@ -113,6 +113,8 @@ export function explainDrop(at: Located<DropEvent>, protocol: TracedProtocol): C
     if (HARMLESS.test(event.reason) || event.location.includes("packet_rcv")) return undefined;
     return { kind: "drop", reason: "other", cause: `${start} with reason ${event.reason} in ${event.location}` };
   }
+  // The kernel reports this for every echo reply that a raw socket receives.
+  if (event.reason === "NO_SOCKET" && protocol === "icmp") return undefined;
   if (event.reason === "OTHERHOST" && isCopy(at)) return undefined;
   const cause = `${start} because ${known.because(event)}`;
   return { kind: "drop", reason: known.reason, cause, ...(suggestFix(at) ?? suggestInspection(at, known)) };
@@ -133,11 +135,6 @@ function suggestInspection(at: Located<DropEvent>, { inspect }: KnownReason): Pi
 function suggestFix(at: Located<DropEvent>): Pick<Conclusion, "remedy" | "command"> | undefined {
   const { event } = at;
   if (event.device === undefined) return undefined;
-  if (event.reason === "IP_RPFILTER") {
-    // The higher of the values for `all` and the interface applies. Loose mode still needs some route to the sender.
-    const commands = ["all", event.device].map((name) => `sysctl -w ${quoteWord(`net/ipv4/conf/${name}/rp_filter=0`)}`);
-    return suggest(at, "correct the route, or disable the filter", commands);
-  }
   const filter = at.namespace.events.find(
     (each): each is ConditionEvent =>
       each.type === "condition" && each.condition === "tc-filter" && each.device === event.device,
@@ -145,61 +142,4 @@ function suggestFix(at: Located<DropEvent>): Pick<Conclusion, "remedy" | "comman
   if (filter === undefined || !event.reason.startsWith("TC_")) return undefined;
   const command = `tc filter del dev ${device(event)} ${tcSide(event)} pref ${Number(filter.value)}`;
   return suggest(at, "remove the filter", [command]);
-}
-
-/** Returns undefined for a condition that only adds detail to a drop. `events` are all events of the capture. */
-export function explainCondition(
-  at: Located<ConditionEvent>,
-  protocol: TracedProtocol,
-  events: readonly Located[],
-): Conclusion | undefined {
-  const { event } = at;
-  const [place, packet] = [describePlace(at), describePacket(event.packet, protocol)];
-  const conclude = (cause: string) => ({ kind: "drop", reason: event.condition, cause }) as const;
-  switch (event.condition) {
-    case "forwarding-off": {
-      const scope = event.packet.source.includes(":") ? "ipv6/conf/all" : `ipv4/conf/${event.device}`;
-      return {
-        ...conclude(`IP forwarding is disabled for ${device(event)} ${place}, so the kernel drops ${packet}`),
-        ...suggest(at, "enable forwarding", [`sysctl -w ${quoteWord(`net/${scope}/forwarding=1`)}`]),
-      };
-    }
-    case "hairpin-off":
-      return {
-        ...conclude(`hairpin mode is off for bridge port ${device(event)} ${place}, so the bridge drops ${packet}`),
-        ...suggest(at, "enable hairpin mode", [`ip link set dev ${device(event)} type bridge_slave hairpin on`]),
-      };
-    case "wrong-mac": {
-      const { destinationMac } = event.packet;
-      const cause = `${packet} is sent to MAC address ${destinationMac} ${place}, but the container has ${event.value}`;
-      return { ...conclude(cause), ...suggestNeighborRemoval(at, events) };
-    }
-    case "accept-queue-full":
-      return {
-        ...conclude(
-          `the listener ${place} ignores ${packet} because its accept queue is full (${event.value} waiting)`,
-        ),
-        remedy: "check why the program does not accept connections, or raise its listen backlog",
-      };
-    case "no-return-route":
-      return {
-        ...conclude(`there is no route to ${event.packet.source} ${place}, so ${packet} gets no reply`),
-        remedy: "restore the default route, or restart the container",
-      };
-    default:
-      return undefined;
-  }
-}
-
-/** The wrong entry is in the namespace that routed the packet last. */
-function suggestNeighborRemoval(at: Located<ConditionEvent>, events: readonly Located[]) {
-  const { direction, destination } = at.event.packet;
-  const sender = ofType(events, "seen").findLast(
-    ({ event: { family, hook, packet }, node }) =>
-      node === at.node && packet.direction === direction && hook === "output" && family === "bridge",
-  );
-  const origin = sender ?? ofType(events, "seen").findLast(({ stage, node }) => stage === 0 && node === at.node);
-  if (origin === undefined) return {};
-  // Unlike `ip neigh del`, this needs no interface name. `nud all` includes permanent entries.
-  return suggest(origin, "remove the stale neighbor entry", [`ip neigh flush to ${destination} nud all`]);
 }

@@ -1,25 +1,20 @@
-import {
-  isOwnTable,
-  type Packet,
-  type RuleEvent,
-  type SeenEvent,
-  type TracedProtocol,
-} from "../../kernel/trace/events.ts";
-import { explainCondition, explainDrop } from "./drops.ts";
+import type { RuleEvent, SeenEvent } from "../../kernel/trace/events.ts";
+import { type Case, type Found, isDelivery } from "./case.ts";
+import { addCircumstances } from "./circumstances.ts";
+import { explainDrop } from "./drops.ts";
+import { explainFault } from "./faults.ts";
 import type { Evidence, Explanation, NodeEvidence } from "./model.ts";
 import { findLastSighting, type Located, locateEvents, ofType } from "./route.ts";
-import { explainDiversion, explainLegacy, explainRule, withoutStrings } from "./rules.ts";
-import { type Conclusion, describePacket, describePlace, describeSighting } from "./wording.ts";
-
-interface Case {
-  readonly evidence: Evidence;
-  readonly protocol: TracedProtocol;
-  /** Ordered by stage. */
-  readonly events: readonly Located[];
-  readonly servers: readonly string[];
-}
-
-type Found = readonly [at: Located, conclusion: Conclusion] | undefined;
+import { explainLegacy, explainRule } from "./rules.ts";
+import { findRewrite, findUnexpectedTarget } from "./translation.ts";
+import {
+  type Conclusion,
+  describePacket,
+  describePlace,
+  describeSighting,
+  formatEndpoint,
+  suggest,
+} from "./wording.ts";
 
 /**
  * Returns the observed cause of a flow's failure, or else the last point where its packets were seen. `evidence` must
@@ -28,7 +23,8 @@ type Found = readonly [at: Located, conclusion: Conclusion] | undefined;
 export function explain(evidence: Evidence, servers: readonly string[] = []): Explanation {
   const input = { evidence, protocol: evidence.flow.protocol, events: locateEvents(evidence), servers };
   const notes = evidence.nodes.flatMap(listNotes);
-  const found = findUnexpectedTarget(input) ?? findRule(input) ?? findAnswer(input) ?? findFailure(input);
+  const found =
+    findUnexpectedTarget(input) ?? traceBack(input, findRule(input) ?? findAnswer(input) ?? findFailure(input));
   if (found === undefined) {
     const traced = evidence.nodes.filter(({ gap }) => gap === undefined).map(({ node }) => node);
     const cause = traced.length === 0 ? "no node could capture the flow" : `no packet was seen on ${listNodes(traced)}`;
@@ -37,6 +33,12 @@ export function explain(evidence: Evidence, servers: readonly string[] = []): Ex
   const [{ node, namespace, event }, conclusion] = found;
   const container = namespace.container && { container: namespace.container.name };
   return { ...conclusion, node, ...container, direction: event.packet.direction, notes };
+}
+
+/** Replaces a symptom with the earlier change or decision that led to it. */
+function traceBack(input: Case, symptom: Found): Found {
+  if (symptom === undefined || symptom[1].kind === "answered") return symptom;
+  return findRewrite(input, symptom) ?? addCircumstances(input, symptom);
 }
 
 function listNodes(names: readonly string[]): string {
@@ -49,41 +51,6 @@ function listNotes({ node, gap, limits, namespaces }: NodeEvidence): string[] {
   return [...limits, ...lost].map((limit) => `node ${node}: ${limit}`);
 }
 
-/** Lists foreign DNAT rules that lead neither to a known server nor, as for a sidecar, to the same container. */
-function listForeignDnat({ events, servers }: Case): Located<RuleEvent>[] {
-  const isInternal = ({ namespace, event: { target, packet } }: Located<RuleEvent>) =>
-    namespace.container !== undefined &&
-    (target?.address === packet.destination || /^(?:127\.|::1$)/.test(target?.address ?? ""));
-  return ofType(events, "rule").filter((at) => {
-    const { verdict, table, text = "", target } = at.event;
-    // IPVS and iptables-legacy also translate addresses, possibly right after a rule that merely accepts the packet.
-    const isNat = verdict === "dnat" && /dnat|redirect|netmap/i.test(withoutStrings(text));
-    return isNat && !isOwnTable(table) && !isInternal(at) && !servers.includes(target?.address ?? "");
-  });
-}
-
-/** Finds a DNAT rule that takes the request away from the known servers, even if its target answers. */
-function findUnexpectedTarget(input: Case): Found {
-  const { servers, events, protocol } = input;
-  const at = listForeignDnat(input).at(-1);
-  if (servers.length === 0 || at === undefined) return undefined;
-  const { destination } = at.event.packet;
-  // A server with a host's address may be a port that Docker publishes. Any other rule may lead to a virtual IP.
-  const isPlausible = servers.includes(destination)
-    ? !isContainer(input, destination)
-    : events.some(({ event: { packet } }) => isRequestTo(packet, servers));
-  return isPlausible ? undefined : [at, explainDiversion(at, protocol)];
-}
-
-function isRequestTo({ direction, isTunnel, destination }: Packet, addresses: readonly string[]): boolean {
-  return direction === "request" && !isTunnel && addresses.includes(destination);
-}
-
-function isContainer({ evidence }: Case, address: string | undefined): boolean {
-  const namespaces = evidence.nodes.flatMap((node) => node.namespaces);
-  return namespaces.some(({ container }) => container !== undefined && container.name === address);
-}
-
 function findRule({ events, protocol }: Case): Found {
   const drops = ofType(events, "rule").filter((at) => isFatal(at) && !at.event.packet.isReset);
   const at = drops.find(({ event }) => event.packet.direction === "request") ?? drops[0];
@@ -92,11 +59,11 @@ function findRule({ events, protocol }: Case): Found {
 
 function isFatal({ event, namespace: { events, isTruncated } }: Located<RuleEvent>): boolean {
   const { direction } = event.packet;
-  if (event.verdict === "dnat") return false;
-  if (event.verdict === "queue") {
+  if (event.verdict === "queue" || event.verdict === "steal") {
     const rest = events.slice(events.indexOf(event));
     return !isTruncated && findLastSighting(rest, direction) === undefined;
   }
+  if (event.verdict !== "drop") return false;
   // A bridge floods a frame to all ports. A dropped copy is harmless if another copy leaves the bridge.
   const mayBeCopy = event.family === "bridge" && event.hook !== "prerouting";
   const leavesBridge = (each: (typeof events)[number]) =>
@@ -110,34 +77,63 @@ function isFatal({ event, namespace: { events, isTruncated } }: Located<RuleEven
   return !(mayBeCopy && events.some(leavesBridge));
 }
 
-function isDelivery({ family, hook, position, packet }: SeenEvent): boolean {
-  return family !== "bridge" && hook === "input" && position === "end" && !packet.isTunnel;
-}
-
 function findAnswer({ events, protocol }: Case): Found {
   const at = ofType(events, "seen").findLast(
     ({ event, stage }) =>
       event.packet.direction === "reply" && stage >= 2 && !event.packet.isReset && isDelivery(event),
   );
   if (at === undefined) return undefined;
-  const cause = `${describePacket(at.event.packet, protocol)} reached the client ${describePlace(at)}`;
-  return [at, { kind: "answered", cause }];
+  const { packet } = at.event;
+  const cause = `${describePacket(packet, protocol)} reached the client ${describePlace(at)}`;
+  const sent = ofType(events, "seen").find(
+    ({ namespace, event }) =>
+      namespace === at.namespace && event.packet.direction === "request" && !event.packet.isTunnel,
+  )?.event;
+  const isExpected = sent?.packet.destination === packet.source && sent.packet.destinationPort === packet.sourcePort;
+  // A host that has forwarded the request keeps the reply only if it fails to undo its SNAT.
+  if (sent !== undefined && sent.hook !== "output") return undefined;
+  if (sent === undefined || isExpected) return [at, { kind: "answered", cause }];
+  const expected = formatEndpoint(sent.packet.destination, sent.packet.destinationPort, protocol);
+  return explainWrongSource(events, at, `${cause}, but the client expects a reply from ${expected}`);
+}
+
+/** A reply that only crosses a bridge misses the reverse NAT, unless br_netfilter is enabled. */
+function explainWrongSource(events: readonly Located[], at: Located<SeenEvent>, cause: string): Found {
+  const conclusion = { kind: "drop", reason: "wrong-source", cause } as const;
+  const onHost = ofType(events, "seen").filter(
+    ({ node, namespace, event }) =>
+      node === at.node && namespace.container === undefined && event.packet.direction === "reply",
+  );
+  const [bridged] = onHost;
+  if (bridged === undefined || onHost.some(({ event }) => event.family !== "bridge")) return [at, conclusion];
+  const setting = `net.bridge.bridge-nf-call-${at.event.packet.source.includes(":") ? "ip6tables" : "iptables"}`;
+  const fix = suggest(
+    bridged,
+    "pass bridged traffic through NAT",
+    [`sysctl -w ${setting}=1`],
+    "; this needs the module br_netfilter",
+  );
+  return [bridged, { ...conclusion, cause: `${cause}; the bridge forwards the reply without NAT`, ...fix }];
 }
 
 /** Examines the reply if the server sent one, and otherwise the request. */
 function findFailure(input: Case): Found {
   const isAnswer = ({ event: { packet } }: Located) =>
     packet.direction === "reply" && !packet.isTunnel && !packet.isReset;
+  const [client] = input.evidence.nodes;
   const direction = input.events.some(isAnswer) ? "reply" : "request";
   const events = input.events.filter(({ event }) => event.packet.direction === direction);
   const last = ofType(events, "seen").at(-1);
+  // A node that saw no packet reports the routes of a client that is not there.
+  const isOnPath = (node: string) => events.some((at) => at.node === node && at.event.type !== "condition");
   // Other packets of the flow got further than a drop at an earlier stage, so that drop is not the cause.
-  const rest = events.filter(
-    ({ stage, node }) => last === undefined || stage > last.stage || (stage === last.stage && node === last.node),
+  const rest = events.filter(({ stage, node, event }) =>
+    last === undefined
+      ? event.type !== "condition" || node === client?.node
+      : isOnPath(node) && (stage > last.stage || (stage === last.stage && node === last.node)),
   );
   return (
-    (direction === "request" ? findDeadTarget(input, last) : undefined) ??
-    findFirst(ofType(rest, "condition"), (at) => explainCondition(at, input.protocol, events)) ??
+    findFirst(ofType(rest, "condition"), (at) => explainFault(input, at)) ??
     findLegacyDrop(input, last) ??
     findFirst(ofType(rest, "drop").reverse(), (at) => explainDrop(at, input.protocol)) ??
     (direction === "request" ? findReset(input) : undefined) ??
@@ -151,15 +147,6 @@ function findFirst<T extends Located>(candidates: readonly T[], conclude: (at: T
     if (conclusion !== undefined) return [at, conclusion];
   }
   return undefined;
-}
-
-/** Reports a DNAT rule that may be legitimate only if no container or local socket received the packet. */
-function findDeadTarget(input: Case, last: Located<SeenEvent> | undefined): Found {
-  const at = listForeignDnat(input).at(-1);
-  if (at === undefined || last === undefined) return undefined;
-  if (isContainer(input, at.event.target?.address) || last.stage === 3 || isDelivery(last.event)) return undefined;
-  if (isRequestTo(last.event.packet, input.servers)) return undefined;
-  return [at, explainDiversion(at, input.protocol)];
 }
 
 function findLegacyDrop({ protocol }: Case, last: Located<SeenEvent> | undefined): Found {
@@ -186,5 +173,6 @@ function describeLastSighting({ evidence, protocol }: Case, last: Located<SeenEv
   const blind = hasLeft ? evidence.nodes.filter(sawNothing).map(({ node }) => node) : [];
   const suffix = blind.length === 0 ? "" : `; it was not seen on ${listNodes(blind)}`;
   const point = `${describePlace(last)}, ${describeSighting(event)}`;
-  return { kind: "last-seen", cause: `${describePacket(event.packet, protocol)} was last seen ${point}${suffix}` };
+  const cause = `${describePacket(event.packet, protocol)} was last seen ${point}${suffix}`;
+  return { kind: "last-seen", cause, ...(blind.length > 0 && { reason: "lost-between-nodes" }) };
 }

@@ -1,4 +1,4 @@
-import type { Direction, KernelEvent, Packet, TracedProtocol } from "../../kernel/trace/events.ts";
+import type { Direction, KernelEvent, NeighborDrop, Packet, TracedProtocol } from "../../kernel/trace/events.ts";
 
 /** One client's traffic. */
 export interface CapturedFlow {
@@ -18,23 +18,78 @@ export interface CapturedFlow {
   readonly destination?: string | undefined;
 }
 
-export const CONDITIONS = [
-  "forwarding-off",
-  "hairpin-off",
-  "wrong-mac",
-  "accept-queue-full",
-  "no-return-route",
-  "tc-filter",
-] as const;
+/** The bridges and tunnels of dcos-net. */
+export const CLUSTER_LINK = /^(?:[md]-[\w.-]+|vtep\d+|dcos-wg)$/;
 
-/** A kernel state that stops the packet. It is read at the end of a capture, at the packet's last known point. */
+/** These conditions stop a packet. */
+export const FAULTS = [
+  "forwarding-off",
+  "no-route",
+  "route-rejects",
+  "unassigned",
+  "detour",
+  "destination-is-local",
+  "source-is-local",
+  "reverse-path",
+  "ttl-expired",
+  "link-down",
+  "no-carrier",
+  "small-mtu",
+  "port-detached",
+  "port-blocked",
+  "port-isolated",
+  "vlan-mismatch",
+  "hairpin-off",
+  "flooding-off",
+  "wrong-port",
+  "wrong-mac",
+  "duplicate-mac",
+  "duplicate-address",
+  "address-missing",
+  "ipv6-disabled",
+  "dad-failed",
+  "no-owner",
+  "arp-off",
+  "arp-ignore",
+  "no-neighbor",
+  "accept-queue-full",
+  "conntrack-full",
+] as const;
+/** Healthy flows meet these conditions too. They explain a failure only together with other evidence. */
+const CIRCUMSTANCES = [
+  "override",
+  "specific-route",
+  "local-address",
+  "static-neighbor",
+  "old-conntrack",
+  "foreign-source",
+  "tc-filter",
+  "xdp",
+] as const;
+export const CONDITIONS = [...FAULTS, ...CIRCUMSTANCES] as const;
+
+/** A kernel state on the packet's path. It is read at the end of a capture, in the namespace that can repair it. */
 export interface ConditionEvent {
   readonly type: "condition";
   readonly packet: Packet;
   readonly condition: (typeof CONDITIONS)[number];
   readonly device?: string | undefined;
-  /** The correct MAC address, the length of the accept queue, or the priority of the device's only tc filter. */
+  /** The address that was looked up, resolved or translated to. */
+  readonly address?: string | undefined;
+  /** The condition's main detail, such as the correct MAC address or the length of the accept queue. */
   readonly value?: string | undefined;
+  /** The route's gateway, or the default gateway that a container lacks. */
+  readonly gateway?: string | undefined;
+  /** The bridge ports involved. */
+  readonly ports?: readonly string[] | undefined;
+  /** The deciding route, as arguments of `ip route`. */
+  readonly route?: readonly string[] | undefined;
+  /** The deciding policy rule, as arguments of `ip rule`, if another program has added it. */
+  readonly policy?: readonly string[] | undefined;
+  /** Removing only the route would not change the path. */
+  readonly isPolicyAtFault?: boolean | undefined;
+  /** The lookup was for the way back to the packet's sender. */
+  readonly isReturn?: boolean | undefined;
 }
 
 export type EvidenceEvent = KernelEvent | ConditionEvent;
@@ -48,6 +103,7 @@ export interface NamespaceEvidence {
   /** True if events were lost. The absence of an event then proves nothing. */
   readonly isTruncated: boolean;
   readonly events: readonly EvidenceEvent[];
+  readonly neighborDrops?: readonly NeighborDrop[] | undefined;
 }
 
 /** The result of a capture on one node. */
@@ -82,7 +138,7 @@ export interface Explanation {
   /**
    * - `rule`: an nftables rule or chain policy dropped or rejected the packet.
    * - `drop`: the kernel dropped the packet for another known reason.
-   * - `diverted`: another program's DNAT rule sent the packet to a destination that did not accept it.
+   * - `diverted`: another program's rule or an old conntrack entry changed the packet, and the flow then failed.
    * - `last-seen`: the cause is unknown, and `cause` states the last point where the packet was seen.
    * - `answered`: a reply reached the client.
    * - `unseen`: no packet of the flow was captured.

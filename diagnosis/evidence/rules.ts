@@ -1,12 +1,18 @@
-import { isOwnTable, type RuleEvent, type SeenEvent, type TracedProtocol } from "../../kernel/trace/events.ts";
+import {
+  isOwnTable,
+  type NeighborDrop,
+  type RuleEvent,
+  type RuleReference,
+  type SeenEvent,
+  type TracedProtocol,
+} from "../../kernel/trace/events.ts";
+import { CLUSTER_LINK } from "./model.ts";
 import type { Located } from "./route.ts";
 import { type Conclusion, describePacket, describePlace, formatEndpoint, quoteWord, suggest } from "./wording.ts";
 
 // Explains the verdicts of firewall rules.
 
 const SAVE_HINT = "; also update the firewall's configuration file";
-/** The bridges and tunnels of dcos-net. */
-const CLUSTER_LINK = /^(?:[md]-[\w.-]+|vtep\d+|dcos-wg)$/;
 /** Names that are safe in a command without quoting, for both the shell and nft. */
 const PLAIN_NAME = /^[A-Za-z_][\w./-]*$/;
 /** The final rule of a default-deny chain. Removing it would open the host, so the traffic is allowed instead. */
@@ -32,22 +38,54 @@ export function explainRule(at: Located<RuleEvent>, protocol: TracedProtocol): C
     return { kind: "rule", rule, cause, ...(remedy !== undefined && { remedy }) };
   }
   const isReject = /\breject\b/i.test(withoutStrings(rule.text));
-  const verb = event.verdict === "queue" ? "hands a program" : isReject ? "rejects" : "drops";
-  const suffix = event.verdict === "queue" ? ", which is not seen again" : "";
+  const verb =
+    { queue: "hands a program", steal: "takes" }[event.verdict as string] ?? (isReject ? "rejects" : "drops");
+  const suffix = event.verdict === "drop" ? "" : ", which is not seen again";
   const cause = `${describeRule(event)} ${describePlace(at)} ${verb} ${packet}${suffix}`;
   return { kind: "rule", rule, cause, ...suggestRuleFix(at, protocol) };
 }
 
-export function explainDiversion(at: Located<RuleEvent>, protocol: TracedProtocol): Conclusion {
+export function explainDiversion(at: Located<RuleEvent>, protocol: TracedProtocol, suffix = ""): Conclusion {
+  const { target, packet } = at.event;
+  const endpoint = target && formatEndpoint(target.address, target.port, protocol);
+  return explainChange(at, `redirects ${describePacket(packet, protocol)} to ${endpoint}${suffix}`);
+}
+
+/** Blames a rule that changes the packet. `effect` is the rest of the sentence. */
+export function explainChange(at: Located<RuleEvent>, effect: string): Conclusion {
   const { event } = at;
-  const target = event.target && formatEndpoint(event.target.address, event.target.port, protocol);
-  const packet = describePacket(event.packet, protocol);
   return {
     kind: "diverted",
     rule: toRule(event),
-    cause: `${describeRule(event)} ${describePlace(at)} redirects ${packet} to ${target}`,
+    cause: `${describeRule(event)} ${describePlace(at)} ${effect}`,
     ...(hasPlainNames(event) && suggest(at, "if the rule is stale, remove it", [buildRemoval(event)])),
   };
+}
+
+/** Explains why `address` cannot be resolved. `at` is in the rule's namespace. */
+export function explainNeighborDrop(at: Located, drop: NeighborDrop, address: string): Conclusion {
+  const isIpv6 = address.includes(":");
+  const cause = `${describeRule(drop)} ${describePlace(at)} drops the ${isIpv6 ? "NDP" : "ARP"} packets that resolve ${address}`;
+  const conclusion = { kind: "rule", rule: toRule(drop), cause } as const;
+  if (conclusion.rule.isOwn || !hasPlainNames(drop)) return conclusion;
+  if (drop.handle !== undefined && !UNCONDITIONAL.test(drop.text ?? ""))
+    return { ...conclusion, ...suggest(at, "remove the rule", [buildRemoval(drop)], SAVE_HINT) };
+  return {
+    ...conclusion,
+    ...suggest(at, "allow neighbor discovery", [buildDiscoveryCommand(drop, isIpv6)], SAVE_HINT),
+  };
+}
+
+function buildDiscoveryCommand({ family, table, chain }: RuleReference, isIpv6: boolean): string {
+  const program = {
+    arp: "arptables-nft -I CHAIN",
+    bridge: `ebtables-nft -t ${table} -I CHAIN -p ${isIpv6 ? "IPv6 --ip6-protocol ipv6-icmp" : "ARP"}`,
+    ip6: `ip6tables-nft -t ${table} -I CHAIN -p ipv6-icmp`,
+  }[family];
+  if (program !== undefined && IPTABLES_TABLES.includes(table) && /^(?:[A-Z]|ufw)/.test(chain))
+    return `${program.replace("CHAIN", chain)} -j ACCEPT`;
+  const match = isIpv6 ? "meta l4proto ipv6-icmp " : family === "arp" ? "" : "meta protocol arp ";
+  return `nft insert rule ${family} ${table} ${chain} ${match}accept`;
 }
 
 /** Explains a packet that entered an iptables-legacy table and did not leave it. */
@@ -65,17 +103,17 @@ export function explainLegacy(at: Located<SeenEvent>, protocol: TracedProtocol):
   };
 }
 
-function toRule({ family, table, chain, handle, text }: RuleEvent): NonNullable<Conclusion["rule"]> {
+function toRule({ family, table, chain, handle, text }: RuleReference): NonNullable<Conclusion["rule"]> {
   const fallback = handle === undefined ? "policy drop" : `handle ${handle}`;
   const isOwn = isOwnTable(table);
   return { family, table, chain, ...(handle !== undefined && { handle }), text: text ?? fallback, isOwn };
 }
 
-function describeChain({ family, table, chain }: RuleEvent): string {
+function describeChain({ family, table, chain }: RuleReference): string {
   return `chain ${chain} of table ${family} ${table}`;
 }
 
-function describeRule({ family, table, chain, handle, text }: RuleEvent): string {
+export function describeRule({ family, table, chain, handle, text }: RuleReference): string {
   const rule = text === undefined ? `the rule with handle ${handle}` : `rule \`${text}\``;
   return `${handle === undefined ? "the policy" : rule} of chain ${chain} (table ${family} ${table})`;
 }
@@ -85,11 +123,11 @@ export function withoutStrings(text: string): string {
   return text.replaceAll(/(?:comment|prefix) "[^"]*"/g, "");
 }
 
-function hasPlainNames({ table, chain }: RuleEvent): boolean {
+function hasPlainNames({ table, chain }: RuleReference): boolean {
   return PLAIN_NAME.test(table) && PLAIN_NAME.test(chain);
 }
 
-function buildRemoval({ family, table, chain, handle }: RuleEvent): string {
+function buildRemoval({ family, table, chain, handle }: RuleReference): string {
   return `nft delete rule ${family} ${table} ${chain} handle ${handle}`;
 }
 

@@ -11,7 +11,7 @@ export function describePlace({ node, namespace: { container } }: Located): stri
 }
 
 export function formatEndpoint(address: string, port: number, protocol: TracedProtocol): string {
-  if (protocol === "icmp") return address;
+  if (protocol === "icmp" || port === 0) return address;
   return address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`;
 }
 

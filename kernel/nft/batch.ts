@@ -27,8 +27,9 @@ export const TABLE_IS_PERSISTENT = 0x4;
 const SET_IS_MAP = 0x8;
 const VERDICT_TYPE = 0xffffff00;
 
-const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, netdev: 5, bridge: 7, ip6: 10 };
+const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 const HOOK: Readonly<Record<string, number>> = { prerouting: 0, input: 1, forward: 2, output: 3, postrouting: 4 };
+const ARP_HOOK: Readonly<Record<string, number>> = { input: 0, output: 1 };
 
 /** Key and data types. `data` is undefined for a plain set and `"verdict"` for a verdict map. */
 export interface SetTypes {
@@ -128,7 +129,7 @@ function addChain(ref: ObjectRef, rest: string): Uint8Array | undefined {
   const nameAttributes = [textAttribute(1, ref.table), textAttribute(3, ref.name)];
   if (rest === "") return message(NEWCHAIN, NLM_F_CREATE, ref, nameAttributes);
   const [, type = "", hook = "", priority = ""] = CHAIN_BODY.exec(rest) ?? [];
-  const number = HOOK[hook];
+  const number = (ref.family === "arp" ? ARP_HOOK : HOOK)[hook];
   if (number === undefined) return undefined;
   const writeHook: Write = (writer) =>
     writer.nest(4 | NESTED, (each) => {

@@ -30,6 +30,10 @@ export interface Packet {
   readonly destinationPort: number;
   readonly isReset?: boolean | undefined;
   readonly destinationMac?: string | undefined;
+  readonly ttl?: number | undefined;
+  /** The length of the IP packet. */
+  readonly bytes?: number | undefined;
+  readonly mark?: number | undefined;
 }
 
 export type Hook = "ingress" | "prerouting" | "input" | "forward" | "output" | "postrouting";
@@ -45,25 +49,44 @@ interface HookEvent {
   readonly outgoing?: string | undefined;
 }
 
-/** The packet reached a netfilter hook (`start`), passed all of it (`end`), or is next to an iptables-legacy table. */
+/**
+ * The packet reached a netfilter hook (`start`), passed all of it (`end`), or is next to an iptables-legacy table.
+ * Only the first packet of a tracked connection reaches `nat`.
+ */
 export interface SeenEvent extends HookEvent {
   readonly type: "seen";
-  readonly position: "start" | "end" | "before-legacy" | "after-legacy";
+  readonly position: "start" | "end" | "nat" | "before-legacy" | "after-legacy";
   readonly legacyTable?: string | undefined;
 }
 
-/** A rule or chain policy dropped, rejected or queued the packet, or a rule changed its destination. */
-export interface RuleEvent extends HookEvent {
-  readonly type: "rule";
-  readonly verdict: "drop" | "queue" | "dnat";
+/** A rule or a chain's policy. */
+export interface RuleReference {
+  readonly family: string;
   readonly table: string;
   readonly chain: string;
   /** Absent for the chain's policy. */
   readonly handle?: number | undefined;
   /** Absent for a policy, and if the rule was removed before the capture ended. */
   readonly text?: string | undefined;
-  /** The destination after DNAT. */
+}
+
+/** `alter` is any other matching rule without a verdict. Only its text shows its effect. */
+export const RULE_VERDICTS = ["drop", "queue", "steal", "dnat", "snat", "mark", "alter"] as const;
+
+/** A rule or chain policy stopped or changed the packet. */
+export interface RuleEvent extends HookEvent, RuleReference {
+  readonly type: "rule";
+  readonly verdict: (typeof RULE_VERDICTS)[number];
+  /** The destination after DNAT, or the source after SNAT. */
   readonly target?: { readonly address: string; readonly port: number } | undefined;
+}
+
+/** A rule dropped an ARP or NDP packet, which may belong to any flow. */
+export interface NeighborDrop extends RuleReference {
+  /** The address that the packet asks for or announces (`toNeighborSubject`). */
+  readonly subject: string;
+  /** The outgoing bridge port. */
+  readonly port?: string | undefined;
 }
 
 /** The kernel freed the packet as a drop (`skb:kfree_skb`). */

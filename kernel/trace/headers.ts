@@ -3,7 +3,7 @@ import { readU8, readU16Network } from "../attribute.ts";
 import type { Direction, Packet, PacketFilter } from "./events.ts";
 
 export const UDP = 17;
-const TCP = 6;
+export const TCP = 6;
 const TCP_FLAGS_AT = 13;
 const TCP_SYN = 0x2;
 const TCP_RST = 0x4;
@@ -104,6 +104,8 @@ export function decodePacket(pattern: PacketPattern, network: Uint8Array, transp
     destination: readAddress(start + length),
     sourcePort: readU16Network(transport, hasPorts ? 0 : 4),
     destinationPort: readU16Network(transport, hasPorts ? 2 : 4),
+    ttl: readU8(network, version === 4 ? 8 : 7),
+    bytes: version === 4 ? readU16Network(network, 2) : readU16Network(network, 4) + IP_LAYOUT[6].headerBytes,
     ...(isReset && { isReset }),
   };
 }

@@ -3,25 +3,35 @@ import { linuxFiles } from "../file.ts";
 import type { Kernel } from "../kernel.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import { encodeBatchFrame, encodeTableRemoval, TABLE_IS_OWNED } from "../nft/batch.ts";
-import { NftListing } from "../nft/listing.ts";
 import { threadPath } from "../thread.ts";
+import { summarizeRuleset } from "./base-chains.ts";
 import { TraceDecoder } from "./decoder.ts";
-import { isOwnTable, type Packet, type PacketFilter, type RuleEvent, type SeenEvent } from "./events.ts";
+import type { NeighborDrop, Packet, PacketFilter, RuleEvent, SeenEvent } from "./events.ts";
 import { listPatterns } from "./headers.ts";
-import { listFilteredDevices } from "./ingress.ts";
-import { encodeTraceTable, listCheckpoints, listIngressCheckpoints, type TraceTable } from "./table.ts";
+import { decodeTraceMessage } from "./message.ts";
+import { NeighborDecoder } from "./neighbor-decoder.ts";
+import { readRuleTexts } from "./rule-text.ts";
+import {
+  ARP_CHECKPOINTS,
+  encodeTraceTable,
+  listCheckpoints,
+  listIngressCheckpoints,
+  NAT_CHECKPOINTS,
+  type TraceTable,
+} from "./table.ts";
 
 /** Bit mask for the NFNLGRP_NFTRACE multicast group (linux/netfilter/nfnetlink.h). */
 const TRACE_GROUP = 0x100;
 /** Low enough that a flow that reaches the rate limit of the marking rules is always reported as truncated. */
 export const MAX_TRACE_EVENTS = 400;
 const MAX_MESSAGES = 4000;
-/** Listing a chain blocks the event loop. */
-const MAX_LISTED_CHAINS = 4;
 
 export interface TraceResult {
   readonly events: readonly (SeenEvent | RuleEvent)[];
+  readonly neighborDrops: readonly NeighborDrop[];
   readonly isTruncated: boolean;
+  /** True if the first packet of a tracked connection produces an event at position `nat`. */
+  readonly watchesNat: boolean;
 }
 
 export interface RuleTraceOptions {
@@ -43,6 +53,7 @@ export class RuleTrace {
   readonly #control: Netlink;
   readonly #listener: Netlink;
   readonly #decoder: TraceDecoder;
+  readonly #neighbors: NeighborDecoder;
   readonly #tables: TraceTable[] = [];
   #isClosed = false;
   #isComplete = true;
@@ -50,13 +61,18 @@ export class RuleTrace {
   /** Throws if the kernel cannot trace, or if the caller lacks the permission. */
   constructor(kernel: Kernel, { table: name, filter, isHost }: RuleTraceOptions) {
     const patterns = listPatterns(filter);
-    const checkpoints = listCheckpoints(kernel.enter(listLegacyTables));
-    const links = new Map<number, string | undefined>();
-    const ingress = listIngressCheckpoints(isHost ? kernel.enter(listFilteredDevices) : []);
-    this.#decoder = new TraceDecoder(name, patterns, [...checkpoints, ...ingress], (index) => {
-      if (!links.has(index)) links.set(index, kernel.linkAt(index)?.name);
+    const legacyTables = kernel.enter(listLegacyTables);
+    const { devices, foreignFamilies, hasNat } = kernel.enter(summarizeRuleset);
+    const checkpoints = listCheckpoints(legacyTables);
+    const withNat = [...checkpoints, ...(hasNat || legacyTables.includes("nat") ? NAT_CHECKPOINTS : [])];
+    const ingress = listIngressCheckpoints(devices);
+    const links = new Map<number | undefined, string | undefined>();
+    const linkName = (index: number | undefined) => {
+      if (index !== undefined && !links.has(index)) links.set(index, kernel.linkAt(index)?.name);
       return links.get(index);
-    });
+    };
+    this.#decoder = new TraceDecoder(name, patterns, [...withNat, ...ingress], linkName);
+    this.#neighbors = new NeighborDecoder(name, linkName);
     this.#kernel = kernel;
     this.#listener = kernel.enter(() => Netlink.open(NETLINK_NETFILTER, TRACE_GROUP));
     try {
@@ -66,12 +82,19 @@ export class RuleTrace {
       throw error;
     }
     try {
-      const table = { family: "inet", name, flags: TABLE_IS_OWNED, checkpoints, patterns } as const;
-      if (!isHost) this.#add(table);
-      else if (!this.#tryAdd(table)) this.#add({ ...table, flags: 0 });
-      const flags = this.#tables[0]?.flags ?? TABLE_IS_OWNED;
-      if (isHost) this.#tryAdd({ ...table, family: "bridge", flags, checkpoints: listCheckpoints([]) });
-      if (ingress.length > 0) this.#tryAdd({ ...table, family: "netdev", flags, checkpoints: ingress });
+      // Neighbor discovery is traced only where another program can filter it.
+      const ndp = filter.family === 6 ? (["ndp"] as const) : [];
+      const frames = (family: string) => (foreignFamilies.has(family) ? (["arp", ...ndp] as const) : []);
+      const discovery = foreignFamilies.has("inet") || foreignFamilies.has("ip6") ? ndp : [];
+      const table = { family: "inet", name, flags: TABLE_IS_OWNED, checkpoints, patterns, discovery } as const;
+      if (!this.#tryAdd({ ...table, checkpoints: withNat })) this.#add(isHost ? { ...table, flags: 0 } : table);
+      const common = { ...table, flags: this.#tables[0]?.flags ?? TABLE_IS_OWNED };
+      if (isHost)
+        this.#tryAdd({ ...common, family: "bridge", checkpoints: listCheckpoints([]), discovery: frames("bridge") });
+      if (ingress.length > 0)
+        this.#tryAdd({ ...common, family: "netdev", checkpoints: ingress, discovery: frames("netdev") });
+      if (foreignFamilies.has("arp"))
+        this.#tryAdd({ ...common, family: "arp", checkpoints: ARP_CHECKPOINTS, patterns: [], discovery: ["arp"] });
     } catch (error) {
       this.close();
       throw error;
@@ -85,17 +108,29 @@ export class RuleTrace {
 
   /** Reads and returns all events so far. */
   read(): TraceResult["events"] {
-    this.#isComplete &&= this.#listener.readQueued(MAX_MESSAGES, (message) => this.#decoder.take(message));
+    this.#isComplete &&= this.#listener.readQueued(MAX_MESSAGES, (message) => {
+      const decoded = decodeTraceMessage(message);
+      if (decoded === undefined) return;
+      this.#decoder.take(decoded);
+      this.#neighbors.take(decoded);
+    });
     return this.#decoder.events;
   }
 
   /** Returns the selected events that {@link read} has read, and ends the trace. */
   finish(isSelected: (packet: Packet) => boolean): TraceResult {
     try {
-      const events = this.#decoder.events.filter(({ packet }) => isSelected(packet));
+      const selected = this.#decoder.events.filter(({ packet }) => isSelected(packet));
+      const events = selected.slice(0, MAX_TRACE_EVENTS);
+      const { drops } = this.#neighbors;
+      const rules = events.filter((event) => event.type === "rule");
+      const decisive = rules.filter(({ verdict }) => verdict !== "alter");
+      const findText = this.#kernel.enter(() => readRuleTexts([...decisive, ...drops, ...rules]));
       return {
-        events: this.#kernel.enter(() => addRuleTexts(events.slice(0, MAX_TRACE_EVENTS))),
-        isTruncated: !this.#isComplete || events.length > MAX_TRACE_EVENTS,
+        events: events.map((event) => (event.type === "rule" ? { ...event, text: findText(event) } : event)),
+        neighborDrops: drops.map((drop) => ({ ...drop, text: findText(drop) })),
+        isTruncated: !this.#isComplete || selected.length > MAX_TRACE_EVENTS,
+        watchesNat: this.#tables[0]?.checkpoints.some(({ position }) => position === "nat") ?? false,
       };
     } finally {
       this.close();
@@ -147,36 +182,4 @@ function listLegacyTables(): string[] {
 
 function readLegacyTables(entry: string): string[] {
   return new TextDecoder().decode(linuxFiles.read(threadPath(entry))).split("\n");
-}
-
-/** The trace identifies a rule only by its handle. */
-function addRuleTexts(events: TraceResult["events"]): TraceResult["events"] {
-  const chainOf = ({ family, table, chain }: RuleEvent) => `${family} ${table} ${chain}`;
-  const rules = events.filter((event): event is RuleEvent => event.type === "rule" && event.handle !== undefined);
-  // The names become part of a command. A container can choose any name for its own chains.
-  const chains = [...new Set(rules.filter(needsText).map(chainOf))].filter((name) => /^\w+( [\w./-]+){2}$/.test(name));
-  if (chains.length === 0) return events;
-  const listing = NftListing.open();
-  try {
-    const texts = new Map(chains.slice(0, MAX_LISTED_CHAINS).map((name) => [name, listing.text(`chain ${name}`)]));
-    return events.map((event) =>
-      event.type === "rule" ? { ...event, text: findRule(texts.get(chainOf(event)) ?? "", event.handle) } : event,
-    );
-  } finally {
-    listing.close();
-  }
-}
-
-/** The tables of dcos-net can have large sets, which libnftables would read in full. */
-function needsText({ table }: RuleEvent): boolean {
-  return !isOwnTable(table);
-}
-
-function findRule(listing: string, handle: number | undefined): string | undefined {
-  const suffix = ` # handle ${handle}`;
-  const line = listing.split("\n").find((each) => each.endsWith(suffix) && !each.endsWith(`{${suffix}`));
-  return line
-    ?.slice(0, -suffix.length)
-    .replace(/\bcounter packets \d+ bytes \d+ ?/, "")
-    .trim();
 }

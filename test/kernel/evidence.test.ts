@@ -2,247 +2,55 @@ import { existsSync } from "node:fs";
 import { expect } from "chai";
 import type { CaptureCoordinator } from "../../agent/evidence/coordinator.ts";
 import { listTraceTables } from "../../agent/evidence/tables.ts";
-import type { CaptureResult, Explanation, NodeCapture } from "../../diagnosis/evidence/model.ts";
+import type { CaptureResult, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { KERNEL_BTF } from "../../kernel/trace/drop-trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
+import { chain, FILTER_FAULTS, type Probe } from "../support/evidence-faults.ts";
 import { CLIENT, EvidenceNetwork, type Place, VIP, WEB } from "../support/evidence-network.ts";
+import { PATH_FAULTS } from "../support/evidence-path-faults.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
-
-interface Probe {
-  readonly to?: string;
-  readonly port?: number;
-  readonly protocol?: "tcp" | "udp";
-  readonly servers?: readonly string[];
-}
-
-interface Fault extends Probe {
-  readonly name: string;
-  readonly scripts: Partial<Record<Place, string>>;
-  readonly expected: Partial<Explanation>;
-  readonly cause: RegExp;
-  /** True if the explanation has a command, after which the connection must work. */
-  readonly isFixed?: boolean;
-  readonly needs?: "drop reasons";
-}
-
-const chain = (family: string, hook: string, body: string): string =>
-  `nft 'table ${family} other { chain c { type filter hook ${hook} priority 0; ${body}; }; }'`;
-/** A classic BPF program that returns TC_ACT_SHOT. */
-const SHOT = `bpf da bytecode '1,6 0 0 2'`;
-
-const FAULTS: readonly Fault[] = [
-  {
-    name: "an iptables rule in raw PREROUTING, behind DNAT and SNAT",
-    scripts: { n2: `iptables-nft -t raw -A PREROUTING -d ${WEB[4]} ! -i m-dcos -j DROP` },
-    to: VIP,
-    expected: { kind: "rule", node: "n2", direction: "request" },
-    cause:
-      /^rule `.*9\.0\.2\.2.* drop` of chain PREROUTING \(table ip raw\) on node n2 drops the request to 9.0.2.2:80$/,
-    isFixed: true,
-  },
-  {
-    name: "the FORWARD policy of ip6tables",
-    scripts: { n2: "ip6tables-nft -P FORWARD DROP" },
-    to: WEB[6],
-    expected: { kind: "rule", node: "n2" },
-    cause: /^the policy of chain FORWARD \(table ip6 filter\)/,
-    isFixed: true,
-  },
-  {
-    name: "a default-deny prerouting chain",
-    scripts: { n2: chain("inet", "prerouting", "policy drop; udp dport 64000 accept") },
-    expected: { kind: "rule", node: "n2" },
-    cause: /^the policy of chain c \(table inet other\)/,
-    isFixed: true,
-  },
-  {
-    name: "a final reject rule, which stays in place",
-    scripts: { n1: "iptables-nft -A FORWARD -j REJECT" },
-    expected: {
-      kind: "rule",
-      command: "iptables-nft -I FORWARD -i m-dcos -j ACCEPT && iptables-nft -I FORWARD -o m-dcos -j ACCEPT",
-    },
-    cause: /on node n1 rejects the request/,
-    isFixed: true,
-  },
-  {
-    name: "an input policy that drops VXLAN",
-    scripts: { n2: chain("inet", "input", "policy drop") },
-    expected: { kind: "rule", command: "nft insert rule inet other c udp dport 64000 accept" },
-    cause: /drops the VXLAN packet to 10.0.0.2:64000 that carries the request$/,
-    isFixed: true,
-  },
-  {
-    name: "a rule that drops replies before SNAT is undone",
-    scripts: { n1: "iptables-nft -t raw -A PREROUTING -p tcp --sport 80 -j DROP" },
-    to: VIP,
-    expected: { kind: "rule", node: "n1", direction: "reply" },
-    cause: /drops the reply from 9.0.2.2:80$/,
-    isFixed: true,
-  },
-  {
-    name: "a rule in the bridge family",
-    scripts: { n2: chain("bridge", "output", "tcp dport 80 drop") },
-    expected: { kind: "rule", node: "n2" },
-    cause: /^rule `tcp dport 80 drop` of chain c \(table bridge other\)/,
-    isFixed: true,
-  },
-  {
-    name: "a rule on the ingress of a device",
-    scripts: { n2: chain("netdev", "ingress device eth0", "udp dport 64000 drop") },
-    expected: { kind: "rule", node: "n2" },
-    cause: /^rule `udp dport 64000 drop` of chain c \(table netdev other\)/,
-    isFixed: true,
-  },
-  {
-    name: "a container's own firewall",
-    scripts: { web: chain("inet", "input", "tcp dport 80 reject with tcp reset") },
-    expected: { kind: "rule", node: "n2", container: WEB[4] },
-    cause: /in container 9.0.2.2 on node n2 rejects the request/,
-    isFixed: true,
-  },
-  {
-    name: "a table of dcos-net, without a command that removes its rule",
-    scripts: { n2: chain("inet", "forward", "drop").replace("other", "dcos_policy") },
-    expected: { kind: "rule", node: "n2" },
-    cause: /^network policy .* refuses the request/,
-  },
-  {
-    name: "iptables-legacy",
-    scripts: { n2: "iptables-legacy -P FORWARD DROP" },
-    expected: { kind: "drop", reason: "iptables-legacy", node: "n2" },
-    cause: /^chain FORWARD of iptables-legacy table filter/,
-    isFixed: true,
-  },
-  ...[[], [WEB[4]]].map(
-    (servers): Fault => ({
-      name: `a stale DNAT rule, with ${servers.length} known servers`,
-      scripts: { n2: "iptables-nft -t nat -A PREROUTING -p tcp --dport 80 -j DNAT --to 9.0.2.99:8080" },
-      servers,
-      expected: { kind: "diverted", node: "n2" },
-      cause: /redirects the request to 9.0.2.2:80 to 9.0.2.99:8080$/,
-      isFixed: true,
-    }),
-  ),
-  {
-    name: "disabled forwarding",
-    scripts: { n2: "sysctl -w net.ipv4.conf.vtep1024.forwarding=0" },
-    expected: { reason: "forwarding-off", node: "n2" },
-    cause: /disabled for vtep1024/,
-    isFixed: true,
-  },
-  {
-    name: "disabled IPv6 forwarding",
-    scripts: { n1: "sysctl -w net.ipv6.conf.all.forwarding=0" },
-    to: WEB[6],
-    expected: { reason: "forwarding-off", node: "n1" },
-    cause: /disabled for m-dcos/,
-    isFixed: true,
-  },
-  {
-    name: "a stale neighbor entry",
-    scripts: { n2: `ip neigh replace ${WEB[4]} lladdr 02:00:00:00:09:09 dev m-dcos` },
-    to: VIP,
-    expected: { reason: "wrong-mac", node: "n2" },
-    cause: /02:00:00:00:09:09 on node n2, but the container has 02:00:00:00:04:02$/,
-    isFixed: true,
-  },
-  {
-    name: "a backend without a default route",
-    scripts: { web: "ip route del default" },
-    to: VIP,
-    expected: { reason: "no-return-route", container: WEB[4] },
-    cause: /no route to 44.128.0.1 in container/,
-  },
-  {
-    name: "a port without a listener",
-    scripts: {},
-    to: VIP,
-    port: 81,
-    expected: { reason: "no-listener", container: WEB[4] },
-    cause: /drops the request to 9.0.2.2:81 because no program listens/,
-    needs: "drop reasons",
-  },
-  {
-    name: "a UDP port without a listener",
-    scripts: {},
-    to: WEB[6],
-    protocol: "udp",
-    expected: { reason: "no-listener", container: WEB[6] },
-    cause: /\[fd01:2::2\]:80 because no program listens/,
-    needs: "drop reasons",
-  },
-  {
-    name: "the reverse-path filter",
-    scripts: { n2: "sysctl -w net.ipv4.conf.all.rp_filter=1; ip route replace 9.0.1.0/24 via 10.0.0.1" },
-    expected: { reason: "reverse-path", node: "n2" },
-    cause: /no route to 9.0.1.2 through vtep1024/,
-    needs: "drop reasons",
-    isFixed: true,
-  },
-  {
-    name: "a leftover tc filter",
-    scripts: { n1: `tc qdisc add dev eth0 clsact; tc filter add dev eth0 egress pref 7 ${SHOT}` },
-    expected: { reason: "tc-filter", command: "tc filter del dev eth0 egress pref 7" },
-    cause: /VXLAN packet .* on the egress of eth0/,
-    needs: "drop reasons",
-    isFixed: true,
-  },
-  {
-    name: "a changed MAC address of the tunnel",
-    scripts: { n2: "ip link set vtep1024 address 02:00:00:00:09:09" },
-    expected: { reason: "wrong-mac", node: "n2" },
-    cause: /not addressed to the MAC address of vtep1024/,
-    needs: "drop reasons",
-  },
-  {
-    name: "an IPsec policy that requires encryption",
-    scripts: { n2: "ip xfrm policy add src 10.0.0.1 dst 10.0.0.2 dir in tmpl proto esp mode transport" },
-    expected: { reason: "ipsec-policy", node: "n2" },
-    cause: /VXLAN packet .* an IPsec policy does not admit it/,
-    needs: "drop reasons",
-  },
-  {
-    name: "an IPsec policy without a security association",
-    scripts: { n1: "ip xfrm policy add src 10.0.0.1 dst 10.0.0.2 dir out tmpl proto esp mode transport" },
-    expected: { reason: "ipsec-policy", node: "n1" },
-    cause: /without a security association/,
-    needs: "drop reasons",
-  },
-  {
-    name: "only the last point if the packet leaves the path without a drop",
-    scripts: {
-      n2: `ip link add sink up type veth peer name eth0 netns ./outside; nsenter --net=./outside ip link set eth0 up
-        tc qdisc add dev eth0 clsact
-        tc filter add dev eth0 ingress u32 match u32 0 0 action mirred egress redirect dev sink`,
-    },
-    expected: { kind: "last-seen", node: "n1" },
-    cause: /VXLAN .* was last seen on node n1, leaving through eth0; it was not seen on node n2$/,
-  },
-];
 
 describe("kernel evidence", () => {
   let network: EvidenceNetwork;
   let coordinator: CaptureCoordinator;
 
-  const openSocket = (to: string, protocol: "tcp" | "udp" = "tcp") =>
-    network.places.client.kernel.enter(() => ClientSocket.open(protocol, parseIp(to).family));
+  const openSocket = (to: string, protocol: "tcp" | "udp" = "tcp", place: Place = "client") =>
+    network.places[place].kernel.enter(() => ClientSocket.open(protocol, parseIp(to).family));
 
-  async function connect(to: string, limitMs = REPLY_MS): Promise<string> {
-    const socket = openSocket(to);
+  async function connect(to: string, limitMs = REPLY_MS, place?: Place): Promise<string> {
+    const socket = openSocket(to, "tcp", place);
     return socket.connect(parseIp(to), 80, limitMs).finally(() => socket.close());
   }
 
-  async function capture({ to = WEB[4], port = 80, protocol = "tcp", servers }: Probe = {}): Promise<CaptureResult> {
-    const socket = openSocket(to, protocol);
+  async function capture({
+    to = WEB[4],
+    port = 80,
+    protocol = "tcp",
+    servers,
+    from,
+    late,
+  }: Probe = {}): Promise<CaptureResult> {
+    const socket = openSocket(to, protocol, from?.[0]);
     try {
-      const flow = { protocol, source: CLIENT[parseIp(to).family], sourcePort: socket.port, destination: to };
-      const started = await coordinator.start({ flow, servers, peers: ["n2"], durationMs: 30_000 });
+      const flow = {
+        protocol,
+        source: from?.[1] ?? CLIENT[parseIp(to).family],
+        sourcePort: socket.port,
+        destination: to,
+      };
+      const started = await coordinator.start({
+        flow,
+        servers,
+        peers: ["n2"],
+        clientNode: from?.[0] === "outside" ? "n2" : "n1",
+        durationMs: 30_000,
+      });
+      if (late !== undefined) network.run(...late);
       await socket.connect(parseIp(to), port, 20);
       if (protocol === "udp") socket.send(Uint8Array.of(1));
       return await coordinator.finish(started);
@@ -265,18 +73,21 @@ describe("kernel evidence", () => {
   });
   afterEach(() => network?.close());
 
-  for (const fault of FAULTS) {
+  for (const fault of [...FILTER_FAULTS, ...PATH_FAULTS]) {
     it(`names ${fault.name}`, async function () {
       if (fault.needs === "drop reasons" && !existsSync(KERNEL_BTF)) skipBecause(this, "the kernel has no BTF");
+      if (fault.needs === "br_netfilter" && !existsSync("/proc/sys/net/bridge"))
+        skipBecause(this, "br_netfilter is not loaded");
       for (const [place, script] of Object.entries(fault.scripts)) network.run(place as Place, script);
       const { explanation } = await capture(fault);
       expect(explanation, explanation.cause).to.include(fault.expected);
-      expect(explanation.cause).to.match(fault.cause);
+      expect(explanation.cause, explanation.cause).to.match(fault.cause);
       expect(explanation.command !== undefined, "has a command").to.equal(fault.isFixed === true);
       if (explanation.command === undefined) return;
       expect(explanation.remedy).to.include(`\`${explanation.command}\``);
       network.run(explanation.node as Place, explanation.command);
-      expect(await connect(fault.to ?? WEB[4])).to.equal("connected");
+      const works = async () => (await connect(fault.to ?? WEB[4], 200, fault.from?.[0])) === "connected";
+      await until(works, `the connection to work after ${explanation.command}`);
     });
   }
 
@@ -305,8 +116,10 @@ describe("kernel evidence", () => {
       iptables-legacy -t nat -A PREROUTING -p tcp -j DNAT --to 9.0.2.99`,
     );
     const { explanation } = await capture({ servers: [WEB[4]] });
-    expect(explanation.kind).to.equal("last-seen");
-    expect(explanation.cause).to.match(/^the request to 9.0.2.99:80 was last seen on node n2/);
+    expect(explanation.rule).to.equal(undefined);
+    expect(explanation.cause).to.match(
+      /^table nat of iptables-legacy on node n2 redirects .* to 9.0.2.99:80, which no/,
+    );
   });
 
   it("traces rules without the permission to load eBPF programs", () => {
@@ -340,6 +153,77 @@ describe("kernel evidence", () => {
     const started = await coordinator.start({ flow, peers: ["n2"] });
     network.run("client", `ping -e 777 -c 1 -W 0.05 ${WEB[4]} || true`);
     expect((await coordinator.finish(started)).explanation.cause).to.match(/echo-reply drop.* the reply from 9.0.2.2$/);
+  });
+
+  for (const [name, oldRule, effect] of [
+    ["leads to a container that is gone", "dnat to 9.0.2.99", "sends the request to 10.0.0.2:53 to 9.0.2.99:53"],
+    ["is older than the host port", "accept", "keeps the request to 10.0.0.2:53 from the current NAT rules"],
+  ]) {
+    it(`names a conntrack entry that ${name}`, async () => {
+      const setRule = (rule?: string) =>
+        network.run(
+          "n2",
+          `nft 'table ip dcos_ports { chain c { type nat hook prerouting priority 0; }; }; flush table ip dcos_ports
+          add rule ip dcos_ports c ct state new udp dport 53 ${rule}'`,
+        );
+      const socket = openSocket("10.0.0.2", "udp", "n1");
+      const flow = { protocol: "udp", source: "10.0.0.1", destination: "10.0.0.2", destinationPort: 53 };
+      const send = async () => {
+        const started = await coordinator.start({ flow, peers: ["n2"], servers: [WEB[4]] });
+        socket.send(Uint8Array.of(1));
+        return (await coordinator.finish(started)).explanation;
+      };
+      // An ICMP error would make the next send call fail.
+      network.run("n1", chain("inet", "input", "ip protocol icmp drop"));
+      try {
+        await socket.connect(parseIp("10.0.0.2"), 53, 20);
+        setRule(oldRule);
+        expect((await send()).reason).not.to.equal("stale-conntrack");
+        setRule(`dnat to ${WEB[4]}`);
+        const { cause, command = "false" } = await send();
+        expect(cause).to.include(`an old connection tracking entry on node n2 ${effect}`);
+        network.run("n2", command);
+        expect((await send()).container).to.equal(WEB[4]);
+        expect((await send()).reason).not.to.equal("stale-conntrack");
+      } finally {
+        socket.close();
+      }
+    });
+  }
+
+  it("names a container's MTU", async () => {
+    network.run("web", "ip link set eth0 mtu 1300");
+    const ping = async () => {
+      const started = await coordinator.start({
+        flow: { protocol: "icmp", source: CLIENT[4], destination: WEB[4], sourcePort: 7 },
+        peers: ["n2"],
+      });
+      network.run("client", `ping -e 7 -c 1 -s 1350 -W 0.05 ${WEB[4]} || true`);
+      return (await coordinator.finish(started)).explanation;
+    };
+    const { reason, command = "false" } = await ping();
+    expect(reason).to.equal("small-mtu");
+    network.run("n2", command);
+    const { kind, cause } = await ping();
+    expect(kind, cause).to.equal("answered");
+  });
+
+  it("blames no other program's NAT, mark or policy route for a healthy flow or a closed port", async () => {
+    network.run("n1", "iptables-nft -t nat -A POSTROUTING -s 9.0.1.0/24 ! -o m-dcos -j MASQUERADE");
+    network.run(
+      "n2",
+      `iptables-nft -t nat -A PREROUTING -d 10.0.0.2 -p tcp -j DNAT --to ${WEB[4]}
+      iptables-nft -t mangle -A PREROUTING -p tcp -j MARK --set-mark 4
+      iptables-nft -t raw -A PREROUTING -p udp --dport 64000 -j NOTRACK
+      iptables-nft -t mangle -A FORWARD -p tcp --syn -j TCPMSS --clamp-mss-to-pmtu
+      ip rule add pref 50 lookup 7; ip rule add pref 51 fwmark 8 unreachable; ip route add blackhole 9.0.0.0/16`,
+    );
+    for (const to of ["10.0.0.2", WEB[4], VIP])
+      for (const servers of [[], [WEB[4]]]) {
+        expect((await capture({ to, servers })).explanation.kind).to.equal("answered");
+        const { explanation } = await capture({ to, servers, port: 81 });
+        expect([explanation.rule, explanation.command], explanation.cause).to.deep.equal([undefined, undefined]);
+      }
   });
 
   it("names a full accept queue", async () => {

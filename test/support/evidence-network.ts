@@ -108,8 +108,8 @@ export class EvidenceNetwork {
       address add fd01:a::${number}/64 dev vtep1024
       neigh replace 44.128.0.${other} lladdr ${tunnel?.(other)} dev vtep1024
       neigh replace fd01:a::${other} lladdr ${tunnel?.(other)} dev vtep1024
-      route add 9.0.${other}.0/24 via 44.128.0.${other}
-      route add fd01:${other}::/64 via fd01:a::${other}
+      route add 9.0.${other}.0/24 via 44.128.0.${other} proto 171
+      route add fd01:${other}::/64 via fd01:a::${other} proto 171
       link add m-dcos address ${bridge?.(number)} up type bridge
       address add 9.0.${number}.1/24 dev m-dcos
       address add fd01:${number}::1/64 dev m-dcos

@@ -1,0 +1,114 @@
+import { isOwnTable } from "../../kernel/trace/events.ts";
+import { toNeighborSubject } from "../../kernel/trace/neighbor-decoder.ts";
+import { type Case, type Found, listConditions, type Verdict } from "./case.ts";
+import { explainFault } from "./faults.ts";
+import { CLUSTER_LINK, type ConditionEvent } from "./model.ts";
+import type { Located } from "./route.ts";
+import { explainNeighborDrop } from "./rules.ts";
+import { describePlace, quoteWord, suggest } from "./wording.ts";
+
+// Combines a symptom with state that healthy flows meet too, such as a policy route or a static neighbor entry.
+
+export function addCircumstances(input: Case, symptom: Verdict): Verdict {
+  return (
+    findNeighborRule(input, symptom) ??
+    findMisplacedAddress(input, symptom) ??
+    findOtherRoute(input, symptom) ??
+    findStaticNeighbor(input, symptom) ??
+    findXdpProgram(input, symptom) ??
+    symptom
+  );
+}
+
+function findNeighborRule({ evidence }: Case, [at]: Verdict): Found {
+  const { event } = at;
+  if (event.type !== "condition" || event.condition !== "no-neighbor" || event.address === undefined) return undefined;
+  const { address, ports = [] } = event;
+  const isRemote = ports.length === 0 && at.namespace.container === undefined;
+  const drops = evidence.nodes
+    .filter(({ node }) => node === at.node || isRemote)
+    .flatMap(({ node, namespaces }) =>
+      namespaces.flatMap((namespace) =>
+        (namespace.neighborDrops ?? []).map((drop) => ({ drop, at: { ...at, node, namespace } })),
+      ),
+    )
+    // A bridge floods a request to all ports, and the other copies do not matter.
+    .filter(
+      ({ drop }) =>
+        drop.subject === toNeighborSubject(address) &&
+        (drop.port === undefined || isRemote || ports.includes(drop.port)),
+    );
+  const found = drops.find(({ drop }) => !isOwnTable(drop.table)) ?? drops[0];
+  return found && [found.at, explainNeighborDrop(found.at, found.drop, address)];
+}
+
+function isSingleAddress({ event: { value = "", device } }: Located<ConditionEvent>): boolean {
+  return device === "lo" || value.endsWith(value.includes(":") ? "/128" : "/32");
+}
+
+/** Finds a host that keeps a request because it has a copy of another node's interface address. */
+function findMisplacedAddress(input: Case, [at, { kind }]: Verdict): Found {
+  const holders = listConditions(input, "local-address");
+  const copy = holders.find((each) => each.namespace === at.namespace && isSingleAddress(each));
+  const owner = holders.find((each) => each.node !== at.node && !isSingleAddress(each));
+  if (
+    kind === "rule" ||
+    copy === undefined ||
+    owner === undefined ||
+    at.event.packet.destination !== copy.event.address
+  )
+    return undefined;
+  const conclusion = explainFault(input, copy, "destination-is-local");
+  return conclusion && [copy, conclusion];
+}
+
+function findOtherRoute(input: Case, [at, symptom]: Verdict): Found {
+  const { direction, isTunnel } = at.event.packet;
+  const route = listConditions(input, "override", "specific-route").find(
+    ({ node, event }) => node === at.node && event.packet.direction === direction,
+  );
+  const detour = route && explainFault(input, route, "detour");
+  if (route === undefined || detour === undefined) return undefined;
+  const { condition, gateway, device = "" } = route.event;
+  const cause = `${detour.cause}; ${symptom.cause}`;
+  const isDeadEnd = ["no-owner", "no-neighbor", "no-carrier"].includes(symptom.reason ?? "");
+  if (condition === "override") {
+    if (isDeadEnd || symptom.reason === "lost-between-nodes") return [route, { ...detour, cause }];
+    return symptom.kind === "last-seen" ? [at, { ...symptom, cause: `${symptom.cause}; ${detour.cause}` }] : undefined;
+  }
+  if (isDeadEnd && gateway !== undefined) return [route, { ...detour, cause }];
+  if (symptom.reason !== "no-owner" || CLUSTER_LINK.test(device)) return undefined;
+  if (isTunnel || listConditions(input, "local-address").some(({ node }) => node !== at.node))
+    return [route, { ...detour, cause }];
+  const remedy = `${symptom.remedy}; if the address is outside the node, move bridge ${quoteWord(device)} to a subnet that does not overlap`;
+  return [at, { ...symptom, remedy }];
+}
+
+function findStaticNeighbor(input: Case, [at, symptom]: Verdict): Found {
+  const { direction, destination } = at.event.packet;
+  const entry = listConditions(input, "static-neighbor").find(
+    ({ event: { packet } }) => packet.direction === direction && packet.destination === destination,
+  );
+  if (entry === undefined || symptom.reason !== "wrong-mac") return undefined;
+  const { address, value, device = "" } = entry.event;
+  const cause = `${symptom.cause}; a permanent neighbor entry ${describePlace(entry)} maps ${address} to ${value}`;
+  return [
+    entry,
+    { ...symptom, cause, ...suggest(entry, "remove the entry", [`ip neigh del ${address} dev ${quoteWord(device)}`]) },
+  ];
+}
+
+function findXdpProgram(input: Case, [at, symptom]: Verdict): Found {
+  const program = listConditions(input, "xdp").find(({ node }) => node !== at.node);
+  if (symptom.reason !== "lost-between-nodes" || program === undefined) return undefined;
+  const [device, mode] = [program.event.device, program.event.value].map((word) => quoteWord(word ?? ""));
+  const cause = `${symptom.cause}, where an XDP program on ${device} can drop packets before they are seen`;
+  return [
+    program,
+    {
+      ...symptom,
+      cause,
+      ...suggest(program, "if the program is a leftover, detach it", [`ip link set dev ${device} ${mode} off`]),
+    },
+  ];
+}

@@ -1,0 +1,45 @@
+import { fromCString } from "../../lib/bytes.ts";
+import { forEachAttribute, MessageWriter, readAttributes, readU8 } from "../attribute.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { isOwnTable } from "./events.ts";
+import { FAMILIES, readText } from "./message.ts";
+
+/** Constants from linux/netfilter/nf_tables.h. */
+const GETCHAIN = (10 << 8) | 4;
+const CHAIN = { table: 1, hook: 4, type: 7 } as const;
+const HOOK_DEVICE = 3;
+const HOOK_DEVICES = 4;
+const MAX_DEVICES = 8;
+
+/** The parts of netfilter that a namespace uses. A trace attaches to no others. */
+export interface RulesetSummary {
+  /** The devices with their own chains. Ingress chains run before the prerouting hook. */
+  readonly devices: readonly string[];
+  /** The families in which other programs have base chains. */
+  readonly foreignFamilies: ReadonlySet<string>;
+  readonly hasNat: boolean;
+}
+
+/** Summarizes the base chains of the current namespace. */
+export function summarizeRuleset(): RulesetSummary {
+  const socket = Netlink.open(NETLINK_NETFILTER);
+  const [devices, foreignFamilies] = [new Set<string>(), new Set<string>()];
+  let hasNat = false;
+  try {
+    const message = new MessageWriter(GETCHAIN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
+    socket.dump({ message, tried: () => "list the nftables chains" }, ({ payload }) => {
+      const chain = readAttributes(payload, 4);
+      const bytes = chain.get(CHAIN.hook);
+      if (bytes === undefined) return;
+      const hook = readAttributes(bytes);
+      const single = readText(hook, HOOK_DEVICE);
+      if (single !== undefined) devices.add(single);
+      forEachAttribute(hook.get(HOOK_DEVICES) ?? new Uint8Array(), 0, (_, name) => devices.add(fromCString(name)));
+      if (!isOwnTable(readText(chain, CHAIN.table) ?? "")) foreignFamilies.add(FAMILIES[readU8(payload)] ?? "unknown");
+      hasNat ||= readText(chain, CHAIN.type) === "nat";
+    });
+    return { devices: [...devices].slice(0, MAX_DEVICES), foreignFamilies, hasNat };
+  } finally {
+    socket.close();
+  }
+}
