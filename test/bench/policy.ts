@@ -287,11 +287,11 @@ export async function measureConnects(
   }
 }
 
-function measureStream(client: Container, server: Container): Promise<number> {
+export function measureStream(client: Container, server: Container, bytes?: number): Promise<number> {
   const startIn =
     ({ kernel }: Container): Start =>
     (command) =>
       kernel.enter(() => Bun.spawn([...command], { stdio: ["ignore", "pipe", "inherit"] }));
   const end = { address: server.addresses[0] ?? "", port: PORT };
-  return measureThroughput({ serve: startIn(server), send: startIn(client), listens: end, to: end });
+  return measureThroughput({ serve: startIn(server), send: startIn(client), listens: end, to: end }, bytes);
 }

@@ -24,8 +24,8 @@ interface Report {
 
 const SECONDS = 2;
 
-/** Runs iperf3 over one TCP connection for two seconds and returns the received Gbit/s. */
-export async function measureThroughput({ serve, send, listens, to }: Stream): Promise<number> {
+/** Runs iperf3 over one TCP connection for two seconds, or for `bytes`, and returns the received Gbit/s. */
+export async function measureThroughput({ serve, send, listens, to }: Stream, bytes?: number): Promise<number> {
   const bound = ["--bind", listens.address, "--port", String(listens.port)];
   const server = serve(["iperf3", "--server", "--one-off", "--forceflush", ...bound]);
   try {
@@ -36,8 +36,7 @@ export async function measureThroughput({ serve, send, listens, to }: Stream): P
       to.address,
       "--port",
       String(to.port),
-      "--time",
-      String(SECONDS),
+      ...(bytes === undefined ? ["--time", String(SECONDS)] : ["--bytes", String(bytes)]),
       "--json",
     ]);
     const { error, end } = JSON.parse(await new Response(client.stdout).text()) as Report;

@@ -6,9 +6,9 @@ import { buildContents, buildDeclarations, EDGE_SETS, TRAFFIC_TABLE } from "../.
 import type { Container } from "../support/overlay-network.ts";
 import { PolicyNetwork } from "../support/policy-network.ts";
 import { Host, measureMs } from "./host.ts";
-import { type Benchmark, type Measurement, median, summarize } from "./measurement.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
-import { addDefaultTables, measureConnects } from "./policy.ts";
+import { addDefaultTables, measureConnects, measureStream } from "./policy.ts";
 import { formatNumber } from "./report.ts";
 import type { Reply, Request, Spec } from "./vip-event-host.ts";
 
@@ -19,16 +19,19 @@ const FLOWS = 73_000;
 const NODES = [1, 2];
 const PORT = 5001;
 const [AF_INET, SOCK_STREAM, SOCK_DGRAM, MSG_DONTWAIT] = [2, 1, 2, 0x40];
-const BATCHES_PER_SLICE = 9;
+const STREAM_BYTES = 2 ** 28;
+const BATCHES_PER_RUN = 20;
+/** A batch includes enough packets that some of them are sampled for the byte counts. */
+const BURSTS_PER_BATCH = 4;
 
 /**
- * Measures the cost of the traffic counters between containers on two nodes, and the duration of a scrape. The kernel
- * carries each packet through both nodes within the sender's system call, and no call waits. The median of many short
- * batches is therefore CPU time, even on a busy machine.
+ * Measures the cost of the traffic counters between containers on two nodes, and the duration of a scrape. Apart from
+ * iperf3, the workloads run in one thread. The kernel carries each packet through both nodes within the sender's system
+ * call, and no call waits. The median of many short batches is therefore CPU time, even on a busy machine.
  */
 export const TRAFFIC: Benchmark = {
   name: "traffic",
-  runs: 200,
+  runs: 100,
   whyNot: () => {
     if (process.getuid?.() !== 0) return "needs root";
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
@@ -40,41 +43,79 @@ export const TRAFFIC: Benchmark = {
   },
 };
 
+interface Workload {
+  readonly name: string;
+  readonly unit: string;
+  /** The number of batches in each run. The default suits a batch of about a millisecond. */
+  readonly batches?: number;
+  /** Measures the rate of one batch. */
+  readonly measure: () => Promise<number>;
+}
+
+interface Testbed {
+  readonly network: PolicyNetwork;
+  readonly workloads: readonly Workload[];
+}
+
+/**
+ * The machine's speed changes by more than the effect within the time that a change of hooks takes. Two identical
+ * networks therefore run alternating batches, one with counters and one without, and swap these roles after each run.
+ */
 async function measureCounting(runs: number): Promise<Measurement[]> {
-  const network = new PolicyNetwork();
   const closers: (() => void)[] = [];
   try {
-    addDefaultTables(network);
-    for (const number of NODES) addTrafficTable(network, number);
-    const [client, server] = [network.container(1, "open", 1), network.container(2, "open", 1)];
-    await network.waitFor([client, server]);
-    const workloads = [
-      { name: "TCP, 64 KiB writes", unit: "Gbit/CPU-s", measure: openStream(client, server, 65_536, closers) },
-      { name: "TCP, 1,300-byte writes", unit: "Gbit/CPU-s", measure: openStream(client, server, 1300, closers) },
-      { name: "UDP, 64 bytes, one way", unit: "packets/CPU-s", measure: openDatagrams(client, server, closers) },
-      { name: "TCP handshakes", unit: "1/CPU-s", measure: async () => 1e6 / (await measureConnects(client, server)) },
-    ];
-    // The same namespaces and connections serve both sides. A dormant table has no hooks.
-    const slice = (flags: string) => async () => {
-      for (const number of NODES) network.node(number).kernel.nftables.run([`add table inet ${TRAFFIC_TABLE}${flags}`]);
+    const [first, second] = [await openTestbed(closers), await openTestbed(closers)];
+    const results = first.workloads.map((workload) => ({ ...workload, on: [] as number[], off: [] as number[] }));
+    for (let run = 0; run < runs; run++) {
+      const [counted, plain] = run % 2 === 0 ? [first, second] : [second, first];
+      setCounting(counted, true);
+      setCounting(plain, false);
       // The kernel finishes a change of hooks in the background.
       await Bun.sleep(30);
-      const rates: number[] = [];
-      for (const { measure } of workloads) rates.push(await measure());
-      return rates;
-    };
-    const { dcosNet, baseline } = await paired(runs, slice(""), slice(" { flags dormant ; }"));
-    const counters = network.node(1).kernel.nftables.rawElements("inet", TRAFFIC_TABLE, EDGE_SETS[4]) ?? [];
-    if (counters.length < workloads.length) throw new Error("the table did not count the benchmark's traffic");
-    return workloads.map(({ name, unit }, index) => {
-      const sample = (slices: number[][]) => summarize(slices.map((rates) => rates[index] ?? Number.NaN));
-      const compared = { name, unit, reference: "traffic_counters off" };
-      return { ...compared, dcosNet: sample(dcosNet), baseline: sample(baseline), budget: { minRatio: 0.97 } };
+      for (const [index, { batches = BATCHES_PER_RUN, on, off }] of results.entries()) {
+        const side = ({ workloads }: Testbed) => workloads[index]?.measure ?? (async () => Number.NaN);
+        const { dcosNet, baseline } = await paired(batches, side(counted), side(plain));
+        on.push(...dcosNet);
+        off.push(...baseline);
+      }
+    }
+    const counters = first.network.node(1).kernel.nftables.rawElements("inet", TRAFFIC_TABLE, EDGE_SETS[4]) ?? [];
+    if (counters.length < results.length) throw new Error("the table did not count the benchmark's traffic");
+    return results.map(({ name, unit, on, off }) => {
+      const samples = { dcosNet: summarize(on), baseline: summarize(off) };
+      return { name, unit, reference: "traffic_counters off", ...samples, budget: { minRatio: 0.97 } };
     });
   } finally {
-    for (const close of closers) close();
-    network.close();
+    for (const close of closers.reverse()) close();
   }
+}
+
+async function openTestbed(closers: (() => void)[]): Promise<Testbed> {
+  const network = new PolicyNetwork();
+  closers.push(() => network.close());
+  addDefaultTables(network);
+  for (const number of NODES) addTrafficTable(network, number);
+  const [client, server] = [network.container(1, "open", 1), network.container(2, "open", 1)];
+  await network.waitFor([client, server]);
+  const workloads = [
+    {
+      name: "TCP throughput, one stream",
+      unit: "Gbit/s",
+      batches: 1,
+      measure: () => measureStream(client, server, STREAM_BYTES),
+    },
+    { name: "TCP, 64 KiB writes", unit: "Gbit/CPU-s", measure: await openStream(client, server, 65_536, closers) },
+    { name: "TCP, 1,300-byte writes", unit: "Gbit/CPU-s", measure: await openStream(client, server, 1300, closers) },
+    { name: "UDP, 64 bytes, one way", unit: "packets/CPU-s", measure: openDatagrams(client, server, closers) },
+    { name: "TCP handshakes", unit: "1/CPU-s", measure: async () => 1e6 / (await measureConnects(client, server)) },
+  ];
+  return { network, workloads };
+}
+
+/** A dormant table has no hooks. */
+function setCounting({ network }: Testbed, isOn: boolean): void {
+  const command = `add table inet ${TRAFFIC_TABLE}${isOn ? "" : " { flags dormant ; }"}`;
+  for (const number of NODES) network.node(number).kernel.nftables.run([command]);
 }
 
 function addTrafficTable(network: PolicyNetwork, number: number): void {
@@ -96,32 +137,29 @@ function encodeAddress({ addresses: [address = ""] }: Container, port: number): 
   return Uint8Array.of(AF_INET, 0, port >> 8, port & 255, ...ipBytes(parseIp(address)), ...new Uint8Array(8));
 }
 
-/** Returns a function that measures Gbit per CPU-second. The receiver's copy is excluded, which overstates the cost. */
-function openStream(client: Container, server: Container, bytes: number, closers: (() => void)[]) {
+/** Returns a function that measures Gbit per CPU-second, including the receiver's reads. */
+async function openStream(client: Container, server: Container, bytes: number, closers: (() => void)[]) {
   const hostname = server.addresses[0] ?? "";
-  let unread = 0;
-  const data = (_: unknown, chunk: Uint8Array) => {
-    unread -= chunk.length;
-  };
-  const listener = server.kernel.enter(() => Bun.listen({ hostname, port: 0, socket: { data } }));
+  const accepted = Promise.withResolvers<number>();
+  const open = (socket: object) => accepted.resolve((socket as { fd: number }).fd);
+  const listener = server.kernel.enter(() => Bun.listen({ hostname, port: 0, socket: { open, data() {} } }));
   closers.push(() => listener.stop(true));
-  const socket = openSocket(client, SOCK_STREAM, closers);
+  const sender = openSocket(client, SOCK_STREAM, closers);
   const [IPPROTO_TCP, TCP_NODELAY] = [6, 1];
-  systemCall("set TCP_NODELAY", "setsockopt", socket, IPPROTO_TCP, TCP_NODELAY, Uint8Array.of(1, 0, 0, 0), 4);
-  systemCall("connect", "connect", socket, encodeAddress(server, listener.port), 16);
-  const payload = new Uint8Array(bytes);
-  const writes = bytes > 10_000 ? 2 : 32;
-  const send = () => {
-    for (let n = 0; n < writes; n++) unread += systemCall("send", "write", socket, payload, bytes);
+  systemCall("set TCP_NODELAY", "setsockopt", sender, IPPROTO_TCP, TCP_NODELAY, Uint8Array.of(1, 0, 0, 0), 4);
+  systemCall("connect", "connect", sender, encodeAddress(server, listener.port), 16);
+  const receiver = await accepted.promise;
+  const [payload, buffer] = [new Uint8Array(bytes), new Uint8Array(131_072)];
+  const writes = bytes > 10_000 ? 2 : 8;
+  const sendBurst = () => {
+    let unread = 0;
+    for (let n = 0; n < writes; n++) unread += systemCall("send", "write", sender, payload, bytes);
+    while (unread > 0) unread -= Math.max(0, trySystemCall("read", receiver, buffer, buffer.length));
   };
-  return async (): Promise<number> => {
-    const times: number[] = [];
-    while (times.length < BATCHES_PER_SLICE) {
-      times.push(measureMs(send));
-      while (unread > 0) await new Promise(setImmediate);
-    }
-    return (8 * bytes * writes) / median(times) / 1e6;
+  const sendBatch = () => {
+    for (let burst = 0; burst < BURSTS_PER_BATCH; burst++) sendBurst();
   };
+  return async () => (8 * bytes * writes * BURSTS_PER_BATCH) / measureMs(sendBatch) / 1e6;
 }
 
 /** A flow without replies is the worst case, because conntrack never considers it established. */
@@ -131,14 +169,14 @@ function openDatagrams(client: Container, server: Container, closers: (() => voi
   systemCall("bind", "bind", receiver, address, address.length);
   systemCall("connect", "connect", sender, address, address.length);
   const payload = new Uint8Array(64);
-  const packets = 128;
+  const packets = 32;
   const send = () => {
     for (let n = 0; n < packets; n++) {
       systemCall("send", "write", sender, payload, payload.length);
       trySystemCall("recvfrom", receiver, payload, payload.length, MSG_DONTWAIT, null);
     }
   };
-  return async () => (1000 * packets) / median(Array.from({ length: BATCHES_PER_SLICE }, () => measureMs(send)));
+  return async () => (1000 * packets) / measureMs(send);
 }
 
 async function measureScrapes(vips: number, count: number): Promise<Measurement> {
