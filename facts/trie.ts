@@ -43,6 +43,22 @@ export class TrieMap<T> {
     return new TrieMap<T>(undefined, 0);
   }
 
+  /**
+   * Returns a function that counts a map's matching values. It keeps the count of each subtree for as long as the
+   * subtree exists, so a call visits only the parts that earlier calls have not seen.
+   */
+  static createCounter<T>(matches: (value: T) => boolean): (map: TrieMap<T>) => number {
+    const counts = new WeakMap<Branch<T>, number>();
+    const count = (node: TrieNode<T> | undefined): number => {
+      if (node === undefined) return 0;
+      if (isLeaf(node)) return Number(matches(node.value)) + count(node.next);
+      const total = counts.get(node) ?? node.children.reduce((sum, child) => sum + count(child), 0);
+      counts.set(node, total);
+      return total;
+    };
+    return (map) => count(map.#root);
+  }
+
   get(key: string): T | undefined {
     return this.#find(key)?.value;
   }

@@ -3,6 +3,7 @@ import type { SharedClaim } from "../lib/bindings.ts";
 import type { DataplaneKind, ServiceCounters } from "./dataplane.ts";
 import type { VipMetrics } from "./metric.ts";
 import type { VipRow } from "./row.ts";
+import type { RowTotals } from "./row-totals.ts";
 import type { Service } from "./service.ts";
 import type { VipTrace, VipTraceFacts, VipTraceQuery } from "./trace-types.ts";
 
@@ -32,6 +33,7 @@ export interface VipReport {
   readonly repairs: readonly VipRepair[];
   /** The number of distinct address, protocol and port combinations. */
   readonly serviceCount: number;
+  readonly totals: Readonly<Omit<RowTotals, "replace">>;
   rows(): Iterable<VipRow>;
   /** Yields messages about invalid labels and conflicts. */
   problems(): IteratorObject<string>;

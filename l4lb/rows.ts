@@ -1,6 +1,7 @@
 import { formatVip } from "./label.ts";
 import { equalServices } from "./plan.ts";
 import type { VipRow } from "./row.ts";
+import { RowTotals } from "./row-totals.ts";
 import { type Service, serviceName } from "./service.ts";
 
 export interface ServiceChange {
@@ -19,6 +20,12 @@ export class Rows {
   /** Services with conflicting labels. */
   readonly #withProblems = new Set<string>();
   #changes = new Map<string, ServiceChange>();
+  /** Covers only the winning rows. */
+  readonly totals: RowTotals;
+
+  constructor(node: string) {
+    this.totals = new RowTotals(node);
+  }
 
   /** Returns the winning row for a service. */
   get(service: string): VipRow | undefined {
@@ -78,6 +85,7 @@ export class Rows {
     const before = this.#rows.get(service) ?? [];
     if (!this.#changes.has(service)) this.#changes.set(service, { before: before[0]?.service, after: undefined });
     const rows = change(before);
+    this.totals.replace(before[0], rows[0]);
     if (rows.length === 0) this.#rows.delete(service);
     else this.#rows.set(service, rows);
     if (rows.length > 1) this.#contested.add(service);

@@ -76,7 +76,7 @@ export class VipTable {
   readonly #vips = new Map<string, KnownVip>();
   /** Virtual IPs by name, in both families. */
   readonly #vipIdsByName = new Map<string, readonly string[]>();
-  readonly rows = new Rows();
+  readonly rows: Rows;
   /** Virtual IPs whose rows need rebuilding. */
   readonly #dirty = new Set<string>();
   /** The state of the rules with which the labels were checked. */
@@ -85,6 +85,7 @@ export class VipTable {
 
   constructor(options: VipTableOptions) {
     this.#options = options;
+    this.rows = new Rows(options.node);
     this.#localAddresses = options.addresses;
     this.#names = new VipNames(options.pools);
     this.#drains = new Drains(options.drainMs);

@@ -7,6 +7,7 @@ import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import { type Log, truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import { memoLast } from "../lib/memo.ts";
 import type { VipPools } from "./address.ts";
 import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
@@ -102,6 +103,9 @@ export class Vips implements VipReport {
   /** Forces a full pass even if the data plane reports no drift. */
   #isPassRequested = true;
   #localService: Service | undefined;
+  readonly #omitLocal = memoLast((counters: readonly ServiceCounters[], local: Service | undefined) =>
+    counters.filter(({ key }) => key.port !== local?.port || serviceName(key) !== serviceName(local)),
+  );
 
   constructor(options: VipsOptions) {
     const { chosen, settings, view, clock, random, log } = options;
@@ -172,6 +176,10 @@ export class Vips implements VipReport {
     return this.#table.rows.size;
   }
 
+  get totals(): VipReport["totals"] {
+    return this.#table.rows.totals;
+  }
+
   rows(): Iterable<VipRow> {
     return this.#table.rows;
   }
@@ -201,7 +209,7 @@ export class Vips implements VipReport {
   }
 
   cachedCounters(): readonly ServiceCounters[] {
-    return this.#omitLocal(this.#counterCache.counters());
+    return this.#omitLocal(this.#counterCache.counters(), this.#localService);
   }
 
   refreshCounters(): Promise<void> {
@@ -209,7 +217,7 @@ export class Vips implements VipReport {
   }
 
   counters(): Promise<readonly ServiceCounters[]> {
-    return this.#counterCache.read().then((counters) => this.#omitLocal(counters));
+    return this.#counterCache.read().then((counters) => this.#omitLocal(counters, this.#localService));
   }
 
   trace(query: VipTraceQuery, facts: VipTraceFacts): VipTrace {
@@ -268,11 +276,6 @@ export class Vips implements VipReport {
     this.#cancelNextPass?.();
     await this.#loop.stop();
     this.#options.chosen.dataplane.close();
-  }
-
-  #omitLocal(counters: readonly ServiceCounters[]): readonly ServiceCounters[] {
-    const local = this.#localService;
-    return counters.filter(({ key }) => key.port !== local?.port || serviceName(key) !== serviceName(local));
   }
 
   #createTable(pools: VipPools): VipTable {

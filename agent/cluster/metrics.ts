@@ -1,9 +1,13 @@
 import { countBy, counter, gauge, labelled, type Metric } from "../../api/metric.ts";
 import type { ApiState, GossipState } from "../../api/state.ts";
-import { KINDS } from "../../facts/fact.ts";
+import { KINDS, type TaskFact } from "../../facts/fact.ts";
+import { TrieMap } from "../../facts/trie.ts";
 
 const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;
+const TASK_COUNTERS = TASK_STATES.map(
+  (state) => [state, TrieMap.createCounter<TaskFact>(({ body }) => body.state === state)] as const,
+);
 
 /** Most gossip metrics have no samples in a static cluster. */
 export const GOSSIP_METRICS: readonly Metric[] = [
@@ -77,10 +81,9 @@ export const FACT_METRICS: readonly Metric[] = [
       return gossipPairs(state, ({ refusedFacts, overLimit }) => ({ invalid: refusedFacts, limit: overLimit }));
     },
   ),
-  labelled("gauge", "dcos_net_tasks", "state", "Number of distinct tasks in the cluster.", ({ state }) => {
-    const states = [...state.facts().tasks.values()].map(({ body }) => body.state);
-    return countBy(TASK_STATES, states);
-  }),
+  labelled("gauge", "dcos_net_tasks", "state", "Number of distinct tasks in the cluster.", ({ state }) =>
+    TASK_COUNTERS.map(([name, count]) => [name, count(state.facts().tasks)]),
+  ),
   labelled("gauge", "dcos_net_source_tasks", "source", "Number of tasks from each local source.", ({ state }) =>
     [...state.sources()].map(({ name, tasks }) => [name, tasks] as const),
   ),

@@ -24,15 +24,14 @@ function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
     ...(hasClosedOverlay && report?.dataplane.kind === "socket" && { isBlockedByClosedNetworks: true }),
     labels: labels.slice(0, MAX_LABEL_PROBLEMS),
     ...(labels.length > MAX_LABEL_PROBLEMS && { omittedLabels: labels.length - MAX_LABEL_PROBLEMS }),
-    idle: report?.isSettled === true ? [...findIdleVips(report.rows())].slice(0, MAX_IDLE_VIPS) : [],
+    idle: report?.isSettled === true ? [...findIdleVips(report.totals.degraded).take(MAX_IDLE_VIPS)] : [],
   };
 }
 
 /** Reports each virtual IP once, although it has a row for each address family and protocol. */
 function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
   const reported = new Set<string>();
-  for (const { vip, service, members, lost } of rows) {
-    if (!lost && service.backends.some(({ weight }) => weight > 0)) continue;
+  for (const { vip, members } of rows) {
     const { host, port } = vip;
     const name = host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port });
     if (reported.has(name)) continue;

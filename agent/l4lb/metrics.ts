@@ -2,10 +2,9 @@ import { countBy, counter, gauge, labelled, type Metric, type MetricSources } fr
 import type { ServiceCounters } from "../../l4lb/dataplane.ts";
 import type { VipMetrics } from "../../l4lb/metric.ts";
 import type { VipReport } from "../../l4lb/report.ts";
-import { collectBackends, type VipRow } from "../../l4lb/row.ts";
 import { serviceName } from "../../l4lb/service.ts";
 import { compareIp } from "../../lib/address.ts";
-import { memoLast, memoWeak } from "../../lib/memo.ts";
+import { memoWeak } from "../../lib/memo.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;
@@ -39,33 +38,31 @@ export const VIP_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_l4lb_backends",
     "Number of backends across all services.",
-    fromReport((vips) => sum(vips, ({ service }) => service.backends.length)),
+    fromReport(({ totals }) => totals.backends),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_vips",
     "Number of services that keep their last known backends because all backend nodes are unreachable.",
-    fromReport((vips) => sum(vips, ({ lost }) => (lost ? 1 : 0))),
+    fromReport(({ totals }) => totals.lost),
   ),
   gauge(
     "dcos_net_l4lb_idle_vips",
     "Number of services with no backend available for new connections.",
-    fromReport((vips) => sum(vips, ({ service }) => (service.backends.some(({ weight }) => weight > 0) ? 0 : 1))),
+    fromReport(({ totals }) => totals.idle),
   ),
   gauge(
     "dcos_net_l4lb_unreachable_nodes",
     "Number of unreachable nodes, which are excluded from load balancing.",
     ({ state }) => [...state.facts().nodes.values()].filter(({ liveness }) => liveness === "unreachable").length,
   ),
-  gauge("dcos_net_l4lb_local_backends", "Number of backends that run on this node.", (sources) =>
-    fromReport((vips) => sum(vips, localBackendCounter(sources.state.self.id)))(sources),
+  gauge(
+    "dcos_net_l4lb_local_backends",
+    "Number of backends that run on this node.",
+    fromReport(({ totals }) => totals.localBackends),
   ),
-  labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) => {
-    const causes: (typeof CAUSES)[number][] = [];
-    for (const { members } of state.vips()?.current()?.rows() ?? []) {
-      for (const { drain } of members) if (drain !== undefined) causes.push(drain.cause);
-    }
-    return countBy(CAUSES, causes);
-  }),
+  labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) =>
+    CAUSES.map((cause) => [cause, state.vips()?.current()?.totals.drained[cause] ?? 0]),
+  ),
   gauge(
     "dcos_net_l4lb_problems",
     "Number of invalid or conflicting virtual IP labels.",
@@ -154,19 +151,6 @@ function fromMetrics(value: (metrics: VipMetrics) => number) {
   return fromReport(({ metrics }) => value(metrics));
 }
 
-function sum(vips: VipReport, value: (row: VipRow) => number): number {
-  let total = 0;
-  for (const row of vips.rows()) total += value(row);
-  return total;
-}
-
-/** Caches each row's count, because collecting the backends of thousands of rows would stall every scrape. */
-const localBackendCounter = memoLast((self: string) => {
-  const isLocal = ({ members }: Pick<VipRow, "members">): boolean => members.some(({ fact }) => fact.owner === self);
-  const tally = memoWeak((row: VipRow) => ({ count: collectBackends(row).filter(isLocal).length }));
-  return (row: VipRow): number => (isLocal(row) ? tally(row).count : 0);
-});
-
 function countConnections({ state }: MetricSources): [string, number][] {
   const vips = state.vips()?.current();
   if (vips === undefined || !vips.isSettled) return [];
@@ -174,10 +158,10 @@ function countConnections({ state }: MetricSources): [string, number][] {
 }
 
 /** Formats only the selected names, because formatting dominates the cost with thousands of services. */
-function selectBusiest(counters: readonly ServiceCounters[]): [string, number][] {
-  return counters
+const selectBusiest = memoWeak((counters: readonly ServiceCounters[]): [string, number][] =>
+  counters
     .map(({ key, backends }) => ({ key, count: backends.reduce((total, { active = 0 }) => total + active, 0) }))
     .sort((a, b) => b.count - a.count || compareIp(a.key.ip, b.key.ip) || a.key.port - b.key.port)
     .slice(0, MAX_VIP_SERIES)
-    .map(({ key, count }) => [serviceName(key), count]);
-}
+    .map(({ key, count }) => [serviceName(key), count]),
+);

@@ -43,6 +43,19 @@ describe("TrieMap", () => {
     );
   });
 
+  it("counts the matching values of every version", () => {
+    fc.assert(
+      fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
+        const countOdd = TrieMap.createCounter((value: number) => value % 2 === 1);
+        let map = TrieMap.empty<number>();
+        for (const { key, value } of steps) {
+          map = value === undefined ? map.without(key) : map.with(key, value);
+          expect(countOdd(map)).to.equal([...map.values()].filter((each) => each % 2 === 1).length);
+        }
+      }),
+    );
+  });
+
   it("behaves like a Map", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {

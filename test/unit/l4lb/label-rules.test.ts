@@ -218,7 +218,9 @@ describe("VIP label rules", () => {
 
   it("name an idle literal virtual IP by its address, once for all of its rows", () => {
     const { table } = new Bench(task("t", "blue", ["1.2.3.4:80", "[fd05::1]:80"], { health: "unhealthy" }));
-    const report = { isSettled: true, rows: () => [...table.rows, ...table.rows], problems: () => table.problems() };
+    const { degraded } = table.rows.totals;
+    const totals = { degraded: [...degraded, ...degraded] };
+    const report = { isSettled: true, totals, problems: () => table.problems() };
     const state = { vips: () => ({ problem: () => undefined, current: () => report }), overlay: () => ({}) };
     const { vips } = VIP_FINDINGS.observe(state as never, undefined as never);
     expect(vips?.idle.map(({ vip }) => vip)).to.deep.equal(["1.2.3.4:80", "[fd05::1]:80"]);

@@ -4,6 +4,7 @@ import { type Fact, factName } from "../../../facts/fact.ts";
 import type { Task, TaskPort } from "../../../facts/task.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
 import type { VipPools } from "../../../l4lb/address.ts";
+import { collectBackends } from "../../../l4lb/row.ts";
 import { backendName, type Service, serviceName } from "../../../l4lb/service.ts";
 import { type VipChanges, VipTable } from "../../../l4lb/table.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -319,6 +320,20 @@ describe("VipTable consistency", () => {
         expect(bench.services()).to.deep.equal(wanted);
         expect([...reported.values()].map(textOf).sort()).to.deep.equal(wanted);
         expect(bench.problems().sort()).to.deep.equal([...rebuilt.problems()].sort());
+        const rows = [...bench.table.rows];
+        const idle = rows.filter(({ service }) => service.backends.every(({ weight }) => weight === 0));
+        const causes = rows.flatMap(({ members }) => members.flatMap(({ drain }) => drain?.cause ?? []));
+        const drained = (cause: string) => causes.filter((each) => each === cause).length;
+        const backends = rows.flatMap(collectBackends);
+        const { degraded, ...totals } = bench.table.rows.totals;
+        expect([...degraded]).to.have.members(rows.filter((row) => row.lost || idle.includes(row)));
+        expect(totals).to.deep.equal({
+          backends: backends.length,
+          localBackends: backends.filter(({ members }) => members.some(({ fact }) => fact.owner === "n1")).length,
+          lost: rows.filter(({ lost }) => lost).length,
+          idle: idle.length,
+          drained: { killing: drained("killing"), unhealthy: drained("unhealthy"), drained: drained("drained") },
+        });
       }),
       { numRuns: 500 },
     );
