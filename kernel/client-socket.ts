@@ -6,7 +6,7 @@ import { readLocalPort } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 
-/** The socket type and protocol. A `syn` socket is a raw IPv4 socket that receives whole TCP packets. */
+/** The socket type and protocol. A `syn` socket is a raw socket that receives whole TCP packets. */
 const KINDS = { tcp: [1, 0], udp: [2, 0], syn: [3, 6] } as const;
 const SOCK_NONBLOCK = 0o4000;
 const SOCK_CLOEXEC = 0o2000000;

@@ -11,7 +11,6 @@ const SOL_SOCKET = 1;
 const SO_ATTACH_FILTER = 26;
 const MSG_DONTWAIT = 0x40;
 const TCP_HEADER = 20;
-const PSEUDO_HEADER = 12;
 const SYN = 0x02;
 const RST = 0x04;
 /** Enough for an IP header with options and the TCP ports. */
@@ -83,24 +82,27 @@ export class SynSocket {
   }
 }
 
-/** Builds a TCP connection request over IPv4, zero-padded to an IP packet size of `bytes`. */
+/** Builds a TCP connection request, zero-padded to an IPv4 packet size of `bytes`. */
 export function encodeSyn({ source, sourcePort, destination, port }: ProbeFlow, sequence: number, bytes = 0) {
   const length = Math.max(TCP_HEADER, bytes - IP_HEADER);
-  const summed = new Uint8Array(PSEUDO_HEADER + length);
-  summed.set([...ipBytes(source), ...ipBytes(destination), 0, IPPROTO_TCP, length >> 8, length & 0xff]);
-  const header = new DataView(summed.buffer, PSEUDO_HEADER);
+  // The pseudo-header of IPv6 has another order, but the same sum.
+  const pseudoHeader = [...ipBytes(source), ...ipBytes(destination), 0, IPPROTO_TCP, length >> 8, length & 0xff];
+  const summed = new Uint8Array(pseudoHeader.length + length);
+  summed.set(pseudoHeader);
+  const header = new DataView(summed.buffer, pseudoHeader.length);
   header.setUint16(0, sourcePort);
   header.setUint16(2, port);
   header.setUint32(4, sequence);
   header.setUint16(12, ((TCP_HEADER / 4) << 12) | SYN);
   header.setUint16(14, 0xffff);
   header.setUint16(16, checksum(summed));
-  return summed.slice(PSEUDO_HEADER);
+  return summed.slice(pseudoHeader.length);
 }
 
-/** Returns true if an IPv4 packet from the flow's destination is a TCP segment of that flow. */
-export function isReplyTo({ sourcePort, port }: ProbeFlow, packet: Uint8Array): boolean {
-  const offset = ((packet[0] ?? 0) & 0x0f) * 4;
+/** Returns true if a packet from the flow's destination is a TCP segment of that flow. */
+export function isReplyTo({ source, sourcePort, port }: ProbeFlow, packet: Uint8Array): boolean {
+  // A raw IPv6 socket does not return the IP header.
+  const offset = source.family === 6 ? 0 : ((packet[0] ?? 0) & 0x0f) * 4;
   if (packet.length < offset + TCP_HEADER) return false;
   const header = new DataView(packet.buffer, packet.byteOffset + offset);
   return header.getUint16(0) === port && header.getUint16(2) === sourcePort;

@@ -24,6 +24,8 @@ const COUNT_NAMES = Object.keys(NO_COUNTS) as (keyof typeof NO_COUNTS)[];
 /** Delivers readings to listeners, and tracks the edges whose attempts all fail. */
 export class TrafficFeed implements TrafficSource {
   readonly #listeners = new Set<Listener>();
+  readonly #samplers = new Set<(edges: readonly EdgeTraffic[]) => void | Promise<void>>();
+  #early: TrafficReading | undefined;
   readonly #failures = new Map<string, { readonly edge: FailingEdge; readonly lastAt: number }>();
   readonly #exclusions = new Set<(edge: Edge) => boolean>();
   readonly #totals = { ...NO_COUNTS, overflow: 0 };
@@ -35,6 +37,12 @@ export class TrafficFeed implements TrafficSource {
   subscribe(listener: Listener): Cancel {
     this.#listeners.add(listener);
     return () => this.#listeners.delete(listener);
+  }
+
+  /** Like `subscribe`, but `listener` also receives early readings, and the edges that are excluded. */
+  subscribeSamples(listener: (edges: readonly EdgeTraffic[]) => void | Promise<void>): Cancel {
+    this.#samplers.add(listener);
+    return () => this.#samplers.delete(listener);
   }
 
   failingEdges(): FailingEdge[] {
@@ -62,11 +70,22 @@ export class TrafficFeed implements TrafficSource {
     this.#status = status;
     if (status.state === "on") return;
     this.#failures.clear();
+    this.#early = undefined;
     this.#activeEdges = 0;
   }
 
+  /** Takes a reading between two regular ones, and adds it to the next of them. Never rejects. */
+  async sample(reading: TrafficReading): Promise<TrafficReading> {
+    const sum = this.#early === undefined ? reading : await addReadings(this.#early, reading);
+    this.#early = sum;
+    await this.#deliver(this.#samplers, reading.edges);
+    return sum;
+  }
+
   /** Never rejects. */
-  async publish(raw: TrafficReading): Promise<void> {
+  async publish(last: TrafficReading): Promise<void> {
+    const raw = await this.sample(last);
+    this.#early = undefined;
     const edges: EdgeTraffic[] = [];
     const reading = { ...raw, edges };
     for (const [key, { lastAt }] of this.#failures) {
@@ -80,9 +99,13 @@ export class TrafficFeed implements TrafficSource {
     });
     this.#totals.overflow += raw.overflow;
     this.#activeEdges = edges.length;
-    for (const listener of [...this.#listeners]) {
+    await this.#deliver(this.#listeners, reading);
+  }
+
+  async #deliver<T>(listeners: Iterable<(value: T) => void | Promise<void>>, value: T): Promise<void> {
+    for (const listener of [...listeners]) {
       try {
-        await listener(reading);
+        await listener(value);
       } catch (error) {
         this.onListenerError(error);
       }
@@ -107,4 +130,16 @@ export class TrafficFeed implements TrafficSource {
       this.#failures.set(key, { edge, lastAt: at });
     }
   }
+}
+
+async function addReadings(first: TrafficReading, second: TrafficReading): Promise<TrafficReading> {
+  const sums = new Map<string, EdgeTraffic>();
+  await forEachSliced([...first.edges, ...second.edges], (edge) => {
+    const key = edgeKey(edge);
+    const sum = { ...edge };
+    for (const name of COUNT_NAMES) sum[name] += sums.get(key)?.[name] ?? 0;
+    sums.set(key, sum);
+  });
+  const [intervalMs, overflow] = [first.intervalMs + second.intervalMs, first.overflow + second.overflow];
+  return { at: second.at, intervalMs, edges: [...sums.values()], overflow };
 }

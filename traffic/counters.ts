@@ -41,6 +41,11 @@ export class TrafficCounters {
     this.#options = options;
   }
 
+  /** The number of counters in the last reading. */
+  get size(): number {
+    return this.#checkpoint?.baseline.samples.size ?? 0;
+  }
+
   /** Returns true if the table has this input and no other program has changed it. */
   isInSync(input: TableInput): boolean {
     return input === this.#input && this.#checkpoint?.fingerprint === this.#fingerprint();

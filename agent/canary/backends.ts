@@ -2,7 +2,7 @@ import { type Subject, subjectsOf } from "../../diagnosis/finding.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { collectBackends, type VipRow } from "../../l4lb/row.ts";
 import { type Backend, backendName } from "../../l4lb/service.ts";
-import { contains, formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { contains, equalIp, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { isOpenOverlay } from "../../overlay/canary.ts";
 import type { Cluster, ClusterNode, Overlay } from "../../overlay/cluster.ts";
@@ -28,11 +28,12 @@ export interface BackendScope {
   readonly self: string;
   /** The canary's overlay. */
   readonly overlay: Overlay;
+  readonly hasIpv6: boolean;
   readonly vips: Pick<VipReport, "rows">;
   isAlive(node: string): boolean;
 }
 
-/** Rotates over the IPv4 TCP backends of virtual IPs that are on a cluster node and that the canary may reach. */
+/** Rotates over the TCP backends of virtual IPs that are on a cluster node and that the canary may reach. */
 export class CanaryBackends {
   #cursor: Iterator<CanaryBackend | undefined> | undefined;
   readonly #indexNodes = memoLast(
@@ -54,7 +55,7 @@ export class CanaryBackends {
     return selected;
   }
 
-  /** Returns the current backends that have one of the IPv4 addresses. */
+  /** Returns the current backends that have one of the addresses. */
   find(scope: BackendScope, addresses: readonly string[]): CanaryBackend[] {
     if (addresses.length === 0) return [];
     const values = new Set(addresses.map((address) => parseIp(address).value));
@@ -85,7 +86,7 @@ export class CanaryBackends {
     row: VipRow,
     isWanted: (backend: Backend, node: string) => boolean,
   ): Generator<CanaryBackend | undefined> {
-    if (row.service.protocol !== "tcp" || row.service.ip.family !== 4) return;
+    if (row.service.protocol !== "tcp" || (row.service.ip.family === 6 && !scope.hasIpv6)) return;
     for (const { ip, port, weight, members } of collectBackends(row)) {
       const [member] = members;
       const host = member?.fact.body.agent.addresses.values().map((each) => this.#indexNodes(scope.cluster).get(each));
@@ -105,14 +106,15 @@ export class CanaryBackends {
 
 /** Returns the address in the name of a backend. */
 export function parseBackendAddress(name: string): string {
-  return name.split(":", 1)[0] ?? "";
+  return /^\[?(.*?)\]?:\d+ /.exec(name)?.[1] ?? "";
 }
 
 /** A task can declare any address, but the canary contacts only those of the task's own node. */
 function mayReach({ cluster, overlay: own }: BackendScope, node: ClusterNode, ip: Ip): boolean {
   const overlay = findOverlayContaining(cluster.overlays, ip);
-  if (overlay === undefined) return isOpenOverlay(own) && formatIp(ip) === formatIp(node.address);
-  const subnet = node.subnets.get(overlay.name)?.v4;
+  if (overlay === undefined)
+    return isOpenOverlay(own) && [node.address, node.address6].some((each) => each && equalIp(each, ip));
+  const subnet = node.subnets.get(overlay.name)?.[ip.family === 4 ? "v4" : "v6"];
   if (subnet === undefined || !contains(subnet, ip)) return false;
   return overlay.name === own.name || (isOpenOverlay(own) && isOpenOverlay(overlay));
 }

@@ -16,7 +16,7 @@ import type { CanaryAttachment } from "./attachment.ts";
 import { type BackendScope, type CanaryBackend, CanaryBackends, parseBackendAddress } from "./backends.ts";
 import { CANARY_PORT, MIN_ECHO_BYTES } from "./echo.ts";
 import { type CanaryPeer, CanaryPeers } from "./peers.ts";
-import { type Probe, Prober } from "./probes.ts";
+import { FIRST_PORT, PORT_COUNT, type Probe, Prober } from "./probes.ts";
 
 /** Lies between the DNS addresses and the range of the `spartan` plugin. Each node has its own service there. */
 const CANARY_VIP = parseIp("198.51.100.8");
@@ -24,8 +24,6 @@ const CANARY_VIP = parseIp("198.51.100.8");
 const CLUSTER_NAME = "ready.spartan";
 const PEERS_PER_ROUND = 2;
 const MAX_TRIGGERS = 8;
-const FIRST_PORT = 20_000;
-const PORT_COUNT = 12_000;
 const NO_PEER = "no other live node has a canary on this network";
 
 /** The current input of the checks. */
@@ -68,6 +66,10 @@ export class CanaryChecks {
     this.#prober = new Prober(site.attachment, context.clock, context.random);
     this.#peers = new CanaryPeers(source, context.clock, context.isStatic);
     this.#nextPort = Math.floor(context.random() * PORT_COUNT);
+  }
+
+  isAlive(node: string): boolean {
+    return this.#peers.isAlive(node);
   }
 
   runRound(site: CanarySite, round: number): void {
@@ -235,7 +237,8 @@ export class CanaryChecks {
     // A policy would refuse the canary, or an audit would record it.
     if (this.#hasPolicies()) return "the canary does not contact tasks while a network policy exists";
     const self = this.#source.self.id;
-    const scope = (): BackendScope => ({ ...this.#site, self, vips, isAlive: (id) => this.#peers.isAlive(id) });
+    const hasIpv6 = this.#site.attachment.spec.ips.length > 1;
+    const scope = (): BackendScope => ({ ...this.#site, self, vips, hasIpv6, isAlive: (id) => this.isAlive(id) });
     const suspects = new Set(this.#monitor.suspects("backend").map(({ name }) => name));
     // Clients whose connections get no answer point to a backend sooner than the rotation does.
     const silent = (find(trafficFeature)?.source.failingEdges() ?? []).filter(({ resets }) => resets === 0);

@@ -1,5 +1,6 @@
 import { type CanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
-import { CANARY_RULES, type CanaryObservations } from "../../diagnosis/rules/canary.ts";
+import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../diagnosis/rules/canary.ts";
+import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { AppliedOverlay, Feature, FeatureContext, FeatureFindings, RunningFeature } from "../feature.ts";
@@ -7,11 +8,16 @@ import { CANARY_METRICS } from "./metrics.ts";
 import { listCanaryResources } from "./resources.ts";
 import type { RunningCanary } from "./start.ts";
 
-const findings: FeatureFindings<CanaryObservations> = {
+const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upstreamCauses">> = {
   rules: CANARY_RULES,
   observe(state) {
     const canary = state.canary?.();
-    return { canary: canary && { ...canary.report(), failures: canary.failures(), problem: canary.problem() } };
+    if (canary === undefined) return {};
+    return {
+      canary: { ...canary.report(), failures: canary.failures(), problem: canary.problem() },
+      clientFailures: canary.clientFailures(),
+      upstreamCauses: canary.upstreamCauses(),
+    };
   },
 };
 
@@ -45,7 +51,9 @@ function startSwitch(context: FeatureContext): RunningFeature {
       }
     });
   const report = (): CanaryReport =>
-    running?.report() ?? reportNothingChecked(isDcosMode(config) ? "the DC/OS mode has no canary" : "canary is off");
+    running === undefined
+      ? reportNothingChecked(isDcosMode(config) ? "the DC/OS mode has no canary" : "canary is off")
+      : markContradictions(running.report(), context.state.findings(), running.clientFailures());
   return {
     state: { canary: () => running, canaryReport: report },
     ready: follow,

@@ -11,6 +11,13 @@ export const CANARY_METRICS: readonly Metric[] = [
         .filter((check) => check.state !== "not-checked")
         .map((check) => [check.kind, Number(check.state === "verified")] as const),
   ),
+  labelled(
+    "counter",
+    "dcos_net_canary_client_captures_total",
+    "result",
+    "Number of captures of failing clients by result (fault, harmless or unseen).",
+    ({ state }) => Object.entries(state.canary?.()?.clientCaptures() ?? {}),
+  ),
   {
     name: "dcos_net_canary_attempts_total",
     type: "counter",

@@ -11,6 +11,9 @@ import { encodeEchoRequest, readEchoedAddress } from "./echo.ts";
  * extends its deadline. Each wake-up costs CPU time, so there are only a few.
  */
 const PAUSES_MS = [2, 8, 30, 60, 100, 200, 200, 200];
+/** The source ports of probes, below the ephemeral range. */
+export const FIRST_PORT = 20_000;
+export const PORT_COUNT = 12_000;
 const MAX_DNS_BYTES = 1024;
 const TYPE_A = 1;
 const TYPE_NS = 2;

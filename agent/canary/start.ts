@@ -13,11 +13,15 @@ import { l4lbFeature } from "../l4lb/feature.ts";
 import { trafficFeature } from "../traffic/feature.ts";
 import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
 import { buildCanaryService, CanaryChecks, type CanarySite } from "./checks.ts";
+import { ClientWatch } from "./clients.ts";
 import { DESCRIBE_CANARY } from "./peers.ts";
 import { removeCanaryFirewall } from "./resources.ts";
+import { UpstreamWatch } from "./upstreams.ts";
 
 /** With the confirmation, a failure is reported within 12 s. Other periodic work shares this wake-up. */
 const ROUND_MS = 6000;
+/** The interval between checks for failures of real clients. It matches the traffic counters' wake-up. */
+const POLL_MS = 2000;
 /** Attaching blocks the agent for several milliseconds, which must not delay its start. */
 const FIRST_ROUND_MS = 500;
 /** Older kernels treat the first address of a subnet as a broadcast address. */
@@ -28,6 +32,8 @@ export class RunningCanary implements CanaryState {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #monitor: CanaryMonitor;
+  readonly #clients: ClientWatch;
+  readonly #upstreams: UpstreamWatch;
   readonly #cancels: Cancel[];
   /** Includes earlier addresses, whose traffic is still in the counters. */
   readonly #addresses = new Set<string>();
@@ -43,7 +49,17 @@ export class RunningCanary implements CanaryState {
     this.#source = context.get(clusterFeature).source;
     this.#monitor = new CanaryMonitor(clock);
     this.#monitor.reset("the agent is starting");
+    this.#clients = new ClientWatch(context, {
+      overlay: () => this.#overlay,
+      isCanary: (address) => this.#addresses.has(address),
+      isUnreachable: (node) =>
+        this.#current?.checks.isAlive(node) === false ||
+        this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
+    });
+    this.#upstreams = new UpstreamWatch(context);
     this.#cancels = [
+      every(clock, POLL_MS, () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()])),
+      () => this.#clients.stop(),
       every(clock, ROUND_MS, () => this.#runRound()),
       context.get(trafficFeature).exclude(({ client }) => this.#addresses.has(client)),
       this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
@@ -66,6 +82,18 @@ export class RunningCanary implements CanaryState {
 
   failures(): ReturnType<CanaryState["failures"]> {
     return this.#monitor.failures();
+  }
+
+  clientFailures(): ReturnType<CanaryState["clientFailures"]> {
+    return this.#clients.failures();
+  }
+
+  clientCaptures(): ReturnType<CanaryState["clientCaptures"]> {
+    return this.#clients.captures;
+  }
+
+  upstreamCauses(): ReturnType<CanaryState["upstreamCauses"]> {
+    return this.#upstreams.causes();
   }
 
   attempts(): ReturnType<CanaryState["attempts"]> {

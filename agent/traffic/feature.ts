@@ -12,6 +12,9 @@ export interface RunningTraffic extends RunningFeature {
   readonly source: TrafficSource;
   /** Hides another feature's own traffic, such as probes, from all listeners. */
   exclude(isExcluded: (edge: Edge) => boolean): Cancel;
+  readonly subscribeSamples: TrafficFeed["subscribeSamples"];
+  /** Reads the counters now for the listeners of `subscribeSamples`, unless there are many. Never rejects. */
+  sample(): Promise<void>;
 }
 
 /** The kernel's traffic counters. The feature always runs, so that `traffic_counters` can change without a restart. */
@@ -50,6 +53,8 @@ async function startTraffic(context: FeatureContext): Promise<RunningTraffic> {
   return {
     source: feed,
     exclude: (isExcluded) => feed.exclude(isExcluded),
+    subscribeSamples: (listener) => feed.subscribeSamples(listener),
+    sample: async () => counting?.sample(),
     state: { trafficCounters: () => feed.report() },
     reload: () => void update(),
     overlayApplied(applied) {

@@ -15,6 +15,8 @@ type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock"
 /** The interval between checks of the table and its input. */
 const POLL_INTERVAL_MS = 2000;
 const POLLS_PER_READING = READING_INTERVAL_MS / POLL_INTERVAL_MS;
+/** A reading of this many counters takes about 5 ms. */
+const MAX_SAMPLED_COUNTERS = 2000;
 const OPERATION = "count traffic";
 
 /** Keeps the traffic table in place, and publishes a reading every 10 seconds. */
@@ -26,7 +28,10 @@ export class TrafficCounting {
   #opened: { readonly sets: TimedSetReader; readonly counters: TrafficCounters } | undefined;
   #input: { readonly overlay: AppliedOverlay | undefined; readonly value: TableInput } | undefined;
   #pass: Promise<void> | undefined;
+  #sampling: Promise<void> | undefined;
   #polls = 0;
+  #hasEarlyReading = false;
+  #isStopped = false;
 
   constructor(dependencies: Dependencies, feed: TrafficFeed, overlay: () => AppliedOverlay | undefined) {
     this.#dependencies = dependencies;
@@ -42,9 +47,34 @@ export class TrafficCounting {
     this.#start(false);
   }
 
+  /** Takes an early reading for the feed's samplers, unless that would be expensive. Never rejects. */
+  async sample(): Promise<void> {
+    while (this.#pass !== undefined) await this.#pass;
+    const counters = this.#opened?.counters;
+    if (this.#isStopped || this.#feed.status().state !== "on") return;
+    // A regular reading has just been taken.
+    if (counters === undefined || counters.size > MAX_SAMPLED_COUNTERS || this.#polls === 0) return;
+    // A regular poll reports any error.
+    this.#sampling ??= this.#readEarly(counters)
+      .catch(() => undefined)
+      .finally(() => {
+        this.#sampling = undefined;
+      });
+    await this.#sampling;
+  }
+
+  async #readEarly(counters: TrafficCounters): Promise<void> {
+    const reading = await counters.read();
+    if (reading === undefined) return;
+    this.#hasEarlyReading = true;
+    await this.#feed.sample(reading);
+  }
+
   /** The table keeps counting, and the next run reports that traffic. */
   async stop(): Promise<void> {
     this.#cancel();
+    this.#isStopped = true;
+    await this.#sampling;
     await this.#pass;
     await this.#opened?.sets.close();
     this.#dependencies.retries.cancel(OPERATION);
@@ -68,11 +98,14 @@ export class TrafficCounting {
     const { retries } = this.#dependencies;
     if (isReadingDue) this.#polls = 0;
     try {
+      if (this.#sampling !== undefined) await this.#sampling;
       const { counters } = this.#open();
       await counters.reconcile(this.#currentInput());
       const reading = isReadingDue ? await counters.read() : undefined;
       if (reading !== undefined) await this.#feed.publish(reading);
-      await counters.save();
+      this.#hasEarlyReading &&= reading === undefined;
+      // The next run must report the traffic that has not been published.
+      if (!this.#hasEarlyReading) await counters.save();
       this.#feed.setStatus({ state: "on" });
       retries.note(OPERATION, undefined);
     } catch (error) {

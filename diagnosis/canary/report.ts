@@ -1,6 +1,6 @@
 import { formatAge } from "../../lib/age.ts";
 import type { Explanation } from "../evidence/model.ts";
-import type { Subject } from "../finding.ts";
+import type { Severity, Subject } from "../finding.ts";
 
 /** The kinds of checks. They are metric label values and JSON keys. */
 export const CHECK_KINDS = ["dns", "upstream", "peer", "vip", "host-port", "masquerade", "backend"] as const;
@@ -38,12 +38,32 @@ export interface CanaryFailure extends CheckTarget {
   readonly explanation?: Explanation | undefined;
 }
 
+/** The facts about a real client's path that decide whether its failure is a network fault. */
+export interface PathTraits {
+  readonly hasWorked: boolean;
+  readonly client: "container" | "host" | "elsewhere";
+  /** `neighbor` is an address on one of this node's bridges, and `container` an overlay address on another node. */
+  readonly server: "neighbor" | "container" | "node" | "dns" | "outside";
+  readonly isVip: boolean;
+}
+
+/** A failure of a real client, for which a capture has shown a fault. */
+export interface ClientFailure extends Pick<CanaryFailure, "name" | "node" | "since"> {
+  /** The client's address. */
+  readonly client: string;
+  readonly subjects: readonly Subject[];
+  readonly traits: PathTraits;
+  readonly severity: Severity;
+  readonly explanation: Explanation;
+}
+
 export interface CheckReport {
   readonly kind: CheckKind;
-  readonly state: "verified" | "failing" | "not-checked";
+  /** `contradicted`: the canary's own traffic passes, but a finding reports a problem on the same path. */
+  readonly state: "verified" | "contradicted" | "failing" | "not-checked";
   /** The last success with any target of this kind (RFC 3339, UTC). */
   readonly verifiedAt?: string;
-  /** The failing targets, or the reason that nothing is checked. */
+  /** The failing targets, the object of the contradicting finding, or the reason that nothing is checked. */
   readonly detail?: string;
 }
 
@@ -58,6 +78,11 @@ export interface CanaryReport {
 export interface CanaryState {
   report(): CanaryReport;
   failures(): readonly CanaryFailure[];
+  clientFailures(): readonly ClientFailure[];
+  /** Returns the number of captures of real clients by result. */
+  clientCaptures(): Readonly<Record<string, number>>;
+  /** Returns the faults of this host that stop the DNS server's queries, by upstream. */
+  upstreamCauses(): Readonly<Record<string, Explanation>>;
   /** Returns the number of attempts since the canary was turned on. */
   attempts(): ReadonlyMap<CheckKind, { readonly passed: number; readonly failed: number }>;
   /** The error if the canary cannot be attached. */
@@ -79,14 +104,20 @@ export function formatCanaryReport({ checks }: CanaryReport, now: number): strin
     group.length === CHECK_KINDS.length ? "all paths" : group.map(({ kind }) => LABELS[kind]).join(", ");
   const verified = checks.filter(({ state }) => state === "verified");
   const oldest = Math.min(...verified.map(({ verifiedAt = "" }) => Date.parse(verifiedAt)));
-  const unchecked = checks.filter(({ state }) => state === "not-checked");
+  const groupByDetail = (wanted: CheckReport["state"]) => [
+    ...Map.groupBy(
+      checks.filter(({ state }) => state === wanted),
+      ({ detail }) => detail,
+    ),
+  ];
   return [
     ...(verified.length === 0
       ? []
       : [`verified        ${listLabels(verified)}, by traffic in the last ${formatAge(Math.max(1000, now - oldest))}`]),
     ...checks.flatMap(({ state, detail }) => (state === "failing" ? `failed check    ${detail}` : [])),
-    ...[...Map.groupBy(unchecked, ({ detail }) => detail)].map(
-      ([detail, group]) => `not checked     ${listLabels(group)}: ${detail}`,
+    ...groupByDetail("contradicted").map(
+      ([detail, group]) => `not verified    ${listLabels(group)}: see the finding for ${detail}`,
     ),
+    ...groupByDetail("not-checked").map(([detail, group]) => `not checked     ${listLabels(group)}: ${detail}`),
   ];
 }

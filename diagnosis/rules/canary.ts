@@ -1,7 +1,13 @@
 import { truncateList } from "../../lib/log.ts";
-import { type CanaryFailure, type CanaryReport, type CheckKind, isConclusive } from "../canary/report.ts";
+import {
+  type CanaryFailure,
+  type CanaryReport,
+  type CheckKind,
+  type ClientFailure,
+  isConclusive,
+} from "../canary/report.ts";
 import type { Explanation } from "../evidence/model.ts";
-import { subjectsOf } from "../finding.ts";
+import { type Finding, SEVERITIES, subjectsOf } from "../finding.ts";
 import type { Observations } from "../observations.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
 
@@ -10,6 +16,7 @@ export interface CanaryObservations extends Pick<Observations, "self"> {
   readonly canary?:
     | (CanaryReport & { readonly failures: readonly CanaryFailure[]; readonly problem?: string | undefined })
     | undefined;
+  readonly clientFailures?: readonly ClientFailure[];
 }
 
 const MAX_LISTED = 3;
@@ -43,6 +50,25 @@ const CAUSES: Readonly<Record<CheckKind, readonly string[]>> = {
 };
 /** These findings report the same symptom, so the canary adds something only if it has found the cause. */
 const TUNNEL_SYMPTOMS = ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"];
+const TUNNEL_PROBLEMS = [...TUNNEL_SYMPTOMS, "mtu-unconfirmed"];
+/** The findings that contradict a successful check, in addition to `CAUSES`. */
+const CONTRADICTIONS: Readonly<Record<CheckKind, readonly string[]>> = {
+  dns: ["dns-address", "upstreams-dead", "upstreams-none"],
+  upstream: ["upstreams-dead", "upstream", "upstream-tcp"],
+  peer: TUNNEL_PROBLEMS,
+  vip: [],
+  "host-port": [],
+  masquerade: TUNNEL_PROBLEMS,
+  backend: [...TUNNEL_PROBLEMS, "not-listening", "accept-queue-full", "vip-closed"],
+};
+/** The check that covers each kind of a real client's server. */
+const SERVER_CHECKS: Readonly<Record<ClientFailure["traits"]["server"], CheckKind | undefined>> = {
+  neighbor: undefined,
+  container: "peer",
+  node: "host-port",
+  dns: "dns",
+  outside: "masquerade",
+};
 
 export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
   {
@@ -61,6 +87,17 @@ export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
     },
   },
   {
+    kind: "client-fails",
+    severity: "failing",
+    *find({ canary, clientFailures = [] }) {
+      const bySeverity = clientFailures
+        .filter((failure) => !canary?.failures.some((other) => coversClient(other, failure)))
+        .sort((a, b) => SEVERITIES.indexOf(a.severity) - SEVERITIES.indexOf(b.severity) || rankVip(a) - rankVip(b));
+      const byCause = Map.groupBy(bySeverity, ({ explanation }) => explanation.command ?? explanation.cause);
+      for (const [first, ...others] of byCause.values()) if (first) yield describeClientFailure(first, others);
+    },
+  },
+  {
     kind: "canary-detached",
     severity: "notice",
     *find({ canary }) {
@@ -74,6 +111,64 @@ export const CANARY_RULES: readonly DiagnosisRule<CanaryObservations>[] = [
     },
   },
 ];
+
+/** Withdraws each successful check whose path a current finding or a real client's failure calls into question. */
+export function markContradictions(
+  report: CanaryReport,
+  findings: readonly Finding[],
+  clientFailures: readonly ClientFailure[],
+): CanaryReport {
+  const findObject = (check: CheckKind): string | undefined => {
+    const finding = findings.find(({ kind }) => CAUSES[check].includes(kind) || CONTRADICTIONS[check].includes(kind));
+    const failure = clientFailures.find(
+      ({ severity, traits: { isVip, server } }) =>
+        severity !== "notice" && (isVip ? check === "vip" || check === "backend" : check === SERVER_CHECKS[server]),
+    );
+    return finding?.object ?? (failure && `traffic to ${failure.name}`);
+  };
+  const checks = report.checks.map((check) => {
+    const detail = check.state === "verified" ? findObject(check.kind) : undefined;
+    return detail === undefined ? check : ({ ...check, state: "contradicted", detail } as const);
+  });
+  return { ...report, checks };
+}
+
+/** Returns true if the canary's own failure says at least as much as the client's. */
+function coversClient({ explanation: own, isWholePath, node }: CanaryFailure, failure: ClientFailure): boolean {
+  const { command, cause } = failure.explanation;
+  if (own !== undefined && (own.cause === cause || (command !== undefined && own.command === command))) return true;
+  return isWholePath === true && node === failure.node && !isConclusive(failure.explanation);
+}
+
+/** A path to a virtual IP can appear again with the backend's address. The virtual IP is the better name. */
+function rankVip({ traits }: ClientFailure): number {
+  return traits.isVip ? 0 : 1;
+}
+
+function describeClientFailure(first: ClientFailure, others: readonly ClientFailure[]): RuleMatch {
+  const { client, name, node, subjects, severity, explanation, traits } = first;
+  const clients = truncateList([...new Set([client, ...others.map((other) => other.client)])], MAX_LISTED).join(", ");
+  const remedy = explanation.remedy ?? "run `dcos-net trace --from CONTAINER DESTINATION` for the affected client";
+  const isRule = explanation.kind === "rule";
+  return {
+    object: `traffic from ${client} to ${name}`,
+    cause: `${clients} ${traits.hasWorked ? "can no longer" : "cannot"} reach ${name}: ${explanation.cause}`,
+    remedy: isRule && severity !== "failing" ? `unless the block is intended, ${remedy}` : remedy,
+    impact: `connections from ${clients} to ${name} fail`,
+    severity,
+    since: Math.min(first.since, ...others.map(({ since }) => since)),
+    subjects,
+    scope: node ?? name,
+    explainedBy: [
+      ...(traits.server === "dns" ? CAUSES.dns : PATH_CAUSES),
+      "conntrack-full",
+      "neighbors-full",
+      ...(node === undefined || isConclusive(explanation) ? [] : TUNNEL_SYMPTOMS),
+    ],
+    // A container's own firewall, routes and queues belong to its workload.
+    ...(explanation.container !== undefined && explanation.reason !== "no-neighbor" && { area: "application" }),
+  };
+}
 
 /** If a peer's canary is unreachable, the other targets on that node add nothing, unless their cause differs. */
 function implies(cause: CanaryFailure, effect: CanaryFailure): boolean {

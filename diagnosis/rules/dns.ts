@@ -1,9 +1,12 @@
+import type { Explanation } from "../evidence/model.ts";
 import { subjectsOf } from "../finding.ts";
 import type { BoundProcess } from "../observations.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 export interface DnsObservations {
   readonly dns?: ObservedDns;
+  /** The faults of this host that stop queries, by upstream. The canary captures them. */
+  readonly upstreamCauses?: Readonly<Record<string, Explanation>>;
 }
 
 export interface ObservedDns {
@@ -86,7 +89,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     kind: "upstreams-dead",
     severity: "failing",
     suppresses: ["upstream"],
-    *find({ dns }) {
+    *find({ dns, upstreamCauses }) {
       for (const { zone, upstreams } of dns?.zones ?? []) {
         if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
         const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
@@ -97,6 +100,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           remedy: suggestUpstreamFix(zone),
           impact: `${names} do not resolve`,
           scope: zone,
+          ...upstreams.map((upstream) => blameHost(upstream, upstreamCauses)).find(Boolean),
         };
       }
     },
@@ -104,7 +108,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "upstream",
     severity: "degraded",
-    *find({ dns }) {
+    *find({ dns, upstreamCauses }) {
       for (const { zone, upstream } of eachUpstream(dns)) {
         const cause = diagnoseUpstream(upstream);
         if (cause === undefined) continue;
@@ -114,6 +118,7 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           cause,
           remedy: suggestUpstreamFix(zone),
           scope: zone,
+          ...blameHost(upstream, upstreamCauses),
         };
       }
     },
@@ -121,10 +126,9 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
   {
     kind: "upstream-tcp",
     severity: "degraded",
-    *find({ dns }) {
-      for (const {
-        upstream: { upstream, health, tcpFailure },
-      } of eachUpstream(dns)) {
+    *find({ dns, upstreamCauses }) {
+      for (const { upstream: observed } of eachUpstream(dns)) {
+        const { upstream, health, tcpFailure } = observed;
         if (tcpFailure === undefined || health !== "good") continue;
         yield {
           object: `upstream ${upstream}`,
@@ -132,11 +136,22 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
           cause: `the resolver truncates large responses and does not answer over TCP: ${tcpFailure}`,
           remedy: `enable TCP on the resolver, and allow TCP connections to ${upstream} in the firewalls on the path`,
           impact: "names with large responses do not resolve through this resolver",
+          ...blameHost(observed, upstreamCauses),
         };
       }
     },
   },
 ];
+
+/** Returns the cause and the fix if this host stops the queries. Another resolver would not help then. */
+function blameHost({ upstream, health, lastFailure }: ObservedUpstream, causes: DnsObservations["upstreamCauses"]) {
+  const start = `this node's queries to the resolver ${upstream} fail`;
+  const remedy = `allow this host's traffic to ${upstream}`;
+  const captured = causes?.[upstream];
+  if (captured !== undefined) return { cause: `${start}: ${captured.cause}`, remedy: captured.remedy ?? remedy };
+  if (health !== "down" || !lastFailure?.startsWith("EPERM")) return undefined;
+  return { cause: `${start}: the host refuses to send them (EPERM), as it does if its firewall drops them`, remedy };
+}
 
 /** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
 function suggestUpstreamFix(zone: string): string {

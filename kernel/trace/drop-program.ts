@@ -42,10 +42,10 @@ export interface DropProgram {
 }
 
 /** Stack offsets. */
-const RECORD_AT = -RECORD.bytes;
+export const RECORD_AT = -RECORD.bytes;
 const SCRATCH = RECORD_AT - 8;
 /** Offsets of the tracepoint's arguments. */
-const ARGUMENT = { packet: 0, location: 8, reason: 16 } as const;
+export const ARGUMENT = { packet: 0, location: 8, reason: 16 } as const;
 
 /** Assembles the program for the raw tracepoint `kfree_skb`. r6 holds the arguments, and r7 the sk_buff. */
 export function assembleDropProgram(program: DropProgram): Uint8Array {
@@ -71,7 +71,7 @@ function read(code: BpfAssembler, width: 2 | 8, target: Register, base: Register
 }
 
 /** Leaves the transport protocol in r9. The sk_buff's own transport offset is not yet valid for early drops. */
-function copyHeaders(code: BpfAssembler, offsets: KernelOffsets): void {
+export function copyHeaders(code: BpfAssembler, offsets: KernelOffsets): void {
   const network = RECORD_AT + RECORD.network;
   read(code, 8, "r8", "r7", offsets.head);
   read(code, 2, "r1", "r7", offsets.networkHeader);
@@ -102,9 +102,8 @@ function matchPatterns(code: BpfAssembler, patterns: readonly PacketPattern[]): 
   code.jump("done").label("matched");
 }
 
-/** Records the reason, the function, and the namespace of the device or, failing that, of the socket. */
-function copyOrigin(code: BpfAssembler, { offsets, format }: DropProgram): void {
-  code.load(8, "r1", "r6", ARGUMENT.reason).store(4, "r10", RECORD_AT + RECORD.reason, "r1");
+/** Records the device, and the namespace of the device or, failing that, of the socket. */
+export function copyNamespace(code: BpfAssembler, offsets: KernelOffsets): void {
   read(code, 8, "r8", "r7", offsets.device);
   copy(code, RECORD_AT + RECORD.device, RECORD.network - RECORD.device, "r8", offsets.deviceName);
   read(code, 8, "r8", "r8", offsets.deviceNet);
@@ -113,6 +112,12 @@ function copyOrigin(code: BpfAssembler, { offsets, format }: DropProgram): void 
   read(code, 8, "r8", "r8", offsets.socketNet);
   code.label("namespace");
   copy(code, RECORD_AT + RECORD.netns, 4, "r8", offsets.netInode);
+}
+
+/** Records the reason, the namespace and the function. */
+function copyOrigin(code: BpfAssembler, { offsets, format }: DropProgram): void {
+  code.load(8, "r1", "r6", ARGUMENT.reason).store(4, "r10", RECORD_AT + RECORD.reason, "r1");
+  copyNamespace(code, offsets);
   // /proc/kallsyms hides its addresses from a process without CAP_SYSLOG, so the kernel resolves the name.
   code.load(8, "r1", "r6", ARGUMENT.location).store(8, "r10", SCRATCH, "r1");
   code.move("r1", "r10").compute("add", "r1", RECORD_AT + RECORD.location);

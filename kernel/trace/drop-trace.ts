@@ -105,7 +105,6 @@ export class DropTrace {
 function attach(offsets: KernelOffsets, patterns: readonly PacketPattern[], records: BpfMap): number {
   const spec = { name: "dcos_drops_fmt", type: "array", keyBytes: 4, valueBytes: 4, capacity: 1 } as const;
   const format = BpfMap.create({ ...spec, isConstant: true });
-  let program: number | undefined;
   try {
     format.set(new Uint8Array(4), cString("%ps"));
     format.freeze();
@@ -115,11 +114,19 @@ function attach(offsets: KernelOffsets, patterns: readonly PacketPattern[], reco
       records: records.descriptor,
       format: format.descriptor,
     });
-    program = loadProgram({ name: "dcos_drops", hook: "tracepoint", license: DROP_PROGRAM_LICENSE, instructions });
+    return attachToDrops("dcos_drops", instructions);
+  } finally {
+    format.close();
+  }
+}
+
+/** Loads a program for the raw tracepoint `kfree_skb`, and returns the descriptor of its link. */
+export function attachToDrops(name: string, instructions: Uint8Array): number {
+  const program = loadProgram({ name, hook: "tracepoint", license: DROP_PROGRAM_LICENSE, instructions });
+  try {
     const attribute = encodeBpfAttribute({ u64: { 0: bufferAddress(TRACEPOINT) }, u32: { 8: program } });
     return bpf("attach a BPF program to tracepoint kfree_skb", "rawTracepointOpen", attribute);
   } finally {
-    if (program !== undefined) closeProgram(program);
-    format.close();
+    closeProgram(program);
   }
 }

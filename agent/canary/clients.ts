@@ -1,0 +1,160 @@
+import { type Case, ClientMonitor, type Outcome } from "../../diagnosis/canary/clients.ts";
+import { judgeCapture } from "../../diagnosis/canary/judge.ts";
+import type { ClientFailure } from "../../diagnosis/canary/report.ts";
+import type { DroppedPath, DropWatch } from "../../kernel/trace/drop-watch.ts";
+import { parseIp } from "../../lib/address.ts";
+import { isCanaryLink } from "../../lib/canary.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { forEachSliced, runSliced } from "../../lib/time-slice.ts";
+import { splitWords } from "../../lib/words.ts";
+import { evidenceFeature } from "../evidence/feature.ts";
+import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import { trafficFeature } from "../traffic/feature.ts";
+import { computeTableInput } from "../traffic/table-input.ts";
+import { isLocalContainer, type PathPlan, planCapture } from "./client-paths.ts";
+
+/** Covers the first retransmission of a SYN, and the 3 seconds until the kernel gives up on a neighbor. */
+const CAPTURE_MS = 3300;
+const RELIST_MS = 5000;
+const MAX_BTF_BYTES = 32 << 20;
+/** Multicast, broadcast and link-local destinations. */
+const NOT_ROUTED = /^(?:22[4-9]\.|2[3-5]\d\.|ff..:|fe80:)/;
+
+export interface ClientScope {
+  overlay(): AppliedOverlay | undefined;
+  isCanary(address: string): boolean;
+  /** True if the canary or the failure detector already reports the path to a node. */
+  isUnreachable(node: string): boolean;
+}
+
+/** Finds the failures of real clients in the traffic counters and the kernel's drops, and captures their packets. */
+export class ClientWatch {
+  readonly #context: FeatureContext;
+  readonly #scope: ClientScope;
+  readonly #monitor: ClientMonitor;
+  readonly #unsubscribe: Cancel;
+  readonly #local = memoLast((overlay: AppliedOverlay) =>
+    computeTableInput(this.#context.config, this.#context.kernel, overlay),
+  );
+  #drops: DropWatch | undefined;
+  #namespaces = { inodes: new Set<number>(), at: Number.NEGATIVE_INFINITY };
+  #hasHadContainers = false;
+  #isPolling = false;
+  #isStopped = false;
+  #polls = 0;
+
+  constructor(context: FeatureContext, scope: ClientScope) {
+    this.#context = context;
+    this.#scope = scope;
+    this.#monitor = new ClientMonitor(context.clock);
+    this.#unsubscribe = context.get(trafficFeature).subscribeSamples((edges) =>
+      forEachSliced(edges, (edge) => {
+        if (!scope.isCanary(edge.client)) this.#monitor.count(edge);
+      }),
+    );
+  }
+
+  failures(): ClientFailure[] {
+    return this.#monitor.failures();
+  }
+
+  get captures(): ClientMonitor["captures"] {
+    return this.#monitor.captures;
+  }
+
+  /** While nothing fails, only every other call reads the counters. Never rejects. */
+  async poll(): Promise<void> {
+    if (this.#isPolling) return;
+    this.#isPolling = true;
+    try {
+      const isDue = this.#polls++ % 2 === 0;
+      if (isDue && !this.#hasHadContainers) await this.#watchDropsIfNeeded();
+      await this.#readDrops();
+      // A success clears the drops of its path, so it is read last.
+      if ((isDue && this.#hasHadContainers) || this.#monitor.isAlert) await this.#context.get(trafficFeature).sample();
+      void this.#monitor.examine((path) => this.#prepare(path));
+    } catch (error) {
+      this.#context.log.debug("clients not checked", { problem: messageOf(error) });
+    } finally {
+      this.#isPolling = false;
+    }
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#unsubscribe();
+    this.#drops?.close();
+    this.#drops = undefined;
+  }
+
+  async #watchDropsIfNeeded(): Promise<void> {
+    const { kernel, files, clock, log } = this.#context;
+    if (!kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isCanaryLink(link)))
+      return;
+    this.#hasHadContainers = true;
+    try {
+      const { KERNEL_BTF, parseDropLayout } = await import("../../kernel/trace/drop-trace.ts");
+      const { DropWatch } = await import("../../kernel/trace/drop-watch.ts");
+      const layout = await runSliced(parseDropLayout(files.read(KERNEL_BTF, MAX_BTF_BYTES)), clock);
+      if (!this.#isStopped) this.#drops = new DropWatch(layout);
+    } catch (error) {
+      log.info("the canary cannot watch the kernel's drops", { problem: messageOf(error) });
+    }
+  }
+
+  async #readDrops(): Promise<void> {
+    const drops = this.#drops?.take().filter((drop) => this.#concernsContainer(drop)) ?? [];
+    const isUnknown = drops.some(({ netns }) => !this.#namespaces.inodes.has(netns));
+    if (isUnknown && this.#context.clock.monotonic() - this.#namespaces.at >= RELIST_MS) await this.#listNamespaces();
+    for (const { netns, ...ends } of drops)
+      if (this.#namespaces.inodes.has(netns)) this.#monitor.fail({ ...ends, backend: ends.destination }, "drop");
+  }
+
+  /** The kernel also reports the drops of unrelated namespaces, which can use the same addresses. */
+  async #listNamespaces(): Promise<void> {
+    const { kernel, clock } = this.#context;
+    const { listAttachedContainers } = await import("../evidence/containers.ts");
+    const containers = await runSliced(listAttachedContainers(kernel, []), clock);
+    const host = kernel.netns();
+    host.close();
+    const inodes = new Set([host, ...containers].map(({ id }) => Number(id.split(":").at(-1))));
+    this.#namespaces = { inodes, at: clock.monotonic() };
+  }
+
+  #concernsContainer({ client, destination }: DroppedPath): boolean {
+    const overlay = this.#scope.overlay();
+    if (overlay === undefined || NOT_ROUTED.test(destination) || NOT_ROUTED.test(client)) return false;
+    if (this.#scope.isCanary(client) || this.#scope.isCanary(destination)) return false;
+    return [client, destination].some((address) => isLocalContainer(this.#local(overlay), parseIp(address)));
+  }
+
+  #prepare(path: Case): (() => Promise<Outcome>) | undefined {
+    const { config, state } = this.#context;
+    const overlay = this.#scope.overlay();
+    if (overlay === undefined || this.#isStopped) return undefined;
+    const plan = planCapture(path, {
+      cluster: overlay.cluster,
+      self: overlay.node,
+      local: this.#local(overlay),
+      dns: state.dns() === undefined ? [] : splitWords(config.dns_addresses).map(parseIp),
+      vips: state.vips()?.current()?.rows() ?? [],
+    });
+    if (plan === undefined || (plan.node !== undefined && this.#scope.isUnreachable(plan.node))) return undefined;
+    return () => this.#capture(path, plan);
+  }
+
+  async #capture({ client }: Case, { request, traits, ...target }: PathPlan): Promise<Outcome> {
+    const { clock, get } = this.#context;
+    const wait = () => new Promise<void>((resolve) => clock.schedule(CAPTURE_MS, resolve));
+    const result = await get(evidenceFeature).captureFlow(request, wait);
+    if (result.explanation.kind === "unseen") return "unseen";
+    const severity = judgeCapture(result, traits);
+    if (severity === undefined) return "harmless";
+    // The path may have recovered during the capture.
+    await get(trafficFeature).sample();
+    this.#context.notifyStateChanged();
+    return { ...target, traits, client, severity, explanation: result.explanation };
+  }
+}

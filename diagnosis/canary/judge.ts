@@ -1,0 +1,84 @@
+import type { CaptureResult, Evidence, Explanation } from "../evidence/model.ts";
+import type { Severity } from "../finding.ts";
+import { isConclusive, type PathTraits } from "./report.ts";
+
+/** The packet reached the server, whose program did not take it. */
+const APPLICATION_REASONS = ["no-listener", "accept-queue-full", "receive-buffer"];
+/** These drops can come from congestion or from a filter of dcos-net. */
+const AMBIGUOUS_REASONS = ["other", "netfilter", "qdisc", "tc-filter", "too-big"];
+/** An administrator can block a path with these on purpose. */
+const DELIBERATE_REASONS = [...AMBIGUOUS_REASONS, "iptables-legacy", "ipsec-policy", "no-route"];
+
+/** Returns the severity of a client's failure, or undefined if the capture shows no fault of the network. */
+export function judgeCapture({ evidence, explanation }: CaptureResult, path: PathTraits): Severity | undefined {
+  const isFault = isConclusive(explanation) ? provesFault(evidence, explanation, path) : isLost(evidence, path);
+  if (explanation.kind === "answered" || explanation.kind === "unseen" || !isFault) return undefined;
+  if (!path.hasWorked) {
+    const mayBeDeliberate = explanation.kind !== "drop" || DELIBERATE_REASONS.includes(explanation.reason ?? "");
+    return mayBeDeliberate || path.server === "outside" ? "notice" : "degraded";
+  }
+  const isBetweenHosts = path.client === "host" && path.server === "node" && !path.isVip;
+  return path.server === "outside" || isBetweenHosts ? "degraded" : "failing";
+}
+
+/** Returns true if a capture shows that a host, rather than the server, is at fault. */
+export function blamesHost({ kind, rule, reason = "" }: Explanation): boolean {
+  if (kind === "rule" || kind === "diverted") return rule?.isOwn !== true;
+  return kind === "drop" && ![...APPLICATION_REASONS, "no-neighbor"].includes(reason);
+}
+
+function provesFault(evidence: Evidence, explanation: Explanation, path: PathTraits): boolean {
+  const { reason = "", command, container } = explanation;
+  if (reason === "no-neighbor") {
+    // Nothing answers for the address of a stopped container or a dead outside host either.
+    const isGateway = container !== undefined && container === evidence.flow.source && path.server !== "neighbor";
+    const isStaleNat = !path.isVip && path.server !== "outside" && listDestinations(evidence).size > 1;
+    return isGateway || isStaleNat || hasServer(evidence);
+  }
+  if (!blamesHost(explanation)) return false;
+  // Many clients try IPv6 on hosts that have none.
+  if (reason === "no-route") return path.hasWorked || (path.server !== "outside" && hasServer(evidence));
+  if (!AMBIGUOUS_REASONS.includes(reason) || command !== undefined) return true;
+  // Without a complete trace, a network policy looks like any other netfilter drop.
+  return path.hasWorked && (reason !== "netfilter" || isComplete(evidence));
+}
+
+/** Returns true if a TCP handshake that used to work ends between two nodes of the cluster, or on one of them. */
+function isLost(evidence: Evidence, { hasWorked, server }: PathTraits): boolean {
+  if (!hasWorked || evidence.flow.protocol !== "tcp" || server === "outside" || !isComplete(evidence)) return false;
+  if ((server === "container" || server === "neighbor") && !hasServer(evidence)) return false;
+  const events = listEvents(evidence).filter(({ packet }) => !packet.isTunnel);
+  if (events.some(({ packet }) => packet.isReset)) return false;
+  // A server that ignores the request is overloaded or filters its clients.
+  const isDelivered = events.some(
+    (event) => event.type === "seen" && event.family !== "bridge" && event.hook === "input" && event.position === "end",
+  );
+  return !isDelivered || events.some(({ packet }) => packet.direction === "reply");
+}
+
+function isComplete({ nodes }: Evidence): boolean {
+  return nodes.every(
+    ({ gap, namespaces }) =>
+      gap === undefined &&
+      namespaces.every(({ container, isTraced, isTruncated }) => !isTruncated && (isTraced || container !== undefined)),
+  );
+}
+
+/** Returns true if the capture found a container other than the client at one of the flow's addresses. */
+function hasServer({ flow, nodes }: Evidence): boolean {
+  return nodes.some(({ namespaces }) =>
+    namespaces.some(({ container }) => container && container.name !== flow.source),
+  );
+}
+
+function listDestinations(evidence: Evidence): Set<string> {
+  return new Set(
+    listEvents(evidence).flatMap(({ packet }) =>
+      packet.direction === "request" && !packet.isTunnel ? packet.destination : [],
+    ),
+  );
+}
+
+function listEvents({ nodes }: Evidence) {
+  return nodes.flatMap(({ namespaces }) => namespaces.flatMap(({ events }) => events));
+}
