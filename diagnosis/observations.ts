@@ -40,6 +40,7 @@ export interface Observations {
   readonly duplicateAddresses?: readonly DuplicateAddress[];
   /** Containers whose addresses are outside this node's subnets. */
   readonly outdatedAddresses?: readonly { readonly container: string; readonly address: string }[];
+  readonly disconnectedContainers?: readonly DisconnectedContainer[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly PendingRetry[];
   readonly sources?: readonly SourceObservation[];
@@ -281,4 +282,14 @@ export interface DuplicateAddress {
     readonly dev: string;
     readonly prefix: string;
   }[];
+}
+
+/** A local container that has lost part of its network configuration. */
+export interface DisconnectedContainer {
+  readonly container: string;
+  readonly address: string | undefined;
+  /** A clause about the container, such as `its interface eth0 is down`. */
+  readonly change: string;
+  /** Set if the change is on the host. */
+  readonly command?: string;
 }

@@ -64,7 +64,7 @@ export class ClientWatch {
     return this.#monitor.captures;
   }
 
-  /** While nothing fails, only every other call reads the counters. Never rejects. */
+  /** On an idle node, only every other call reads the counters. Never rejects. */
   async poll(): Promise<void> {
     if (this.#isPolling) return;
     this.#isPolling = true;
@@ -73,7 +73,7 @@ export class ClientWatch {
       if (isDue && !this.#hasHadContainers) await this.#watchDropsIfNeeded();
       await this.#readDrops();
       // A success clears the drops of its path, so it is read last.
-      if ((isDue && this.#hasHadContainers) || this.#monitor.isAlert) await this.#context.get(trafficFeature).sample();
+      if ((isDue && this.#hasHadContainers) || this.#monitor.isBusy) await this.#context.get(trafficFeature).sample();
       void this.#monitor.examine((path) => this.#prepare(path));
     } catch (error) {
       this.#context.log.debug("clients not checked", { problem: messageOf(error) });

@@ -11,33 +11,38 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { readText } from "../../lib/text-file.ts";
-import { forEachSliced } from "../../lib/time-slice.ts";
+import { mapSliced } from "../../lib/time-slice.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../overlay/subnet.ts";
 import type { BackendChecks, TaskSocket } from "./backend-checks.ts";
+import type { ContainerChanges } from "./container-changes.ts";
 import { type ContainerInspection, inspectContainers } from "./containers.ts";
 import type { Observed } from "./observe.ts";
 
 /** Grace period for a new task to start listening. */
 const LISTEN_GRACE_MS = 10_000;
+const RECHECK_MS = 1000;
 
-/** Checks this node's overlay containers for duplicate addresses and for backends on which no process listens. */
+/** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
 export async function findContainerProblems(
   kernel: Kernel,
   cluster: Cluster,
   state: Observed,
   { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
   checks: BackendChecks,
-): Promise<
-  Pick<Observations, "missingListeners" | "overflowingListeners" | "duplicateAddresses" | "outdatedAddresses">
-> {
+  changes: ContainerChanges,
+): Promise<Observations> {
   const networks = cluster.overlays.map(({ name }) => name);
-  const inspections: ContainerInspection[] = [];
   // On a migrated host, Mesos also runs tasks on Docker's own bridges.
   const kinds = migration_mode === "none" ? (["m"] as const) : (["m", "d"] as const);
   const bridges = networks.flatMap((name) => kinds.map((kind) => bridgeName(kind, name)));
-  await forEachSliced(inspectContainers(kernel, bridges), (batch) => inspections.push(...batch));
+  const inspect = async () => (await mapSliced(inspectContainers(kernel, bridges), (batch) => batch)).flat();
+  const inspections = await inspect();
+  // A runtime dismantles a container's link in several steps.
+  const isSuspect = changes.update(kernel, inspections).length > 0;
+  if (isSuspect) await Bun.sleep(RECHECK_MS);
   return {
+    disconnectedContainers: isSuspect ? changes.update(kernel, await inspect()) : [],
     missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
     overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
     duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),

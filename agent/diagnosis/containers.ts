@@ -1,9 +1,13 @@
 import { listActiveNetns, netnsIdentity } from "../../host/process.ts";
 import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/link-netns.ts";
+import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
-import { formatIp, formatPrefix } from "../../lib/address.ts";
+import { type Family, formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
+
+/** Reserved addresses (RFC 2544, RFC 5180) that only a default route matches. */
+const EXTERNAL_ADDRESSES = ["198.18.0.1", "2001:2::1"].map(parseIp);
 
 /** A container on a local bridge, as seen from inside its network namespace. */
 export interface ContainerInspection {
@@ -13,6 +17,11 @@ export interface ContainerInspection {
   readonly pid: number;
   /** Shell-safe interface name; see {@link shellSafeLinkName}. */
   readonly link: string;
+  readonly isUp: boolean;
+  /** The host's end of the link. */
+  readonly port: Link;
+  /** The address families in which the container has a route to the outside. */
+  readonly routedFamilies: readonly Family[];
   /** Global addresses of all interfaces. */
   readonly addresses: readonly { readonly ip: string; readonly prefix: string; readonly dev: string }[];
   /** Listening sockets. */
@@ -82,6 +91,11 @@ function inspectNamespace(
         id: port.alias?.split(" ")[2] ?? port.name,
         pid,
         link: shellSafeLinkName(containerLink),
+        isUp: containerLink.up,
+        port,
+        routedFamilies: containerKernel
+          .enter(() => lookUpRoutes(EXTERNAL_ADDRESSES.map((to) => ({ to }))))
+          .flatMap((route, index) => (route && EXTERNAL_ADDRESSES[index]?.family) ?? []),
         addresses: addresses.map(({ address, dev }) => {
           return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: safeNames.get(dev) ?? "" };
         }),

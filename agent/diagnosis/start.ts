@@ -37,6 +37,7 @@ import { vtepName } from "../../overlay/tunnel-devices.ts";
 import type { Feature, HostObservations } from "../feature.ts";
 import { AddressPools } from "./address-pools.ts";
 import { BackendChecks } from "./backend-checks.ts";
+import { ContainerChanges } from "./container-changes.ts";
 import { findContainerProblems } from "./container-problems.ts";
 import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -97,6 +98,7 @@ export class RunningDiagnosis {
   readonly #addressPools: AddressPools;
   readonly #failedAdds: FailedAdds;
   readonly #backendChecks: BackendChecks;
+  readonly #containerChanges = new ContainerChanges();
   readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
   #portHolders = new Map<string, BoundProcess | undefined>();
@@ -279,7 +281,7 @@ export class RunningDiagnosis {
     this.#isInspectingContainers = true;
     try {
       const { kernel, config } = this.#dependencies;
-      this.#record(await findContainerProblems(kernel, cluster, state, config, this.#backendChecks));
+      this.#record(await findContainerProblems(kernel, cluster, state, config, this.#backendChecks, this.#containerChanges));
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

@@ -11,6 +11,7 @@ const RECAPTURE_MS = 30_000;
 const BACKOFF_MS = { unseen: 1000, harmless: 20_000, max: 600_000 } as const;
 /** Paths that never worked have a separate budget, so that intended denials cannot delay a real failure. */
 const BUDGETS = { worked: { burst: 6, refillMs: 10_000 }, unknown: { burst: 4, refillMs: 30_000 } } as const;
+const MIN_GAP_MS = 1000;
 const MAX_SUSPECTS = 256;
 /** The number of suspects that one routine step looks at. */
 const MAX_STEPS = 8;
@@ -66,21 +67,23 @@ export class ClientMonitor {
   readonly #worked = new Map<string, Case["worked"]>();
   /** The time at which each budget is full again. */
   readonly #fullAt = { worked: Number.NEGATIVE_INFINITY, unknown: Number.NEGATIVE_INFINITY };
+  #countedAt = Number.NEGATIVE_INFINITY;
   #isExamining = false;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** True while a path has failed recently. */
-  get isAlert(): boolean {
-    return this.#suspects.values().some((suspect) => this.#isActive(suspect) && this.#isPressing(suspect));
+  /** True if clients have recently opened connections or failed. */
+  get isBusy(): boolean {
+    return this.#clock.monotonic() - this.#countedAt <= QUIET_MS;
   }
 
   /** Records a path's counts in one reading. */
   count(path: CountedPath): void {
     const { attempts, accepted, resets, ...ends } = path;
     const direct = { ...ends, backend: ends.destination };
+    if (attempts > 0) this.#countedAt = this.#clock.monotonic();
     if (accepted === 0) {
       // Many UDP protocols never reply.
       const isExpected = path.protocol === "tcp" || this.#worked.has(pathKey(direct));
@@ -98,6 +101,7 @@ export class ClientMonitor {
   fail(path: ClientPath, symptom: Symptom): void {
     const now = this.#clock.monotonic();
     const key = pathKey(path);
+    this.#countedAt = now;
     const known = this.#suspects.get(key);
     if (known === undefined && !this.#makeRoom(path)) return;
     const suspect: Suspect = known ?? {
@@ -117,7 +121,7 @@ export class ClientMonitor {
     if (!suspect.symptoms.has(symptom)) Object.assign(suspect, { dueAt: now, captures: 0 });
     suspect.symptoms.add(symptom);
     // The counters and the drops of one reading arrive separately.
-    if (suspect.readings === 0 || now - suspect.lastAt >= 1000) suspect.readings += 1;
+    if (suspect.readings === 0 || now - suspect.lastAt >= MIN_GAP_MS) suspect.readings += 1;
     suspect.lastAt = now;
     this.#suspects.set(key, suspect);
   }
@@ -156,9 +160,16 @@ export class ClientMonitor {
     const now = this.#clock.monotonic();
     const rank = ({ path, failure }: Suspect) => (failure ? 2 : 0) + (this.#findWorked(path) ? 0 : 1);
     return [...this.#suspects.values()]
-      .filter((each) => each.readings >= MIN_READINGS && each.dueAt <= now && this.#isActive(each))
-      .filter(({ path }) => this.#hasBudget(this.#findWorked(path)))
+      .filter((each) => each.dueAt <= now && this.#isActive(each) && this.#isWorthCapture(each, now))
       .sort((a, b) => rank(a) - rank(b) || a.captures - b.captures || b.lastAt - a.lastAt);
+  }
+
+  #isWorthCapture({ path, readings, captures, lastAt }: Suspect, now: number): boolean {
+    const worked = this.#findWorked(path);
+    if (readings >= MIN_READINGS) return this.#hasBudget(worked, 1);
+    // A client with a long timeout makes no second attempt for a while, but it repeats its SYN.
+    const isWaiting = worked !== undefined && captures === 0 && now - lastAt >= MIN_GAP_MS;
+    return isWaiting && this.#hasBudget(worked, BUDGETS.worked.burst - 1);
   }
 
   #conclude(suspect: Suspect, outcome: Outcome): void {
@@ -173,10 +184,10 @@ export class ClientMonitor {
     if (outcome === "harmless") suspect.failure = undefined;
   }
 
-  #hasBudget(worked: Case["worked"]): boolean {
+  #hasBudget(worked: Case["worked"], captures: number): boolean {
     const name = worked ? "worked" : "unknown";
     const { burst, refillMs } = BUDGETS[name];
-    return this.#fullAt[name] - this.#clock.monotonic() <= (burst - 1) * refillMs;
+    return this.#fullAt[name] - this.#clock.monotonic() <= (burst - captures) * refillMs;
   }
 
   #spend(worked: Case["worked"]): void {
@@ -205,10 +216,6 @@ export class ClientMonitor {
       if (isSpare || !this.#isActive(other)) return this.#suspects.delete(key);
     }
     return false;
-  }
-
-  #isPressing({ failure, dueAt }: Suspect): boolean {
-    return failure !== undefined || dueAt <= this.#clock.monotonic();
   }
 
   #isActive({ lastAt }: Suspect): boolean {

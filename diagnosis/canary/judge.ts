@@ -4,10 +4,13 @@ import { isConclusive, type PathTraits } from "./report.ts";
 
 /** The packet reached the server, whose program did not take it. */
 const APPLICATION_REASONS = ["no-listener", "accept-queue-full", "receive-buffer"];
-/** These drops can come from congestion or from a filter of dcos-net. */
-const AMBIGUOUS_REASONS = ["other", "netfilter", "qdisc", "tc-filter", "too-big"];
+/** A stopped container and a dead outside host have these symptoms too. */
+const ABSENCE_REASONS = ["no-neighbor", "no-owner", "unassigned"];
+const ROUTE_REASONS = ["no-route", "route-rejects"];
+/** These drops can come from congestion, from `traceroute` or from a filter of dcos-net. */
+const AMBIGUOUS_REASONS = ["other", "netfilter", "qdisc", "tc-filter", "too-big", "ttl-expired"];
 /** An administrator can block a path with these on purpose. */
-const DELIBERATE_REASONS = [...AMBIGUOUS_REASONS, "iptables-legacy", "ipsec-policy", "no-route"];
+const DELIBERATE_REASONS = [...AMBIGUOUS_REASONS, ...ROUTE_REASONS, "iptables-legacy", "ipsec-policy", "port-isolated", "vlan-mismatch"];
 
 /** Returns the severity of a client's failure, or undefined if the capture shows no fault of the network. */
 export function judgeCapture({ evidence, explanation }: CaptureResult, path: PathTraits): Severity | undefined {
@@ -24,20 +27,19 @@ export function judgeCapture({ evidence, explanation }: CaptureResult, path: Pat
 /** Returns true if a capture shows that a host, rather than the server, is at fault. */
 export function blamesHost({ kind, rule, reason = "" }: Explanation): boolean {
   if (kind === "rule" || kind === "diverted") return rule?.isOwn !== true;
-  return kind === "drop" && ![...APPLICATION_REASONS, "no-neighbor"].includes(reason);
+  return kind === "drop" && ![...APPLICATION_REASONS, ...ABSENCE_REASONS].includes(reason);
 }
 
 function provesFault(evidence: Evidence, explanation: Explanation, path: PathTraits): boolean {
   const { reason = "", command, container } = explanation;
-  if (reason === "no-neighbor") {
-    // Nothing answers for the address of a stopped container or a dead outside host either.
+  if (ABSENCE_REASONS.includes(reason)) {
     const isGateway = container !== undefined && container === evidence.flow.source && path.server !== "neighbor";
     const isStaleNat = !path.isVip && path.server !== "outside" && listDestinations(evidence).size > 1;
-    return isGateway || isStaleNat || hasServer(evidence);
+    return isGateway || isStaleNat || (reason === "no-neighbor" && hasServer(evidence));
   }
   if (!blamesHost(explanation)) return false;
   // Many clients try IPv6 on hosts that have none.
-  if (reason === "no-route") return path.hasWorked || (path.server !== "outside" && hasServer(evidence));
+  if (ROUTE_REASONS.includes(reason)) return path.hasWorked || (path.server !== "outside" && hasServer(evidence));
   if (!AMBIGUOUS_REASONS.includes(reason) || command !== undefined) return true;
   // Without a complete trace, a network policy looks like any other netfilter drop.
   return path.hasWorked && (reason !== "netfilter" || isComplete(evidence));

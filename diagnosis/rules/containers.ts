@@ -38,6 +38,25 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
     },
   },
   {
+    kind: "container-disconnected",
+    severity: "failing",
+    *find({ disconnectedContainers = [] }) {
+      for (const { container, address, change, command } of disconnectedContainers) {
+        yield {
+          object: `container ${container}${address === undefined ? "" : ` (${address})`}`,
+          cause: `the container's network has changed: ${change}`,
+          remedy:
+            command === undefined
+              ? "unless the change is intended, undo it in the container or restart the container"
+              : `reconnect the link: \`${command}\``,
+          impact: `connections from and to container ${container} fail`,
+          // A workload may change its own namespace on purpose.
+          ...(command === undefined && { severity: "degraded", area: "application" }),
+        };
+      }
+    },
+  },
+  {
     kind: "not-listening",
     severity: "failing",
     area: "application",

@@ -54,11 +54,12 @@ const FAULTS: readonly ClientFault[] = [
   },
   {
     name: "the underlay loses the packets of one port",
+    // The rule matches the TCP port inside VXLAN.
     request: "get 10.77.0.2:8083",
     on: 1,
-    breaks: "$WIRE nft 'table bridge site { chain c { type filter hook forward priority 0; tcp dport 8083 drop; }; }'",
+    breaks: "$WIRE nft 'table bridge site { chain c { type filter hook forward priority 0; @th,416,16 8083 drop; }; }'",
     expected: FAILING,
-    cause: /last seen on node n1, leaving through eth0; it was not seen on node n2/,
+    cause: /last seen on node n1, leaving through eth0.*not seen on node n2/,
     fix: "$WIRE nft delete table bridge site",
   },
   {
@@ -130,6 +131,23 @@ const FAULTS: readonly ClientFault[] = [
     breaks: "ip -6 neighbor replace $WEB6 dev m-dcos lladdr 02:00:00:00:00:99 nud permanent",
     expected: { kind: "traffic-fails" },
     cause: /cannot reach \[.*\]:80 \(task web\).*MAC/,
+  },
+  {
+    name: "a container loses its default route",
+    request: "get $WEB",
+    on: 1,
+    breaks: "$IN_CLIENT ip route delete default",
+    expected: { kind: "container-disconnected", area: "application" },
+    cause: /no longer has a usable IPv4 default route/,
+    fix: "$IN_CLIENT ip route add default via $GATEWAY",
+  },
+  {
+    name: "a container's port is removed from its bridge",
+    request: "get $WEB",
+    on: 1,
+    breaks: "ip link set $(ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*' | head -n 1) nomaster",
+    expected: { kind: "container-disconnected", severity: "failing", area: "network" },
+    cause: /has been removed from bridge m-dcos/,
   },
 ];
 

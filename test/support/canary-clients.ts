@@ -32,7 +32,7 @@ export class ClientLab extends CanaryLab {
     await this.serve("web", "--vip", "/web:80", "--publish", "5300:5300/udp");
     const web6 = (await this.status()).containers.find(({ name }) => name === "web")?.addresses[1];
     this.#variables = `WEB=${await this.addressOf("web")} WEB6=${web6} CLIENT=${await this.addressOf("client")}
-      WIRE="${wire}" IN_WEB="nsenter --net=${await this.netnsOf("web")}"
+      GATEWAY=$(sed 's/[0-9]*$/1/' <<<$CLIENT) WIRE="${wire}" IN_WEB="nsenter --net=${await this.netnsOf("web")}"
       IN_CLIENT="nsenter --net=${await this.netnsOf("client")}"
       get() { $IN_CLIENT curl --noproxy '*' -gfs -m ${PROBE_SECONDS} -o /dev/null "http://$1/"; }
       query() { $IN_CLIENT dig +time=1 +tries=1 "$@" | grep -q 'status: NOERROR'; }

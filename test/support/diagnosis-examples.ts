@@ -207,6 +207,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { overlay: { ...OVERLAY, repairs: [{ object: "add link vtep1024", times: 4 }] } },
   ],
   leadership: [{ cluster: { ...CLUSTER, leadership: "the allocation store is not responding" } }],
+  "container-disconnected": [
+    { disconnectedContainers: [{ container: "web", address: "9.0.1.2", change: "its interface eth0 is down" }] },
+  ],
   "address-outdated": [{ outdatedAddresses: [{ container: "web", address: "9.0.3.2" }] }],
   "no-master": [{ cluster: { ...CLUSTER, masters: { hasMaster: false, replacedMasters: [], conflicts: [] } } }],
   "master-replaced": [

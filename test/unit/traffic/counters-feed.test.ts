@@ -37,6 +37,17 @@ describe("the traffic feed", () => {
     expect(feed.report()).to.deep.include({ failingEdges: 0, totals: { ...NO_COUNTS, attempts: 18, overflow: 1 } });
   });
 
+  it("passes early readings to samplers at once, and to listeners as part of the next reading", async () => {
+    const [samples, readings]: [unknown[], TrafficReading[]] = [[], []];
+    feed.subscribeSamples(([edge]) => void samples.push(edge?.attempts));
+    feed.subscribe((each) => void readings.push(each));
+    await feed.sample({ ...reading(4, { attempts: 2 }), intervalMs: 4000 });
+    await feed.publish({ ...reading(10, { attempts: 3, accepted: 1 }), intervalMs: 6000 });
+    await feed.publish(reading(20, { attempts: 1 }));
+    expect(samples).to.deep.equal([2, 3, 1]);
+    expect(readings).to.deep.equal([reading(10, { attempts: 5, accepted: 1 }), reading(20, { attempts: 1 })]);
+  });
+
   it("hides excluded edges, and serves the other listeners if one fails", async () => {
     const seen: number[] = [];
     feed.subscribe(() => Promise.reject("broken"));

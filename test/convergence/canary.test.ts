@@ -1,0 +1,39 @@
+import type { AgentStatus } from "../../host/status-file.ts";
+import { IS_FULL } from "../support/level.ts";
+import { SECRET_FILE, TASK_DIR } from "./host.ts";
+import type { Model } from "./model.ts";
+import { readNetwork, readNftables } from "./observe.ts";
+import { describeConvergence } from "./suite.ts";
+
+const model: Model = {
+  name: "canary",
+  settings: {
+    canary: ["on"],
+    role: ["master"],
+    overlay_subnets: ["yes"],
+    cluster_secret_file: [SECRET_FILE],
+    overlay_mtu: [undefined, 1300],
+    dns: ["off", "on"],
+  },
+  resources: { web: [undefined, { name: "web" }, { name: "shop" }] },
+  disabled: { canary: "off" },
+  invalidFiles: [{ path: `${TASK_DIR}/web.json`, text: '{"tasks": [' }],
+  invalidSettings: [{ canary: "sometimes" }],
+  documents: ({ web }) => ({ [`${TASK_DIR}/web.json`]: web === undefined ? undefined : { tasks: [web] } }),
+  interference: () => [
+    "ip link delete dcos-net-canary",
+    "ip link set dcos-net-canary down",
+    "ip link set dcos-net-canary nomaster",
+    "nft delete table ip dcos_masquerade",
+    "nft delete table ip dcos_host_ports",
+  ],
+  state: async (host) => [...(await readNetwork(host)), ...(await readNftables(host))],
+  async traffic(host) {
+    const { agent } = JSON.parse((await host.cli("status", "--json")).stdout) as { readonly agent: AgentStatus };
+    return (agent.canary?.checks ?? []).map(({ kind, state }) => `check ${kind} ${state}`);
+  },
+  required: ({ canary }) =>
+    canary === "off" ? [/^check host-port not-checked$/] : [/^link dcos-net-canary /, /^check host-port verified$/],
+};
+
+if (IS_FULL) describeConvergence(model);
