@@ -281,7 +281,9 @@ export class RunningDiagnosis {
     this.#isInspectingContainers = true;
     try {
       const { kernel, config } = this.#dependencies;
-      this.#record(await findContainerProblems(kernel, cluster, state, config, this.#backendChecks, this.#containerChanges));
+      this.#record(
+        await findContainerProblems(kernel, cluster, state, config, this.#backendChecks, this.#containerChanges),
+      );
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

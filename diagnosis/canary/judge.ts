@@ -10,7 +10,14 @@ const ROUTE_REASONS = ["no-route", "route-rejects"];
 /** These drops can come from congestion, from `traceroute` or from a filter of dcos-net. */
 const AMBIGUOUS_REASONS = ["other", "netfilter", "qdisc", "tc-filter", "too-big", "ttl-expired"];
 /** An administrator can block a path with these on purpose. */
-const DELIBERATE_REASONS = [...AMBIGUOUS_REASONS, ...ROUTE_REASONS, "iptables-legacy", "ipsec-policy", "port-isolated", "vlan-mismatch"];
+const DELIBERATE_REASONS = [
+  ...AMBIGUOUS_REASONS,
+  ...ROUTE_REASONS,
+  "iptables-legacy",
+  "ipsec-policy",
+  "port-isolated",
+  "vlan-mismatch",
+];
 
 /** Returns the severity of a client's failure, or undefined if the capture shows no fault of the network. */
 export function judgeCapture({ evidence, explanation }: CaptureResult, path: PathTraits): Severity | undefined {

@@ -234,6 +234,13 @@ describeLab("failures of real clients", () => {
     expect([await countCaptures("fault"), listFindings()]).to.deep.equal([faults, []]);
   });
 
+  // Bun's HTTP server uses TCP_DEFER_ACCEPT.
+  it("does not take deferred connections for a full accept queue", async () => {
+    lab.repeat("for i in 1 2 3; do get $WEB:88; done");
+    for (let round = 0; round < 4; round++) await lab.verifies(2, ["peer"]);
+    expect(listFindings()).to.deep.equal([]);
+  });
+
   it("ignores a new network policy", async () => {
     const path = lab.path(1, "deny.json");
     writeFileSync(path, JSON.stringify({ name: "deny", tasks: {}, ingress: [] }));
