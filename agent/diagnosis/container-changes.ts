@@ -1,5 +1,4 @@
 import type { DisconnectedContainer } from "../../diagnosis/observations.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
 import { type ContainerInspection, shellSafeLinkName } from "./containers.ts";
 
 /**
@@ -10,12 +9,12 @@ export class ContainerChanges {
   /** The last complete state of each container, by the index of its bridge port. */
   #intact = new Map<number, ContainerInspection>();
 
-  update(kernel: Pick<Kernel, "linkAt">, inspections: readonly ContainerInspection[]): DisconnectedContainer[] {
+  update(inspections: readonly ContainerInspection[]): DisconnectedContainer[] {
     const current = new Map(inspections.map((inspection) => [inspection.port.index, inspection]));
     const intact = new Map(current);
     const found: DisconnectedContainer[] = [];
     for (const [index, before] of this.#intact) {
-      const loss = findPortLoss(kernel, before, current.get(index)) ?? findLoss(before, current.get(index));
+      const loss = findLoss(before, current.get(index));
       if (loss === undefined) continue;
       intact.set(index, before);
       found.push({ container: before.id, address: before.addresses[0]?.ip, ...loss });
@@ -27,20 +26,12 @@ export class ContainerChanges {
 
 type Loss = Pick<DisconnectedContainer, "change" | "command"> | undefined;
 
-function findPortLoss(kernel: Pick<Kernel, "linkAt">, before: ContainerInspection, now?: ContainerInspection): Loss {
-  const port = now?.port ?? kernel.linkAt(before.port.index);
-  if (port === undefined || !before.port.up || (port.up && port.master !== undefined)) return undefined;
-  const bridge = kernel.linkAt(before.port.master ?? 0);
-  if (bridge === undefined) return undefined;
-  const [name, master] = [port, bridge].map(shellSafeLinkName);
-  return {
-    change: `its link ${name} on the host ${port.up ? `has been removed from bridge ${master}` : "is down"}`,
-    command: `ip link set dev ${name} master ${master} up`,
-  };
-}
-
 function findLoss(before: ContainerInspection, now: ContainerInspection | undefined): Loss {
   if (now === undefined) return undefined;
+  if (before.port.up && !now.port.up) {
+    const port = shellSafeLinkName(now.port);
+    return { change: `its link ${port} on the host is down`, command: `ip link set dev ${port} up` };
+  }
   if (before.isUp && !now.isUp) return { change: `its interface ${now.link} is down` };
   const families = new Set(now.addresses.map(({ ip }) => ip.includes(":")));
   // A secondary address can move between containers on purpose.

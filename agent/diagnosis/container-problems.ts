@@ -40,10 +40,10 @@ export async function findContainerProblems(
   const inspect = async () => (await mapSliced(inspectContainers(kernel, bridges), (batch) => batch)).flat();
   const inspections = await inspect();
   // A runtime dismantles a container's link in several steps.
-  const isSuspect = changes.update(kernel, inspections).length > 0;
+  const isSuspect = changes.update(inspections).length > 0;
   if (isSuspect) await Bun.sleep(RECHECK_MS);
   return {
-    disconnectedContainers: isSuspect ? changes.update(kernel, await inspect()) : [],
+    disconnectedContainers: isSuspect ? changes.update(await inspect()) : [],
     missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
     overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
     duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),

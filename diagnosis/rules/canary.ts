@@ -32,9 +32,6 @@ const IMPACTS: Readonly<Record<CheckKind, string>> = {
 const LOCAL_CAUSES = ["overlay-failing", "link-dead", "dropped"];
 const PATH_CAUSES = [
   ...LOCAL_CAUSES,
-  "cut-off",
-  "node-missing",
-  "detour",
   "encryption-unavailable",
   "encryption-blocked",
 ];
@@ -49,7 +46,7 @@ const CAUSES: Readonly<Record<CheckKind, readonly string[]>> = {
   backend: PATH_CAUSES,
 };
 /** These findings report the same symptom, so the canary adds something only if it has found the cause. */
-const TUNNEL_SYMPTOMS = ["tunnel-silent", "tunnel-lossy", "tunnel-narrow"];
+const TUNNEL_SYMPTOMS = ["cut-off", "node-missing", "detour", "tunnel-silent", "tunnel-lossy", "tunnel-narrow"];
 const TUNNEL_PROBLEMS = [...TUNNEL_SYMPTOMS, "mtu-unconfirmed"];
 /** The findings that contradict a successful check, in addition to `CAUSES`. */
 const CONTRADICTIONS: Readonly<Record<CheckKind, readonly string[]>> = {

@@ -48,7 +48,7 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
           remedy:
             command === undefined
               ? "unless the change is intended, undo it in the container or restart the container"
-              : `reconnect the link: \`${command}\``,
+              : `bring the link up: \`${command}\``,
           impact: `connections from and to container ${container} fail`,
           // A workload may change its own namespace on purpose.
           ...(command === undefined && { severity: "degraded", area: "application" }),

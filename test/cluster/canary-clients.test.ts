@@ -142,12 +142,12 @@ const FAULTS: readonly ClientFault[] = [
     fix: "$IN_CLIENT ip route add default via $GATEWAY",
   },
   {
-    name: "a container's port is removed from its bridge",
+    name: "a container's port on the host is down",
     request: "get $WEB",
     on: 1,
-    breaks: "ip link set $(ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*' | head -n 1) nomaster",
+    breaks: "ip link set $(ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*' | head -n 1) down",
     expected: { kind: "container-disconnected", severity: "failing", area: "network" },
-    cause: /has been removed from bridge m-dcos/,
+    cause: /on the host is down/,
   },
 ];
 

@@ -6,7 +6,8 @@ import { PROBE_SECONDS } from "./wait.ts";
 export const OUTSIDE = { v4: "10.77.0.254", v6: "2001:db8::10", gateway6: "fd77::254" } as const;
 
 /** HTTP on ports 80 to 89, and a UDP echo on two ports. On port 53, the echo is an empty DNS response. */
-const SERVERS = `for (let port = 80; port < 90; port++) Bun.serve({ hostname: "::", port, fetch: () => new Response("ok") });
+const SERVERS = `for (let port = 80; port < 90; port++)
+    Bun.serve({ hostname: "::", port, fetch: () => new Response("ok") });
   for (const port of [53, 5300]) await Bun.udpSocket({ hostname: "0.0.0.0", port,
     socket: { data(s, query, port, address) { query[2] |= 0x80; s.send(query, port, address); }, error() {} } });`;
 
@@ -35,7 +36,7 @@ export class ClientLab extends CanaryLab {
       GATEWAY=$(sed 's/[0-9]*$/1/' <<<$CLIENT) WIRE="${wire}" IN_WEB="nsenter --net=${await this.netnsOf("web")}"
       IN_CLIENT="nsenter --net=${await this.netnsOf("client")}"
       get() { $IN_CLIENT curl --noproxy '*' -gfs -m ${PROBE_SECONDS} -o /dev/null "http://$1/"; }
-      query() { $IN_CLIENT dig +time=1 +tries=1 "$@" | grep -q 'status: NOERROR'; }
+      query() { $IN_CLIENT dig +time=${PROBE_SECONDS} +tries=1 "$@" | grep -q 'status: NOERROR'; }
       vip() { dig +short @198.51.100.1 web.lab.l4lb.thisdcos.directory; }
       rule() { nft "table inet site { chain c { type $1; $2; }; }"; }`;
   }
