@@ -30,11 +30,7 @@ const IMPACTS: Readonly<Record<CheckKind, string>> = {
   backend: "some connections to a virtual IP fail",
 };
 const LOCAL_CAUSES = ["overlay-failing", "link-dead", "dropped"];
-const PATH_CAUSES = [
-  ...LOCAL_CAUSES,
-  "encryption-unavailable",
-  "encryption-blocked",
-];
+const PATH_CAUSES = [...LOCAL_CAUSES, "encryption-unavailable", "encryption-blocked"];
 /** The findings that state the cause of a failed check. */
 const CAUSES: Readonly<Record<CheckKind, readonly string[]>> = {
   dns: ["overlay-failing", "dns-dropped"],

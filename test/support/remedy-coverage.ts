@@ -47,6 +47,7 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
 
 /** Commands that another test takes from the finding and runs. */
 export const RUN_BY_FILE: readonly (readonly [...Printed, file: string])[] = [
+  ["client-fails", "nft delete rule", "test/cluster/canary-clients.test.ts"],
   ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
