@@ -118,6 +118,7 @@ describeLab("the service map", function () {
     expect(await lab.command(2, "traffic", "--vip", "web.lab")).to.match(
       /^shop\.lab +web\.lab +tcp\/80 +web\.lab:80 +20 +0 /m,
     );
+    expect(await lab.command(2, "traffic", "--vip", "wbe.lab")).to.include("no recent traffic matches this name");
     const { status, stderr } = await lab.tryCommand(1, "traffic", "--node", "n9");
     expect([status, stderr.includes("no node has this name or ID")]).to.deep.equal([1, true]);
   });
