@@ -14,3 +14,16 @@ export interface PeerProbeBody {
   readonly result: string;
   readonly milliseconds: number;
 }
+
+/** The body of `POST /v1/udp-flows`: a node counts its tracked UDP flows to a destination. */
+export type UdpFlowsRequest = Omit<PeerProbeRequest, "sourcePort">;
+
+export const MAX_FLOW_TARGETS = 256;
+
+/** The response of `POST /v1/udp-flows`. */
+export interface UdpFlowsBody {
+  /** The number of flows by their destination address after NAT. */
+  readonly targets: readonly { readonly address: string; readonly count: number }[];
+  /** True if a program on the host has the port open. */
+  readonly hasListener: boolean;
+}

@@ -30,7 +30,7 @@ import type { EncryptionState } from "./encryption.ts";
 import type { History } from "./history.ts";
 import type { MigrationOperations } from "./migration.ts";
 import type { NetworksState } from "./networks.ts";
-import type { PeerProbeBody, PeerProbeRequest } from "./peer-probe.ts";
+import type { PeerProbeBody, PeerProbeRequest, UdpFlowsBody, UdpFlowsRequest } from "./peer-probe.ts";
 import type { PolicyState } from "./policies.ts";
 import type { ServiceMapState } from "./service-map.ts";
 import type { SettingsState } from "./settings.ts";
@@ -108,6 +108,7 @@ export interface FeatureState {
   readonly serviceMap?: ServiceMapState | undefined;
   readonly dcosCluster: () => MigrationOperations;
   readonly probeFromPeer: (request: PeerProbeRequest) => Promise<PeerProbeBody>;
+  readonly countUdpFlows: (request: UdpFlowsRequest) => Promise<UdpFlowsBody>;
   /** Undefined if DNS is disabled. */
   readonly dns: () => DnsState | undefined;
   /** Absent unless the host was migrated from DC/OS or has a public address or cluster ID setting. */
@@ -155,6 +156,7 @@ export const INITIAL_FEATURE_STATE: FeatureState = {
   networks: () => notStarted("network"),
   policy: () => ({ observe: () => undefined, observeAudit: () => undefined, load: () => notStarted("policy") }),
   dcosCluster: () => notStarted("dcos-cluster"),
+  countUdpFlows: () => notStarted("peer-probe"),
   probeFromPeer: () => notStarted("peer-probe"),
   dns: () => undefined,
   vips: () => undefined,

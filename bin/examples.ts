@@ -82,6 +82,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   trace: [
     "dcos-net trace web.shop                            # trace a virtual IP or task by name",
     "dcos-net trace 9.0.1.7                             # show an address's owner and test the path",
+    "dcos-net trace 9.0.1.7:53/udp                      # send datagrams instead of opening connections",
     "dcos-net trace --from web https://example.org      # test a container's outbound access",
     "dcos-net trace vip web.marathon:80",
     "dcos-net trace l7 https://shop.example/cart",

@@ -154,6 +154,24 @@ paths:
       responses:
         "200": { description: The result of the connection attempt, content: { application/json: { schema: { type: object, required: [result, milliseconds], properties: { result: { type: string }, milliseconds: { type: number } } } } } }
         default: { $ref: "#/components/responses/Error" }
+  /v1/udp-flows:
+    post:
+      operationId: countUdpFlows
+      summary: Count a node's tracked UDP flows to a destination
+      requestBody:
+        required: true
+        content:
+          application/json:
+            schema:
+              type: object
+              required: [node, address, port]
+              properties:
+                node: { type: string }
+                address: { type: string }
+                port: { type: integer, minimum: 1, maximum: 65535 }
+      responses:
+        "200": { description: The flows by their destination after NAT, content: { application/json: { schema: { type: object, required: [targets, hasListener], properties: { targets: { type: array, items: { type: object } }, hasListener: { type: boolean } } } } } }
+        default: { $ref: "#/components/responses/Error" }
   /v1/l7:
     get: { operationId: l7, summary: List local layer 7 load balancers, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/l7/trace:

@@ -6,13 +6,20 @@ import { readLocalPort } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 
-/** The socket type and protocol. A `syn` socket is a raw socket that receives whole TCP packets. */
-const KINDS = { tcp: [1, 0], udp: [2, 0], syn: [3, 6] } as const;
+/** The socket type and protocol. The last three are raw sockets, and a `syn` socket receives whole TCP packets. */
+const KINDS = { tcp: [1, 0], udp: [2, 0], syn: [3, 6], icmp: [3, 1], icmp6: [3, 58] } as const;
 const SOCK_NONBLOCK = 0o4000;
 const SOCK_CLOEXEC = 0o2000000;
 const SOL_SOCKET = 1;
 const SO_REUSEADDR = 2;
 const SO_LINGER = 13;
+const SOL_TCP = 6;
+const TCP_DEFER_ACCEPT = 9;
+const TCP_INFO = 11;
+const TCP_CLOSE = 7;
+/** The level, and the options IP_MTU_DISCOVER and IP_MTU, of each family. */
+const IP_OPTIONS = { 4: { level: 0, discover: 10, mtu: 14 }, 6: { level: 41, discover: 23, mtu: 24 } } as const;
+const PMTUDISC_DO = new Uint8Array(Int32Array.of(2).buffer);
 const MSG_NOSIGNAL = 0x4000;
 const EAGAIN = 11;
 const EINPROGRESS = 115;
@@ -40,16 +47,18 @@ export type Transfer = number | string;
 export class ClientSocket {
   readonly protocol: SocketKind;
   readonly #fd: number;
+  readonly #family: Family;
   #connectError: string | undefined;
 
   private constructor(protocol: SocketKind, source: Ip, port: number, isRecurring: boolean) {
     const tried = `open an IPv${source.family} ${protocol} socket`;
     const [type, number] = KINDS[protocol];
     this.protocol = protocol;
+    this.#family = source.family;
     this.#fd = systemCall(tried, "socket", AF[source.family], type | SOCK_NONBLOCK | SOCK_CLOEXEC, number);
     try {
-      if (isRecurring) this.#setOption(SO_REUSEADDR, ENABLED);
-      if (isRecurring && protocol === "tcp") this.#setOption(SO_LINGER, NO_LINGER);
+      if (isRecurring) this.#setOption(SOL_SOCKET, SO_REUSEADDR, ENABLED);
+      if (isRecurring && protocol === "tcp") this.#setOption(SOL_SOCKET, SO_LINGER, NO_LINGER);
       const address = encodeSocketAddress(AF[source.family], source, port);
       systemCall(tried, "bind", this.#fd, address, address.length);
     } catch (error) {
@@ -116,12 +125,47 @@ export class ClientSocket {
     return typeof result === "number" ? buffer.slice(0, result) : (result ?? NO_ANSWER);
   }
 
+  /**
+   * Delays the last packet of the TCP handshake by 200 ms. If the socket closes before then, the server gets a reset
+   * instead, and its program accepts no connection.
+   */
+  withholdAck(): void {
+    this.#setOption(SOL_TCP, TCP_DEFER_ACCEPT, ENABLED);
+    this.#setOption(SOL_SOCKET, SO_LINGER, NO_LINGER);
+  }
+
+  forbidFragments(): void {
+    const { level, discover } = IP_OPTIONS[this.#family];
+    this.#setOption(level, discover, PMTUDISC_DO);
+  }
+
+  /** Returns undefined if the socket has no route. */
+  readPathMtu(): number | undefined {
+    const { level, mtu } = IP_OPTIONS[this.#family];
+    return this.#readOption(level, mtu, 4).getInt32(0, true) || undefined;
+  }
+
+  /** `isWaiting` is true while sent data is not acknowledged. */
+  readTcpState(): { readonly segmentBytes: number; readonly isWaiting: boolean } {
+    // struct tcp_info, up to tcpi_unacked
+    const info = this.#readOption(SOL_TCP, TCP_INFO, 28);
+    const isWaiting = info.getUint8(0) !== TCP_CLOSE && info.getUint32(24, true) > 0;
+    return { segmentBytes: info.getUint32(16, true), isWaiting };
+  }
+
   close(): void {
     trySystemCall("close", this.#fd);
   }
 
-  #setOption(name: number, value: Uint8Array): void {
-    trySystemCall("setsockopt", this.#fd, SOL_SOCKET, name, value, value.length);
+  #setOption(level: number, name: number, value: Uint8Array): void {
+    trySystemCall("setsockopt", this.#fd, level, name, value, value.length);
+  }
+
+  /** Returns zeros if the option is unavailable. */
+  #readOption(level: number, name: number, bytes: number): DataView {
+    const value = new Uint8Array(new ArrayBuffer(bytes));
+    trySystemCall("getsockopt", this.#fd, level, name, value, new Uint8Array(Uint32Array.of(bytes).buffer));
+    return new DataView(value.buffer);
   }
 
   /** Returns an errno, or 0. */

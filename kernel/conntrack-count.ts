@@ -1,9 +1,10 @@
 import { NetError } from "../lib/error.ts";
-import type { OpenFlows } from "./conntrack.ts";
+import type { FlowDestination, OpenFlows } from "./conntrack.ts";
 import type { Netlink } from "./netlink.ts";
 
 export interface CountRequest {
   readonly descriptor: number;
+  readonly only?: FlowDestination | undefined;
 }
 
 export type CountReply = CountRequest & ({ readonly flows: OpenFlows[] } | { readonly problem: string });
@@ -20,7 +21,7 @@ let worker: Worker | undefined;
 let idleTimer: ReturnType<typeof setTimeout> | undefined;
 
 /** Counts the open flows of the socket's namespace on a worker thread, and then closes the socket. */
-export async function countInWorker(socket: Netlink): Promise<OpenFlows[]> {
+export async function countInWorker(socket: Netlink, only?: FlowDestination): Promise<OpenFlows[]> {
   const { descriptor } = socket;
   clearTimeout(idleTimer);
   try {
@@ -28,7 +29,7 @@ export async function countInWorker(socket: Netlink): Promise<OpenFlows[]> {
       pending.set(descriptor, resolve);
       worker ??= startWorker();
       worker.ref();
-      worker.postMessage({ descriptor } satisfies CountRequest);
+      worker.postMessage({ descriptor, only } satisfies CountRequest);
     });
     if ("flows" in reply) return reply.flows;
     throw new NetError("kernel", { tried: "count open connections", said: reply.problem });

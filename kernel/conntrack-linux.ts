@@ -52,9 +52,12 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
   };
   return {
     list: (family) => socket().dump(buildDumpRequest(family), (answer) => decodeFlow(messageAttributes(answer))),
-    async countTranslated() {
+    async countTranslated(only) {
       const { countInWorker } = await import("./conntrack-count.ts");
-      return countInWorker(enter(() => Netlink.open(NETLINK_NETFILTER)));
+      return countInWorker(
+        enter(() => Netlink.open(NETLINK_NETFILTER)),
+        only,
+      );
     },
     delete(family, match, only) {
       const deleteRequests = socket().dump(buildDumpRequest(family, only), createDeleteMapper(family, match));

@@ -1,29 +1,38 @@
+import { equalIp } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
-import type { OpenFlows } from "./conntrack.ts";
+import type { FlowDestination, OpenFlows } from "./conntrack.ts";
 import type { CountReply, CountRequest } from "./conntrack-count.ts";
-import { buildTranslatedDumpRequest, decodeFlow, isOpenAndTranslated, messageAttributes } from "./conntrack-linux.ts";
+import {
+  buildDumpRequest,
+  buildTranslatedDumpRequest,
+  decodeFlow,
+  isOpenAndTranslated,
+  messageAttributes,
+} from "./conntrack-linux.ts";
 import { NETLINK_NETFILTER, Netlink } from "./netlink.ts";
 
 // The thread behind `Conntrack.countTranslated`. The main thread opens and closes each socket.
 
 declare const self: Worker;
 
-self.onmessage = ({ data: { descriptor } }: MessageEvent<CountRequest>) => {
+self.onmessage = ({ data: { descriptor, only } }: MessageEvent<CountRequest>) => {
   let reply: CountReply;
   try {
-    reply = { descriptor, flows: countFlows(Netlink.adopt(descriptor, NETLINK_NETFILTER)) };
+    reply = { descriptor, flows: countFlows(Netlink.adopt(descriptor, NETLINK_NETFILTER), only) };
   } catch (error) {
     reply = { descriptor, problem: messageOf(error) };
   }
   self.postMessage(reply);
 };
 
-function countFlows(socket: Netlink): OpenFlows[] {
+function countFlows(socket: Netlink, only: FlowDestination | undefined): OpenFlows[] {
   const groups = new Map<string, OpenFlows & { count: number }>();
-  socket.dump(buildTranslatedDumpRequest(), (message) => {
+  const request = only ? buildDumpRequest(only.destination.family, only) : buildTranslatedDumpRequest();
+  socket.dump(request, (message) => {
     const attributes = messageAttributes(message);
-    const flow = isOpenAndTranslated(attributes) ? decodeFlow(attributes) : undefined;
-    if (flow === undefined) return;
+    const flow = only || isOpenAndTranslated(attributes) ? decodeFlow(attributes) : undefined;
+    // Older kernels ignore the filter.
+    if (flow === undefined || (only && !isSameDestination(flow, only))) return;
     const { protocol, destination, destinationPort, replySource, replySourcePort } = flow;
     const key = [
       protocol,
@@ -38,4 +47,8 @@ function countFlows(socket: Netlink): OpenFlows[] {
     groups.set(key, group);
   });
   return [...groups.values()];
+}
+
+function isSameDestination(a: FlowDestination, b: FlowDestination): boolean {
+  return a.protocol === b.protocol && a.destinationPort === b.destinationPort && equalIp(a.destination, b.destination);
 }

@@ -26,9 +26,9 @@ export interface Conntrack {
   list(family: 4 | 6): Flow[];
   /**
    * Counts the established TCP connections and the UDP flows that have destination NAT. The dump and its decoding run
-   * on another thread.
+   * on another thread. With `only`, counts all flows to that destination instead, including those without NAT.
    */
-  countTranslated(): Promise<OpenFlows[]>;
+  countTranslated(only?: FlowDestination): Promise<OpenFlows[]>;
   /**
    * Deletes matching flows and returns the count, ignoring flows that have already ended. `only` is an optimization
    * that lets Linux 5.8 and later filter the dump; `match` still applies.

@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import { validateBody } from "../../api/body.ts";
+import { MAX_FLOW_TARGETS } from "../../api/peer-probe.ts";
 import { post } from "../../api/route-builders.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
@@ -8,15 +9,18 @@ import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 
 const MAX_CONCURRENT_PROBES = 16;
+const MAX_CONCURRENT_COUNTS = 4;
 const EXAMPLE = '{"node": "ID", "address": "9.0.0.2", "port": 80}';
 
 const portBetween = (min: number, max: number) => v.pipe(v.number(), v.integer(), v.minValue(min), v.maxValue(max));
+const NODE = v.pipe(v.string(), v.maxLength(200));
+const DESTINATION = { address: v.pipe(v.string(), v.ip()), port: portBetween(1, 65_535) };
 const TARGET = {
-  address: v.pipe(v.string(), v.ip()),
-  port: portBetween(1, 65_535),
+  ...DESTINATION,
   sourcePort: v.optional(portBetween(PROBE_PORTS.trace.min, PROBE_PORTS.trace.max)),
 };
-const probeRequest = strictObject({ node: v.pipe(v.string(), v.maxLength(200)), ...TARGET });
+const probeRequest = strictObject({ node: NODE, ...TARGET });
+const flowsRequest = strictObject({ node: NODE, ...DESTINATION });
 
 const CONNECT_BACK = defineMethod({
   name: "trace.connect",
@@ -25,20 +29,52 @@ const CONNECT_BACK = defineMethod({
   timeoutMs: 6000,
 });
 
-/** Lets `trace` test a local destination from another node, because local connections skip the ingress path. */
+const COUNT_FLOWS = defineMethod({
+  name: "trace.udp-flows",
+  request: v.object(DESTINATION),
+  response: v.object({
+    targets: v.pipe(
+      v.array(v.object({ address: DESTINATION.address, count: v.number() })),
+      v.maxLength(MAX_FLOW_TARGETS),
+    ),
+    hasListener: v.boolean(),
+  }),
+  timeoutMs: 6000,
+});
+
+/**
+ * Lets `trace` test a local destination from another node, because local connections skip the ingress path, and read a
+ * node's tracked UDP flows.
+ */
 export const peerProbeFeature: Feature = {
   name: "peer-probe",
   async start(context) {
     const { rpc } = context.get(clusterFeature).source;
     const slots = { free: MAX_CONCURRENT_PROBES };
-    const stop = rpc.handle(CONNECT_BACK, async (target, caller) =>
+    const stopProbes = rpc.handle(CONNECT_BACK, async (target, caller) =>
       (await import("./connect.ts")).connectBack(context.state, slots, caller, target),
     );
-    return { state: { probeFromPeer: ({ node, ...target }) => rpc.call(node, CONNECT_BACK, target) }, stop };
+    const countSlots = { free: MAX_CONCURRENT_COUNTS };
+    const stopCounts = rpc.handle(COUNT_FLOWS, async (destination) =>
+      (await import("./udp-flows.ts")).countUdpFlows(context.kernel, countSlots, destination),
+    );
+    return {
+      state: {
+        probeFromPeer: ({ node, ...target }) => rpc.call(node, CONNECT_BACK, target),
+        countUdpFlows: ({ node, ...destination }) => rpc.call(node, COUNT_FLOWS, destination),
+      },
+      stop() {
+        stopProbes();
+        stopCounts();
+      },
+    };
   },
   routes: (state) => [
     post("/v1/probes", async (body) =>
       state.probeFromPeer(validateBody(probeRequest, body, "probe this node from another node", EXAMPLE)),
+    ),
+    post("/v1/udp-flows", async (body) =>
+      state.countUdpFlows(validateBody(flowsRequest, body, "count UDP flows", EXAMPLE)),
     ),
   ],
 };

@@ -4,10 +4,11 @@ import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { probeHttp } from "../trace/answer.ts";
-import { connect, explainConnection } from "../trace/connect.ts";
-import { fetchTraceContext, type TraceContext } from "../trace/context.ts";
+import { explainConnection } from "../trace/connect.ts";
+import { fetchTraceContext, type TraceContext, takeFirst } from "../trace/context.ts";
 import { type Hop, showHops } from "../trace/hop.ts";
 import { createHostOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { connect } from "../trace/probe.ts";
 import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 const MAX_PROBED_TASKS = 50;
@@ -28,7 +29,9 @@ async function traceL7(app: App, url: string, options: ApiOptions): Promise<void
   if (servers.length === 0) return showHops(app, options.json === true, hops, []);
   const context = await fetchTraceContext(app, options);
   const host = createHostOrigin(app.kernel);
-  const failures = await Promise.all(servers.slice(0, MAX_PROBED_TASKS).map((each) => probeTask(context, host, each)));
+  const failures = await Promise.all(
+    takeFirst(context, servers, MAX_PROBED_TASKS, "tasks were probed").map((each) => probeTask(context, host, each)),
+  );
   const all: Hop[] = [...hops, ...failures.flat()];
   // With --api, the load balancer can run on another host.
   if (address !== undefined && options.api === undefined && all.every(({ ok }) => ok))
@@ -39,7 +42,7 @@ async function traceL7(app: App, url: string, options: ApiOptions): Promise<void
 /** Returns a failed hop, or no hop if the task accepts connections. */
 async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Trace["servers"][number]): Promise<Hop[]> {
   const name = `task ${server.task} at ${endpointOf(server)}`;
-  const connection = { hop: "task", name, ip: parseIp(server.ip), port: server.port };
+  const connection = { hop: "task", name, protocol: "tcp", ip: parseIp(server.ip), port: server.port } as const;
   const first = await connect(host, connection);
   return first.result === "connected" ? [] : [await explainConnection(context, host, connection, first)];
 }

@@ -22,7 +22,7 @@ const FROM_HELP = "trace from a container, specified by Docker name, PID, networ
 export function addTrace(program: Command, app: App): void {
   const trace = withApi(program.command("trace"))
     .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
-    .argument("[destination]", "destination with an optional port, such as web.shop or 9.0.1.7:80")
+    .argument("[destination]", "destination with an optional port, such as web.shop, 9.0.1.7:80 or 9.0.1.7:53/udp")
     .option("--from <container>", FROM_HELP)
     .action(async (selector: string | undefined, options: Options) => {
       if (selector === undefined) trace.help({ error: true });
@@ -62,11 +62,12 @@ async function runTrace(app: App, options: Options, origin: TraceOrigin, destina
 }
 
 async function runVipTrace(app: App, options: Options, origin: TraceOrigin, selector: string): Promise<void> {
-  const { name, port } = splitPort(selector);
+  const { endpoint, protocol = options.protocol } = splitProtocol(selector);
+  const { name, port } = splitPort(endpoint);
   const body = await fetchVipTrace((path) => queryAgent(app, options, path), {
     name,
     port,
-    protocol: options.protocol,
+    protocol,
   });
   if (body.hops.some(({ ok }) => !ok)) return showHops(app, options.json === true, body.hops, []);
   const context = await fetchTraceContext(app, options);
@@ -82,16 +83,23 @@ function parseDestination(text: string): Destination {
   const url = /^https?:\/\//.test(text) ? URL.parse(text) : null;
   if (url !== null) {
     const port = url.port === "" ? (url.protocol === "https:" ? 443 : 80) : Number(url.port);
-    return { host: url.hostname.replace(/^\[|\]$/g, ""), port, url: url.href };
+    return { host: url.hostname.replace(/^\[|\]$/g, ""), port, protocol: "tcp", url: url.href };
   }
-  const { name, port } = splitPort(text);
-  if (name === "" || name.includes("://") || Number(port ?? 1) < 1 || Number(port ?? 1) > 65_535) {
+  const { endpoint, protocol } = splitProtocol(text);
+  const { name, port } = splitPort(endpoint);
+  if (name === "" || /:\/\/|:\d+\//.test(name) || Number(port ?? 1) < 1 || Number(port ?? 1) > 65_535) {
     throw new UsageError("invalid", {
       tried: `trace ${JSON.stringify(text.slice(0, 100))}`,
-      said: "expected a name or an address with an optional port from 1 to 65535, or an HTTP or HTTPS URL",
+      said: "expected a name or an address with an optional port from 1 to 65535 and an optional /tcp or /udp, or an HTTP or HTTPS URL",
     });
   }
-  return { host: name, port: port === undefined ? undefined : Number(port), url: undefined };
+  return { host: name, port: port === undefined ? undefined : Number(port), protocol, url: undefined };
+}
+
+/** Splits off the suffix `/tcp` or `/udp`, which must follow a port. */
+function splitProtocol(text: string): { readonly endpoint: string; readonly protocol: Options["protocol"] } {
+  const [, endpoint = text, protocol] = /^(.*:\d+)\/(tcp|udp)$/.exec(text) ?? [];
+  return { endpoint, protocol: protocol as Options["protocol"] };
 }
 
 /** Splits `NAME[:PORT]`. An IPv6 address without brackets is treated as having no port. */

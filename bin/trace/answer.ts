@@ -1,6 +1,6 @@
 import { executable } from "../../host/self.ts";
 import { readStart } from "../../lib/stream.ts";
-import type { Hop } from "./hop.ts";
+import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 
 /** The HTTP response timeout in seconds. */
@@ -55,7 +55,12 @@ export function interpretFetchError(url: string, stderr: string): Hop {
   const errorText = code === "unavailable" ? reason.replace(/https?:\/\/\S+/g, "") : "";
   // A certificate error still proves that the server is reachable.
   if (/certificate|ERR_TLS_CERT/i.test(errorText))
-    return { hop: "answer", ok: true, verified: true, text: `${url} presented a certificate` };
+    return asWarning({
+      hop: "answer",
+      ok: true,
+      verified: true,
+      text: `${url} presented a certificate that this host does not accept: ${reason}`,
+    });
   if (/timed out|timeout/i.test(errorText)) {
     return {
       hop: "answer",

@@ -6,10 +6,10 @@ import { NetError } from "../../lib/error.ts";
 import { findSource, type TraceOrigin } from "./origin.ts";
 
 /** Limits the duration of a trace with many failed probes. */
-const MAX_CAPTURES = 4;
+const MAX_CAPTURES = 8;
 /** The limits of a {@link CaptureRequest}. */
 const MAX_PEERS = 4;
-const MAX_SERVERS = 8;
+export const MAX_SERVERS = 8;
 
 export type QueryAgent = (path: string, body?: object) => Promise<unknown>;
 
@@ -23,6 +23,8 @@ export interface CaptureTarget {
   readonly ip: Ip;
   /** The addresses to which `ip` is translated, if known. Any other DNAT then counts as a fault. */
   readonly servers?: readonly string[] | undefined;
+  /** Set if the probe is not known to fail. Such captures have a separate limit, and their gaps are not reported. */
+  readonly isOptional?: boolean;
 }
 
 /** Sends probes while the agents on the path capture them. Captures run one at a time, because agents limit them. */
@@ -31,7 +33,7 @@ export class Capturer {
   readonly #nodes: readonly NodeEntry[];
   readonly #missing: Set<string>;
   #queue: Promise<unknown> = Promise.resolve();
-  #count = 0;
+  readonly #counts = { required: 0, optional: 0 };
 
   /** `query` is undefined if no agent runs. */
   constructor(query: QueryAgent | undefined, nodes: readonly NodeEntry[], missing: Set<string>) {
@@ -63,8 +65,9 @@ export class Capturer {
   /** `clientNode` is the ID of the node that sends the probe, if that is another node. */
   run<T>(flow: CapturedFlow, target: CaptureTarget, send: () => Promise<T>, clientNode?: string): Promise<Captured<T>> {
     const query = this.#query;
-    if (query === undefined || ++this.#count > MAX_CAPTURES) {
-      if (query !== undefined) this.#missing.add(`only the first ${MAX_CAPTURES} probes were captured`);
+    const missing = target.isOptional ? new Set<string>() : this.#missing;
+    if (query === undefined || ++this.#counts[target.isOptional ? "optional" : "required"] > MAX_CAPTURES) {
+      if (query !== undefined) missing.add(`only the first ${MAX_CAPTURES} failed probes were captured`);
       return send().then((outcome) => ({ outcome, capture: undefined }));
     }
     const destination = formatIp(target.ip);
@@ -72,36 +75,37 @@ export class Capturer {
     const owners = [destination, ...servers].flatMap((address) => findNodeByAddress(this.#nodes, address) ?? []);
     const peers = [...new Set([clientNode ?? [], owners.filter(({ self }) => !self).map(({ id }) => id)].flat())];
     if (peers.length > MAX_PEERS || servers.length > MAX_SERVERS)
-      this.#missing.add(`the capture covers only ${MAX_PEERS} other nodes and ${MAX_SERVERS} backends`);
+      missing.add(`the capture covers only ${MAX_PEERS} other nodes and ${MAX_SERVERS} backends`);
     const request: CaptureRequest = {
       flow: { ...flow, destination },
       peers: peers.slice(0, MAX_PEERS),
       servers: servers.slice(0, MAX_SERVERS),
       clientNode,
     };
-    const captured = this.#queue.then(() => this.#capture(query, request, send));
+    const captured = this.#queue.then(() => captureWhile(query, request, send, missing));
     this.#queue = captured.catch(() => {});
     return captured;
   }
+}
 
-  async #capture<T>(query: QueryAgent, request: CaptureRequest, send: () => Promise<T>): Promise<Captured<T>> {
-    const started = await query("/v1/captures", request).catch((error: unknown) => this.#noteFailure(error));
-    const sending = send();
-    // Collect the result even if the probe throws, so that the agents remove their tables at once.
-    await sending.catch(() => {});
-    const capture = (await (started &&
-      query("/v1/captures/result", { id: (started as { readonly id: string }).id }).catch((error: unknown) =>
-        this.#noteFailure(error),
-      ))) as CaptureResult | undefined;
-    for (const note of capture?.explanation.notes ?? []) this.#missing.add(note);
-    return { outcome: await sending, capture };
-  }
-
-  #noteFailure(error: unknown): undefined {
+async function captureWhile<T>(
+  query: QueryAgent,
+  request: CaptureRequest,
+  send: () => Promise<T>,
+  missing: Set<string>,
+): Promise<Captured<T>> {
+  const noteFailure = (error: unknown): undefined => {
     if (!(error instanceof NetError)) throw error;
-    this.#missing.add(`no kernel evidence: ${describeAgentError(error)}`);
-    return undefined;
-  }
+    missing.add(`no kernel evidence: ${describeAgentError(error)}`);
+  };
+  const started = (await query("/v1/captures", request).catch(noteFailure)) as { readonly id: string } | undefined;
+  const sending = send();
+  // Collect the result even if the probe throws, so that the agents remove their tables at once.
+  await sending.catch(() => {});
+  const result = started && query("/v1/captures/result", { id: started.id }).catch(noteFailure);
+  const capture = (await result) as CaptureResult | undefined;
+  for (const note of capture?.explanation.notes ?? []) missing.add(note);
+  return { outcome: await sending, capture };
 }
 
 /** Describes why an agent did not perform a request that changes nothing but needs write access. */

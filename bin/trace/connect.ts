@@ -1,50 +1,46 @@
 import { randomInt } from "node:crypto";
 import { findNodeByAddress, type NodeEntry } from "../../api/nodes.ts";
 import type { PeerProbeBody } from "../../api/peer-probe.ts";
-import { type ProbeResult, probe } from "../../l4lb/probe.ts";
+import { NO_ANSWER } from "../../kernel/client-socket.ts";
+import type { ProbeResult } from "../../l4lb/probe.ts";
 import { formatIp } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
-import { type Captured, type CaptureTarget, describeAgentError } from "./capture.ts";
+import { type Captured, describeAgentError, MAX_SERVERS } from "./capture.ts";
 import type { TraceContext } from "./context.ts";
-import type { Hop } from "./hop.ts";
+import { judgeSilence } from "./datagram.ts";
+import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
+import { type Connection, captureAttempt } from "./probe.ts";
 import { buildFailedHop, describeOutcome, explainFailure } from "./reasons.ts";
+import { MIN_ATTEMPTS, traceRepeatedly } from "./repeat.ts";
+import { buildNoRouteHop, findRoute } from "./route.ts";
 
-const CONNECT_MS = 2000;
-/** A captured probe needs only its first packet, which the kernel would repeat after one second. */
-const CAPTURED_CONNECT_MS = 900;
 /** The number of nodes to try, because a node can be unreachable or run an older release. */
 const MAX_PROBING_NODES = 3;
 
-/** A TCP destination. */
-export interface Connection extends CaptureTarget {
-  /** The name of the resulting hop. */
-  readonly hop: string;
-  /** The destination's name in messages. */
-  readonly name: string;
-  readonly port: number;
-  /** Set for a published host port. `servers` then lists the container's addresses. */
-  readonly containerPort?: number | undefined;
-}
-
-export function connect(origin: TraceOrigin, { ip, port }: Connection, limitMs = CONNECT_MS): Promise<ProbeResult> {
-  return probe({ kernel: origin.kernel, clock: systemClock }, ip, port, limitMs);
-}
-
-/** Builds the hop for a connection attempt. Repeats a failed attempt in a capture to find the cause. */
+/** Builds the hop for a first attempt. Repeats a failed attempt in a capture to find the cause. */
 export async function explainConnection(
   context: TraceContext,
   origin: TraceOrigin,
   connection: Connection,
   first: ProbeResult,
 ): Promise<Hop> {
-  const repeat = () =>
-    context.capturer.fromSocket(origin, "tcp", connection, (socket) =>
-      socket.connect(connection.ip, connection.port, CAPTURED_CONNECT_MS),
-    );
-  return buildHop(context, connection, { name: origin.name, first, repeat });
+  const { ip, name } = connection;
+  // The error alone proves nothing, because a router's ICMP message causes the same one.
+  if (first.result !== "connected" && findRoute(origin, ip) === undefined && !isTranslatedAtConnect(connection, first))
+    return buildNoRouteHop(context, origin, ip, name);
+  return buildHop(context, connection, {
+    name: origin.name,
+    first,
+    repeat: (target) => captureAttempt(context, origin, target),
+    measureLoss: (failed) => traceRepeatedly(context, origin, connection, { count: MIN_ATTEMPTS, failed }),
+  });
+}
+
+/** The socket data plane needs no route to a virtual IP. */
+function isTranslatedAtConnect({ isVirtual }: Connection, { result }: ProbeResult): boolean {
+  return isVirtual === true && (result === NO_ANSWER || result === "ECONNREFUSED");
 }
 
 /**
@@ -56,6 +52,10 @@ export async function traceIngress(context: TraceContext, connection: Connection
   const { ip, port, servers, containerPort } = connection;
   const address = formatIp(ip);
   if (findNodeByAddress(nodes, address)?.self !== true) return [];
+  if (connection.protocol === "udp") {
+    if (nodes.length > 1) missing.add(`${connection.name} was not tested from another node; run the trace there too`);
+    return [];
+  }
   const peers = nodes.filter(({ self, status }) => self !== true && status === "alive").slice(0, MAX_PROBING_NODES);
   const server = servers?.[0] ?? address;
   let obstacle = nodes.length > 1 ? "no other node is reachable" : undefined;
@@ -68,10 +68,10 @@ export async function traceIngress(context: TraceContext, connection: Connection
     }
     const send = async (sourcePort?: number) =>
       (await context.query("/v1/probes", { node: peer.id, address, port, sourcePort })) as PeerProbeBody;
-    const repeat = () => {
+    const repeat = (target: Connection) => {
       const sourcePort = randomInt(PROBE_PORTS.trace.min, PROBE_PORTS.trace.max + 1);
       const flow = { protocol: "tcp", sourcePort } as const;
-      return capturer.run(flow, connection, async () => (await send(sourcePort)).result, peer.id);
+      return capturer.run(flow, target, async () => (await send(sourcePort)).result, peer.id);
     };
     try {
       const client = { name: peer.hostname, first: await send(), repeat };
@@ -92,31 +92,56 @@ function describePeerError({ hostname }: NodeEntry, error: NetError): string {
 interface Client {
   readonly name: string;
   readonly first: ProbeResult;
-  repeat(): Promise<Captured<string>>;
+  /** Makes another attempt in a capture. */
+  repeat(target: Connection): Promise<Captured<string>>;
+  /** Makes many attempts after one has failed with this result. */
+  measureLoss?(failed: string): Promise<Hop | undefined>;
 }
 
 async function buildHop(context: TraceContext, connection: Connection, client: Client): Promise<Hop> {
-  const { hop, name, ip, port, servers, containerPort } = connection;
+  const { hop, name, protocol, containerPort } = connection;
   const { result, milliseconds } = client.first;
-  const accepted = `${name} accepted a connection from ${client.name} in ${milliseconds.toFixed(1)} ms`;
-  // A host port needs a capture even if it answers, because a stale DNAT rule can lead to another container.
-  // A virtual IP can have too many backends for that.
-  if (result === "connected" && (containerPort === undefined || hop === "backend"))
-    return { hop, ok: true, text: accepted, verified: true };
-  const { outcome, capture } = await client.repeat();
-  if (outcome === "connected" && result === "connected") {
-    if (capture?.explanation.kind !== "diverted") return { hop, ok: true, text: accepted, verified: true, ...capture };
-    const symptom = `${name}, probed from ${client.name}, leads to the wrong destination`;
-    return buildFailedHop(hop, symptom, capture.explanation, capture);
+  if (result !== "connected") return explainRepeated(context, connection, client, await client.repeat(connection));
+  const action = protocol === "tcp" ? "accepted a connection" : "answered a datagram";
+  const text = `${name} ${action} from ${client.name} in ${milliseconds.toFixed(1)} ms`;
+  if (!canCheckServer(connection)) return { hop, ok: true, text, verified: true };
+  // A DNAT rule of another program can lead to a different server that also answers.
+  const repeated = await client.repeat({ ...connection, isOptional: containerPort === undefined });
+  const { outcome, capture } = repeated;
+  if (outcome !== "connected") return explainRepeated(context, connection, client, repeated);
+  if (capture?.explanation.kind !== "diverted") return { hop, ok: true, text, verified: true };
+  const symptom = `${name}, probed from ${client.name}, leads to the wrong destination`;
+  return buildFailedHop(hop, symptom, capture.explanation, capture);
+}
+
+/** A capture must know all legitimate servers. A virtual IP can have too many backends to capture each. */
+function canCheckServer({ hop, servers, isVirtual }: Connection): boolean {
+  return servers !== undefined && servers.length <= MAX_SERVERS && (isVirtual === true || hop !== "backend");
+}
+
+/** At least one of the first attempt and the captured attempt has failed. */
+async function explainRepeated(
+  context: TraceContext,
+  connection: Connection,
+  client: Client,
+  { outcome, capture }: Captured<string>,
+): Promise<Hop> {
+  const { hop, name, protocol, ip, port, servers, containerPort, isVirtual } = connection;
+  const first = client.first.result;
+  // The kernel limits the rate of ICMP errors, so only the first datagram may have got one.
+  const result = outcome === "connected" || (outcome === NO_ANSWER && first !== "connected") ? first : outcome;
+  const symptom = `${hop === "ingress" ? `from ${client.name}, ` : ""}${name} ${describeOutcome(result, protocol)}`;
+  if (outcome === "connected") {
+    const cause = "a second attempt succeeded";
+    return (await client.measureLoss?.(result)) ?? asWarning(buildFailedHop(hop, symptom, { cause }));
   }
-  const symptom = `${name} ${describeOutcome(result === "connected" ? outcome : result)}`;
-  if (outcome === "connected")
-    return buildFailedHop(hop, symptom, { cause: `a second connection from ${client.name} succeeded` }, capture);
-  const isDirect = servers === undefined || containerPort !== undefined;
+  const silence = protocol === "udp" && result === NO_ANSWER && judgeSilence(context, connection, client.name, capture);
+  if (silence) return silence;
   const reason = explainFailure(context, {
-    address: (servers?.length === 1 || isDirect ? servers?.[0] : undefined) ?? formatIp(ip),
-    refusedPort: isDirect && outcome === "ECONNREFUSED" ? (containerPort ?? port) : undefined,
+    address: (servers?.length === 1 || !isVirtual ? servers?.[0] : undefined) ?? formatIp(ip),
+    refused: !isVirtual && result === "ECONNREFUSED" ? { protocol, port: containerPort ?? port } : undefined,
     capture,
   });
-  return buildFailedHop(hop, hop === "ingress" ? `from ${client.name}, ${symptom}` : symptom, reason, capture);
+  const text = first === "connected" ? `${symptom}, although an earlier attempt succeeded` : symptom;
+  return { ...buildFailedHop(hop, text, reason, capture), result };
 }

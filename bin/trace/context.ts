@@ -60,3 +60,9 @@ export function ignoreDisabledVips(error: unknown): undefined {
   if (classifyApiError(error) !== "l4lb-unavailable") throw error;
   return undefined;
 }
+
+/** Returns at most `max` items, and reports the rest as missing evidence. `outcome` is like `backends were probed`. */
+export function takeFirst<T>({ missing }: TraceContext, items: readonly T[], max: number, outcome: string): T[] {
+  if (items.length > max) missing.add(`only ${max} of ${items.length} ${outcome}`);
+  return items.slice(0, max);
+}

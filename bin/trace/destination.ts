@@ -1,17 +1,20 @@
+import { findNodeByAddress } from "../../api/nodes.ts";
 import type { TaskEntry } from "../../api/tasks.ts";
 import type { VipTraceBody } from "../../api/vip-trace.ts";
 import { searchHostsFile } from "../../dns/resolv-conf.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
-import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
-import { type Target, traceTarget } from "./address.ts";
+import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
+import { type Port, type Target, traceTarget } from "./address.ts";
 import { isHttpPort, probeHttp } from "./answer.ts";
-import { ignoreDisabledVips, type TraceContext } from "./context.ts";
+import { ignoreDisabledVips, type TraceContext, takeFirst } from "./context.ts";
+import { allowFallback } from "./fallback.ts";
 import type { Hop } from "./hop.ts";
 import { NameTracer } from "./name.ts";
-import type { TraceOrigin } from "./origin.ts";
+import { listFamilies, type TraceOrigin } from "./origin.ts";
+import type { Protocol } from "./probe.ts";
 import { fetchVipTrace, traceNamedVip, traceVipBackends } from "./vip.ts";
 
-/** The maximum number of task instances or addresses to trace. */
+/** The maximum number of task instances or addresses to trace in each address family. */
 const MAX_TARGETS = 4;
 const MAX_PORTS = 3;
 /** The DNS zone for container addresses. */
@@ -23,6 +26,8 @@ const READINESS_NAME = "ready.spartan.";
 export interface Destination {
   readonly host: string;
   readonly port: number | undefined;
+  /** If undefined, the tasks at the destination determine the protocol. */
+  readonly protocol: Protocol | undefined;
   readonly url: string | undefined;
 }
 
@@ -45,14 +50,13 @@ export async function traceDestination(search: Search): Promise<Hop[]> {
   const { resolvConf, hosts } = origin.files;
   const isLocalName = resolvConf !== undefined && (!host.includes(".") || searchHostsFile(hosts, host).length > 0);
   const local = isLocalName ? await names.resolve(host) : undefined;
-  if (local?.hop.ok) return traceAddresses(search, [local.hop], local.addresses);
+  if (local?.hop.ok) return traceAddresses(search, [local.hop, ...local.others], local.addresses);
   const selected = await traceSelector(search, names);
   if (selected !== undefined) return selected;
   const inZone = `${host}.${CONTAINER_ZONE}.`;
   const isInZone = ((await names.queryAgent(inZone))?.records.length ?? 0) > 0;
-  const { hop, addresses } = isInZone ? await names.resolve(inZone) : (local ?? (await names.resolve(host)));
-  const isInCluster = addresses.length > 1 && (isInZone || (await names.queryAgent(host))?.zone !== undefined);
-  return traceAddresses(search, [hop], isInCluster ? addresses : addresses.slice(0, 1));
+  const { hop, others, addresses } = isInZone ? await names.resolve(inZone) : (local ?? (await names.resolve(host)));
+  return traceAddresses(search, [hop, ...others], addresses);
 }
 
 /** Traces the name of a virtual IP, a node or a task. Returns undefined for any other name. */
@@ -62,7 +66,8 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
   const vip = url === undefined ? await findVip(search, host) : undefined;
   if (vip !== undefined) return traceNamedVip(context, origin, vip, names);
   const node = context.nodes.find(({ hostname, id }) => hostname === host || id === host);
-  if (node !== undefined) return traceAddresses(search, [], [parseIp(node.private_ip)]);
+  if (node !== undefined)
+    return traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
   const tasks = await search.listTasks();
   const named = tasks.filter((task) => isNamed(task, host));
   if (named.length === 0) return undefined;
@@ -70,14 +75,18 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
   // A task's name is not a DNS name, so the lookup only shows that the container reaches a DNS server.
   const lookup = origin.isContainer && names.hasClusterDns ? await names.resolve(READINESS_NAME, [4]) : undefined;
-  const dnsHops = lookup === undefined || lookup.isAnswered ? [] : [lookup.hop];
+  const dnsHops = lookup === undefined ? [] : lookup.isAnswered ? lookup.others : [lookup.hop];
   return traceTargets(search, [{ hop: "name", ok: targets.length > 0, text }, ...dnsHops], targets);
 }
 
 /** Returns the trace of a virtual IP, which fails if the virtual IP lacks the port. */
-async function findVip({ context, destination: { port } }: Search, name: string): Promise<VipTraceBody | undefined> {
+async function findVip(
+  { context, destination: { port, protocol } }: Search,
+  name: string,
+): Promise<VipTraceBody | undefined> {
   if (!context.hasAgent) return undefined;
-  const fetch = (wanted?: number) => fetchVipTrace(context.query, { name, port: wanted }).catch(ignoreDisabledVips);
+  const fetch = (wanted?: number) =>
+    fetchVipTrace(context.query, { name, port: wanted, protocol }).catch(ignoreDisabledVips);
   const body = await fetch(port);
   if (body === undefined || body.services.length > 0) return body;
   // A name can also select a task that has the port.
@@ -91,36 +100,78 @@ function isKnownAddress({ nodes }: TraceContext, address: string): boolean {
 
 async function traceAddresses(search: Search, hops: readonly Hop[], ips: readonly Ip[]): Promise<Hop[]> {
   const { context, origin, destination } = search;
-  const [first] = ips.map(formatIp);
-  if (first === undefined) return [...hops];
-  const vip = await findVip(search, first);
-  if (vip === undefined) {
-    const tasks = await search.listTasks();
-    return traceTargets(
-      search,
-      hops,
-      ips.map((ip) => buildAddressTarget(search, ip, tasks)),
-    );
+  const all = [...hops];
+  const plain: Ip[] = [];
+  const vips: (readonly [address: string, body: VipTraceBody])[] = [];
+  for (const ip of limitPerFamily(context, ips, (each) => each)) {
+    const vip = await findVip(search, formatIp(ip));
+    if (vip === undefined) plain.push(ip);
+    else vips.push([formatIp(ip), vip]);
   }
-  const all = [...hops, ...(await traceVipBackends(context, origin, vip, destination.url === undefined))];
-  if (destination.url === undefined || all.some(({ ok }) => !ok)) return all;
-  return [...all, await probeHttp(origin, destination.url, first)];
+  if (vips.length > 0)
+    all.push(
+      ...(await traceVipBackends(
+        context,
+        origin,
+        mergeVips(vips.map(([, body]) => body)),
+        destination.url === undefined,
+      )),
+    );
+  const [address] = vips[0] ?? [];
+  if (address !== undefined && destination.url !== undefined && all.every(({ ok }) => ok))
+    all.push(await probeHttp(origin, destination.url, address));
+  if (plain.length === 0) return all;
+  const tasks = await search.listTasks();
+  return traceTargets(
+    search,
+    all,
+    plain.map((ip) => buildAddressTarget(search, ip, tasks)),
+  );
+}
+
+/** Combines the address families of a virtual IP. A port can exist in only one of them. */
+function mergeVips(bodies: readonly VipTraceBody[]): VipTraceBody {
+  const served = bodies.filter(({ services }) => services.length > 0);
+  const hops = (served.length > 0 ? served : bodies).flatMap((body) => body.hops);
+  return {
+    hops: [...new Map(hops.map((hop) => [hop.text, hop])).values()],
+    services: served.flatMap(({ services }) => services),
+  };
+}
+
+/** Returns the first items of each address family, with IPv4 first. */
+function limitPerFamily<T>(context: TraceContext, items: readonly T[], ipOf: (item: T) => Ip): T[] {
+  return [4, 6].flatMap((family) => {
+    const matching = items.filter((item) => ipOf(item).family === family);
+    return takeFirst(context, matching, MAX_TARGETS, `IPv${family} addresses were traced`);
+  });
 }
 
 /** Sends an HTTP request last, if the destination is a URL or uses a common HTTP port. */
 async function traceTargets(search: Search, hops: readonly Hop[], candidates: readonly Target[]): Promise<Hop[]> {
   const { context, origin, destination } = search;
-  const targets = candidates.slice(0, MAX_TARGETS);
   const all = [...hops];
-  for (const target of targets) all.push(...(await traceTarget(context, origin, target)));
+  const working: Target[] = [];
+  for (const target of limitPerFamily(context, candidates, ({ ip }) => ip)) {
+    const traced = await traceTarget(context, origin, target);
+    const hasFallback = target.ip.family === 6 && working.some(({ ip }) => ip.family === 4);
+    all.push(...(hasFallback ? traced.map((hop) => allowFallback(hop, isOnOverlay(context, target))) : traced));
+    if (traced.every(({ ok }) => ok)) working.push(target);
+  }
   if (all.some(({ ok }) => !ok)) return all;
-  const requests = targets.flatMap(({ ip, ports }) => {
+  const requests = working.flatMap(({ ip, ports }) => {
     const address = formatIp(ip);
-    const guessed = ports.filter(isHttpPort).map((port) => `http://${formatEndpoint(address, port)}/`);
+    const guessed = ports
+      .filter(({ protocol, port }) => protocol === "tcp" && isHttpPort(port))
+      .map(({ port }) => `http://${formatEndpoint(address, port)}/`);
     return (destination.url === undefined ? guessed : [destination.url]).map((url) => ({ url, address }));
   });
-  const selected = requests.slice(0, destination.url === undefined ? MAX_TARGETS : 1);
+  const selected = takeFirst(context, requests, 2 * MAX_TARGETS, "HTTP requests were sent");
   return [...all, ...(await Promise.all(selected.map(({ url, address }) => probeHttp(origin, url, address))))];
+}
+
+function isOnOverlay({ nodes }: TraceContext, { ip }: Target): boolean {
+  return findNodeByAddress(nodes, formatIp(ip))?.addresses.includes(formatIp(ip)) === false;
 }
 
 /** Matches a task's ID, its name (`web`) or its name and framework (`web.shop`). */
@@ -129,28 +180,53 @@ function isNamed({ id, name, framework, discovery }: TaskEntry, selector: string
   return [id, ...names, ...names.map((each) => `${each}.${framework.name}`)].includes(selector);
 }
 
-/** Targets the task's own address if it is on an overlay, or else its node's address. */
+/** Returns the first address of each family that the origin can use, or else the first address. */
+function selectPerFamily(origin: TraceOrigin, addresses: readonly string[]): Ip[] {
+  const ips = addresses.flatMap((address) => tryParseIp(address) ?? []);
+  const usable = listFamilies(origin).flatMap((family) => ips.find((ip) => ip.family === family) ?? []);
+  return usable.length > 0 ? usable : ips.slice(0, 1);
+}
+
+/** Targets the task's own addresses if it is on an overlay, or else its node's addresses. */
 function buildTaskTargets(search: Search, task: TaskEntry, tasks: readonly TaskEntry[]): Target[] {
   const { mode, addresses, agent, ports } = task;
-  const hasOwnAddress = mode === "container";
-  const address = hasOwnAddress ? addresses.find((each) => !each.address.includes(":"))?.address : agent.addresses[0];
-  if (address === undefined) return [];
-  const target = buildAddressTarget(search, parseIp(address), tasks);
-  if (hasOwnAddress || mode === "host") return [target];
-  const hostPorts = ports.flatMap(({ protocol, host }) => (protocol === "tcp" && host !== undefined ? host : []));
-  return [{ ...target, ports: selectPorts(search.destination, hostPorts), tasks: [task] }];
+  const ips = selectPerFamily(
+    search.origin,
+    mode === "container" ? addresses.map(({ address }) => address) : agent.addresses,
+  );
+  return ips.map((ip) => {
+    const target = buildAddressTarget(search, ip, tasks);
+    if (mode === "container") return target;
+    const hostPorts = ports.map(({ protocol, host, container }) => ({
+      protocol,
+      port: mode === "host" ? (host ?? container) : host,
+    }));
+    return { ...target, ports: selectPorts(search, hostPorts), tasks: [task] };
+  });
 }
 
-function buildAddressTarget({ destination }: Search, ip: Ip, all: readonly TaskEntry[]): Target {
+function buildAddressTarget(search: Search, ip: Ip, all: readonly TaskEntry[]): Target {
   const address = formatIp(ip);
   const tasks = all.filter(({ addresses }) => addresses.some((each) => each.address === address));
-  const ports = tasks.flatMap((task) =>
-    task.ports.flatMap(({ protocol, container }) => (protocol === "tcp" ? (container ?? []) : [])),
-  );
   const hosted = all.filter(({ agent, state }) => state === "running" && agent.addresses.includes(address));
-  return { ip, ports: selectPorts(destination, ports), tasks, hosted };
+  const own = tasks.flatMap(({ ports }) => ports.map(({ protocol, container }) => ({ protocol, port: container })));
+  const published = hosted.flatMap(({ ports }) => ports.map(({ protocol, host }) => ({ protocol, port: host })));
+  const declared = search.destination.port === undefined ? own : [...own, ...published];
+  return { ip, ports: selectPorts(search, declared), tasks, hosted };
 }
 
-function selectPorts({ port }: Destination, others: readonly number[]): number[] {
-  return port === undefined ? [...new Set(others)].slice(0, MAX_PORTS) : [port];
+/** Selects the ports that match the destination. A port that no task declares uses TCP by default. */
+function selectPorts(
+  { context, destination }: Search,
+  declared: readonly { readonly protocol: string; readonly port: number | undefined }[],
+): Port[] {
+  const matching = new Map<string, Port>();
+  for (const { protocol, port } of declared) {
+    if (port === undefined || (protocol !== "tcp" && protocol !== "udp")) continue;
+    if (port === (destination.port ?? port) && protocol === (destination.protocol ?? protocol))
+      matching.set(`${port}/${protocol}`, { protocol, port });
+  }
+  if (matching.size === 0 && destination.port !== undefined)
+    return [{ protocol: destination.protocol ?? "tcp", port: destination.port }];
+  return takeFirst(context, [...matching.values()], MAX_PORTS, "ports were probed");
 }

@@ -20,6 +20,11 @@ export interface DnsResult {
   readonly addresses?: readonly Ip[];
 }
 
+/** Returns true if the query or its response was lost or rejected on the way. */
+export function isSilent({ result }: DnsResult): boolean {
+  return result === NO_ANSWER || /^E[A-Z]+$/.test(result);
+}
+
 /** Sends one query without EDNS, as glibc and musl do by default. */
 export async function queryServer(
   socket: ClientSocket,

@@ -15,10 +15,22 @@ export interface Hop {
   readonly remedy?: string;
   /** Set if the destination answered a probe from the origin of the trace. */
   readonly verified?: true;
+  /** Set with `ok` if a probe failed in a way that affects only some clients, or that clients recover from. */
+  readonly warning?: true;
+  /** The result of a failed probe: `no answer` or an errno name. */
+  readonly result?: string;
   /** The conclusion from the kernel capture of this hop's probe. */
   readonly explanation?: CaptureResult["explanation"];
   /** The captured events. */
   readonly evidence?: CaptureResult["evidence"];
+}
+
+export function asWarning(hop: Hop): Hop {
+  return { ...hop, ok: true, warning: true };
+}
+
+export function isClean({ ok, warning }: Hop): boolean {
+  return ok && warning !== true;
 }
 
 /** The output of a trace. */
@@ -48,13 +60,20 @@ export function summarizeHops(hops: readonly Hop[], missing: Iterable<string>): 
 export function formatHops({ hops, broken, verified, missing }: TraceOutput): string[] {
   const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
   const lines = [
-    ...hops.map(({ hop, ok, text }) => `  ${ok ? "ok    " : "BROKEN"}  ${hop.padEnd(width)}  ${text}`),
+    ...hops.map((each) => `  ${formatState(each)}  ${each.hop.padEnd(width)}  ${each.text}`),
     ...missing.map((text) => `missing evidence: ${text}`),
   ];
-  if (broken !== undefined) {
-    const { hop, text, remedy } = broken;
-    return [...lines, `first broken hop: ${hop}: ${text}`, ...(remedy ? [`suggested fix: ${remedy}`] : [])];
+  const problem = broken ?? hops.find(({ warning }) => warning);
+  if (problem !== undefined) {
+    const { hop, text, remedy } = problem;
+    const label = broken === undefined ? "first warning" : "first broken hop";
+    return [...lines, `${label}: ${hop}: ${text}`, ...(remedy ? [`suggested fix: ${remedy}`] : [])];
   }
   if (!verified) return [...lines, "no hop failed, but no traffic was seen to reach the destination"];
   return [...lines, missing.length === 0 ? "all hops are ok" : "the probes succeeded, but the trace is incomplete"];
+}
+
+function formatState({ ok, warning }: Hop): string {
+  if (!ok) return "BROKEN";
+  return warning ? "WARN  " : "ok    ";
 }

@@ -1,15 +1,17 @@
 import type { QueryBody, ZonesBody } from "../../api/dns.ts";
+import { isConclusive } from "../../diagnosis/canary/report.ts";
 import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { formatRcode } from "../../dns/codes.ts";
 import { type Endpoint, formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
-import { ClientSocket, NO_ANSWER } from "../../kernel/client-socket.ts";
-import { type Family, formatIp, type Ip } from "../../lib/address.ts";
+import { isOwnTable } from "../../kernel/trace/events.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
 import type { TraceContext } from "./context.ts";
-import { type DnsResult, queryServer } from "./dns-query.ts";
-import type { Hop } from "./hop.ts";
-import type { TraceOrigin } from "./origin.ts";
-import { buildFailedHop, describeOutcome, explainFailure, type Reason } from "./reasons.ts";
+import { isSilent, queryServer } from "./dns-query.ts";
+import { asWarning, type Hop } from "./hop.ts";
+import { listFamilies, type TraceOrigin } from "./origin.ts";
+import { withSocket } from "./probe.ts";
+import { buildFailedHop, describeOutcome, explainFailure } from "./reasons.ts";
 import {
   type DnsAttempt,
   isNegative,
@@ -18,6 +20,7 @@ import {
   type ResolverConfig,
   type SendQuery,
 } from "./resolver.ts";
+import { traceUpstreams, type UpstreamFault } from "./upstream.ts";
 
 const QUERY_MS = 2000;
 /** Long enough for a forwarder to give up on its upstreams and report that. */
@@ -25,6 +28,8 @@ const REPEATED_QUERY_MS = 4000;
 
 export interface Resolution {
   readonly hop: Hop;
+  /** The problems of a lookup that succeeded. */
+  readonly others: readonly Hop[];
   readonly addresses: readonly Ip[];
   /** True if a server responded, even with an error. */
   readonly isAnswered: boolean;
@@ -37,8 +42,8 @@ export class NameTracer {
   /** The endpoints of the node's DNS server. Empty if it is disabled. */
   readonly #own: readonly Endpoint[];
   readonly #config: ResolverConfig;
-  /** The capture of the first query that got no response. */
-  #captured: { readonly capture: CaptureResult | undefined } | undefined;
+  /** The capture of the first query without a response, by server and protocol. */
+  readonly #captures = new Map<string, CaptureResult | undefined>();
 
   private constructor(context: TraceContext, origin: TraceOrigin, own: readonly Endpoint[]) {
     this.#context = context;
@@ -76,29 +81,59 @@ export class NameTracer {
 
   async resolve(name: string, families = listFamilies(this.#origin)): Promise<Resolution> {
     const { addresses, attempts } = await lookUp(this.#config, name, families, this.#send);
-    const last = attempts.at(-1);
     const isAnswered = addresses.length > 0 || attempts.some(({ rcode }) => rcode !== undefined);
-    if (addresses.length === 0) return { hop: await this.#explain(name, attempts), addresses, isAnswered };
-    const silent = new Set(attempts.filter(isSilent).map(({ server }) => formatEndpoint(server)));
-    const source = last === undefined ? "in the hosts file" : `using ${this.#describeServer(last)}`;
-    const text = [
-      `${last?.question.name ?? name} resolves to ${addresses.map(formatIp).join(", ")} ${source}`,
-      ...(silent.size > 0 ? [`lookups are delayed, because ${[...silent].join(" and ")} did not respond`] : []),
-    ].join("; ");
-    return { hop: { hop: "name", ok: true, text }, addresses, isAnswered };
+    if (addresses.length === 0) return { hop: await this.#explain(name, attempts), others: [], addresses, isAnswered };
+    const found = attempts.find((attempt) => attempt.addresses?.length);
+    const source = found === undefined ? "in the hosts file" : `using ${this.#describeServer(found)}`;
+    const text = `${found?.question.name ?? name} resolves to ${addresses.map(formatIp).join(", ")} ${source}`;
+    const others = [...this.#listDelays(attempts), ...(found === undefined ? [] : await this.#checkUpstreams(found))];
+    return { hop: { hop: "name", ok: true, text }, others, addresses, isAnswered };
   }
 
-  /** Repeats the first unanswered query in a capture. That is also the retry that a resolver would make. */
+  /** Repeats the first unanswered query to a server in a capture. That is also the retry that a resolver would make. */
   readonly #send: SendQuery = async (server, protocol, question) => {
-    const socket = this.#origin.kernel.enter(() => ClientSocket.open(protocol, server.ip.family));
-    const first = await queryServer(socket, server, question, QUERY_MS).finally(() => socket.close());
-    if (!isSilent(first) || this.#captured !== undefined) return first;
+    const first = await withSocket(this.#origin, { protocol, ip: server.ip }, (socket) =>
+      queryServer(socket, server, question, QUERY_MS),
+    );
+    const key = keyOf({ server, protocol });
+    if (!isSilent(first) || this.#captures.has(key)) return first;
     const { outcome, capture } = await this.#context.capturer.fromSocket(this.#origin, protocol, server, (again) =>
       queryServer(again, server, question, REPEATED_QUERY_MS),
     );
-    if (isSilent(outcome)) this.#captured = { capture };
+    if (isSilent(outcome)) this.#captures.set(key, capture);
+    else this.#context.missing.add(`one DNS query to ${formatIp(server.ip)} failed, but its captured retry succeeded`);
     return outcome;
   };
+
+  /** A client waits for a silent server before it uses the next one. */
+  #listDelays(attempts: readonly DnsAttempt[]): Hop[] {
+    const silent = new Map(attempts.filter(isSilent).map((attempt) => [keyOf(attempt), attempt]));
+    return [...silent.values()].map((attempt) =>
+      asWarning(this.#explainSilence(`an ${attempt.question.family === 4 ? "A" : "AAAA"} query fails: `, attempt)),
+    );
+  }
+
+  /** The cache can answer for a name although no other external name resolves. */
+  async #checkUpstreams(response: DnsAttempt): Promise<Hop[]> {
+    const body = this.#isOwn(response) ? await this.queryAgent(response.question.name) : undefined;
+    if (body?.forwarded === undefined) return [];
+    const { faults, hasWorking } = await traceUpstreams(this.#context, response.question, body);
+    return faults.map((fault) => {
+      const hop = buildFailedHop("upstream", "a query from this node fails", fault, fault.capture);
+      return hasWorking ? asWarning(hop) : hop;
+    });
+  }
+
+  #isOwn({ server }: DnsAttempt): boolean {
+    return this.#own.some((each) => formatEndpoint(each) === formatEndpoint(server));
+  }
+
+  #explainSilence(prefix: string, attempt: DnsAttempt): Hop {
+    const capture = this.#captures.get(keyOf(attempt));
+    const reason = explainFailure(this.#context, { address: formatIp(attempt.server.ip), capture });
+    const outcome = `${this.#describeServer(attempt)} ${describeOutcome(attempt.result, attempt.protocol)}`;
+    return buildFailedHop("name", `${prefix}${outcome}`, reason, capture);
+  }
 
   #describeServer({ server, protocol }: DnsAttempt): string {
     const { isContainer, files } = this.#origin;
@@ -111,14 +146,13 @@ export class NameTracer {
     const silent = attempts.find(isSilent);
     const last = attempts.at(-1);
     if (last === undefined) return buildFailedHop("name", symptom, { cause: "the name is not a valid DNS name" });
-    if (silent !== undefined && !attempts.some(isNegative)) {
-      const capture = this.#captured?.capture;
-      const reason = explainFailure(this.#context, { address: formatIp(silent.server.ip), capture });
-      const truncated = attempts.some(({ result }) => result === "truncated")
-        ? "the UDP response is truncated, and "
-        : "";
-      const outcome = `${truncated}${this.#describeServer(silent)} ${describeOutcome(silent.result)}`;
-      return buildFailedHop("name", `${symptom}: ${outcome}`, reason, capture);
+    if (silent !== undefined) {
+      const negative = attempts.findLast(isNegative);
+      const earlier = [
+        ...(attempts.some(({ result }) => result === "truncated") ? ["the UDP response is truncated, and "] : []),
+        ...(negative === undefined ? [] : [`${this.#describeServer(negative)} returned no address, and `]),
+      ];
+      return this.#explainSilence(`${symptom}: ${earlier.join("")}`, silent);
     }
     const failed = attempts.find((attempt) => attempt.rcode !== undefined && !isNegative(attempt));
     const response = failed ?? attempts.findLast(isNegative) ?? last;
@@ -126,21 +160,34 @@ export class NameTracer {
     const names = [...new Set(attempts.map(({ question }) => question.name))];
     const searched = names.length > 1 ? ` (queried ${names.join(", ")})` : "";
     const text = `${symptom}: ${this.#describeServer(response)} returned ${status}${searched}`;
-    return buildFailedHop("name", text, await this.#explainResponse(name, response));
+    const fault = (await this.#findDiversion(response)) ?? (await this.#explainResponse(name, response));
+    return buildFailedHop("name", text, fault, fault?.capture);
   }
 
-  async #explainResponse(name: string, response: DnsAttempt): Promise<Reason | undefined> {
+  /** Another program can redirect the query, so that the response comes from a different server. */
+  async #findDiversion({ server, protocol, question }: DnsAttempt): Promise<UpstreamFault | undefined> {
+    const target = { ip: server.ip, servers: [formatIp(server.ip)], isOptional: true };
+    const { capture } = await this.#context.capturer.fromSocket(this.#origin, protocol, target, (socket) =>
+      queryServer(socket, server, question, REPEATED_QUERY_MS),
+    );
+    if (isConclusive(capture?.explanation)) return { ...capture.explanation, capture };
+    const events =
+      capture?.evidence.nodes[0]?.namespaces.find(({ container }) => container === undefined)?.events ?? [];
+    for (const event of events) {
+      if (event.type !== "rule" || event.target === undefined || isOwnTable(event.table)) continue;
+      const rule = `rule \`${event.text}\` in chain ${event.chain} (table ${event.family} ${event.table})`;
+      return {
+        cause: `on this node, ${rule} sends the query to ${event.target.address}:${event.target.port}`,
+        capture,
+      };
+    }
+    return undefined;
+  }
+
+  async #explainResponse(name: string, response: DnsAttempt): Promise<UpstreamFault | undefined> {
     const [own] = this.#own;
     if (own === undefined) return undefined;
-    if (this.#own.some((each) => formatEndpoint(each) === formatEndpoint(response.server))) {
-      if (isNegative(response)) return undefined;
-      const { reason, forwarded } = (await this.queryAgent(response.question.name)) ?? {};
-      const failures = (forwarded?.upstreams ?? []).flatMap(({ upstream, lastFailure }) =>
-        lastFailure === undefined ? [] : `last error of upstream ${upstream}: ${lastFailure}`,
-      );
-      const remedy = "repair the upstream resolver, or select another one with the setting dns_upstreams";
-      return failures.length > 0 ? { cause: failures.join("; "), remedy } : reason ? { cause: reason } : undefined;
-    }
+    if (this.#isOwn(response)) return isNegative(response) ? undefined : this.#explainOwnFailure(response);
     const body = await this.queryAgent(name);
     if (body?.zone === undefined || body.records.length === 0) return undefined;
     return {
@@ -148,16 +195,24 @@ export class NameTracer {
       remedy: `start the container with the name server ${formatIp(own.ip)}`,
     };
   }
+
+  async #explainOwnFailure({ question }: DnsAttempt): Promise<UpstreamFault | undefined> {
+    const body = await this.queryAgent(question.name);
+    if (body === undefined) return undefined;
+    const { faults, hasWorking } = await traceUpstreams(this.#context, question, body);
+    const [first] = faults;
+    if (first !== undefined && !hasWorking) return { ...first, cause: faults.map(({ cause }) => cause).join("; ") };
+    const errors = (body.forwarded?.upstreams ?? []).flatMap(({ upstream, lastFailure }) =>
+      lastFailure === undefined ? [] : `the agent's last error with upstream ${upstream}: ${lastFailure}`,
+    );
+    const causes = [
+      hasWorking ? "an upstream answers the trace's own query" : [],
+      errors.length > 0 ? errors : (body.reason ?? []),
+    ].flat();
+    return causes.length === 0 ? undefined : { cause: causes.join("; ") };
+  }
 }
 
-/** Returns true if the query or its response was lost or rejected on the way. */
-function isSilent({ result }: DnsResult): boolean {
-  return result === NO_ANSWER || /^E[A-Z]+$/.test(result);
-}
-
-/** Returns the address families that the origin can use, with IPv4 first. */
-export function listFamilies({ kernel, isContainer }: TraceOrigin): Family[] {
-  const addresses = isContainer ? kernel.addresses().filter(({ scope }) => scope === "global") : [];
-  const families = ([4, 6] as const).filter((family) => addresses.some(({ address }) => address.ip.family === family));
-  return families.length > 0 ? families : [4, 6];
+function keyOf({ server, protocol }: Pick<DnsAttempt, "server" | "protocol">): string {
+  return `${protocol} ${formatEndpoint(server)}`;
 }

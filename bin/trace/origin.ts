@@ -2,7 +2,7 @@ import { findContainerNetns, openContainerKernel } from "../../agent/l4lb/contai
 import { netnsIdentity } from "../../host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
-import { formatIp, type Ip } from "../../lib/address.ts";
+import { type Family, formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { resolveDockerName } from "../container-name.ts";
 import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
@@ -74,4 +74,11 @@ export function findSource({ kernel }: TraceOrigin, to: Ip): Ip | undefined {
   const dev = route && kernel.linkAt(route.link)?.name;
   return kernel.addresses(dev).find(({ scope, address }) => scope === "global" && address.ip.family === to.family)
     ?.address.ip;
+}
+
+/** Returns the address families that the origin can use, with IPv4 first. */
+export function listFamilies({ kernel }: TraceOrigin): Family[] {
+  const addresses = kernel.addresses().filter(({ scope }) => scope === "global");
+  const families = ([4, 6] as const).filter((family) => addresses.some(({ address }) => address.ip.family === family));
+  return families.length > 0 ? families : [4, 6];
 }

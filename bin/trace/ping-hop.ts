@@ -1,36 +1,39 @@
 import { randomInt } from "node:crypto";
-import { ClientSocket } from "../../kernel/client-socket.ts";
+import { limitProbeSize } from "../../agent/diagnosis/tunnel-probes.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { isHttpPort } from "./answer.ts";
-import { type Connection, connect } from "./connect.ts";
 import type { TraceContext } from "./context.ts";
-import type { Hop } from "./hop.ts";
+import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { type PingResult, pingAll, pingOnce, SMALL_PING_BYTES } from "./ping.ts";
 import { buildFailedHop, explainFailure } from "./reasons.ts";
+import { findRoute } from "./route.ts";
 
-/** The tolerated fraction of lost probes. */
+/** The tolerated fraction of lost pings. */
 const MAX_LOSS = 0.1;
-const CONFIRMING_CONNECTIONS = 20;
-/** Shorter than the first retransmission timeout, so that a lost packet fails the attempt. */
-const LOSSLESS_CONNECT_MS = 900;
-const RESPONSE_MS = 2000;
+const MIN_MTU = 1280;
+const MAX_PING_BYTES = 9000;
+/** With partial loss, a captured ping can succeed. */
+const MAX_CAPTURES = 3;
 
 export interface PingTarget {
   readonly ip: Ip;
-  /** The size of a full-size packet. */
-  readonly mtu: number;
-  /** The TCP destinations at this address that accepted a connection. */
-  readonly reached: readonly Connection[];
-  /** True if the trace has no TCP port, so that only pings can show the state of the path. */
-  readonly isOnlyProbe: boolean;
+  /** `none` if the trace has no port, so that only pings can show the state of the path. */
+  readonly ports: "none" | "reached" | "failed";
+  /** True if a full-size TCP segment reached the destination. */
+  readonly passesLargeRequest: boolean;
+  /** Repeats the connections to a port, and returns the resulting hop if some fail. Absent if no port answers. */
+  readonly confirmLoss: (() => Promise<Hop | undefined>) | undefined;
 }
 
-/** Pings with small and full-size packets. Firewalls often limit pings, so TCP must confirm a loss where it can. */
+/** Pings with small and full-size packets. Firewalls often limit pings, so a port must confirm a loss where it can. */
 export async function tracePings(context: TraceContext, origin: TraceOrigin, target: PingTarget): Promise<Hop[]> {
+  const route = findRoute(origin, target.ip);
+  const link = route && origin.kernel.linkAt(route.link);
+  const mtu = link?.kind === "vxlan" ? limitProbeSize(context.config, link.mtu) : (link?.mtu ?? MIN_MTU);
   try {
-    return [await interpret(context, origin, target, await pingAll(origin.kernel, target.ip, target.mtu))];
+    const pinged = await pingAll(origin.kernel, target.ip, Math.min(mtu, MAX_PING_BYTES));
+    return [await interpret(context, origin, target, pinged)];
   } catch (error) {
     if (!(error instanceof NetError && error.code === "permission")) throw error;
     context.missing.add("packet loss and the path MTU were not tested, because only root can send the pings");
@@ -38,72 +41,57 @@ export async function tracePings(context: TraceContext, origin: TraceOrigin, tar
   }
 }
 
+function pass(text: string): Hop {
+  return { hop: "ping", ok: true, text };
+}
+
 async function interpret(context: TraceContext, origin: TraceOrigin, target: PingTarget, pinged: PingResult) {
-  const { ip, reached, isOnlyProbe } = target;
   const { sent, answered, full, delayMs = 0 } = pinged;
+  const address = formatIp(target.ip);
+  if (answered < sent * (1 - MAX_LOSS)) return interpretLoss(context, origin, target, pinged);
+  if (full.answered > 0) {
+    const text = `${answered} of ${sent} answered in ${delayMs.toFixed(1)} ms; packets of ${full.bytes} bytes pass`;
+    return { ...pass(text), verified: true as const };
+  }
+  const symptom = `pings of ${full.bytes} bytes to ${address} are lost`;
+  const hop = await explainLoss(context, origin, target.ip, `${symptom}, but small pings succeed`, full.bytes);
+  if (!target.passesLargeRequest) return hop;
+  // The request shows nothing about large packets in the other direction.
+  if (hop.explanation?.direction !== "reply") return pass(`${symptom}, but a full-size TCP request passes`);
+  return /icmp/.test(hop.explanation.rule?.text ?? "") ? asWarning(hop) : hop;
+}
+
+async function interpretLoss(context: TraceContext, origin: TraceOrigin, target: PingTarget, pinged: PingResult) {
+  const { ip, ports, passesLargeRequest } = target;
+  const { sent, answered, full } = pinged;
   const address = formatIp(ip);
-  const pass = (text: string): Hop => ({ hop: "ping", ok: true, text });
-  const fail = (symptom: string, bytes = SMALL_PING_BYTES) => explainLoss(context, origin, ip, { symptom, bytes });
-  const [connection] = reached;
+  const symptom =
+    answered === 0
+      ? `${address} answered none of ${sent} pings`
+      : `${sent - answered} of ${sent} pings to ${address} were lost`;
   const refusal = answered === 0 ? await context.findPolicyRefusal(origin, address, "icmp") : undefined;
-  if (refusal !== undefined) return isOnlyProbe ? refusal : pass(`network policy refuses pings to ${address}`);
-  if (answered === 0 && connection !== undefined)
-    return pass(`${address} does not answer pings but accepts connections`);
-  if (answered < sent * (1 - MAX_LOSS)) {
-    const symptom =
-      answered === 0
-        ? `${address} answered none of ${sent} pings`
-        : `${sent - answered} of ${sent} pings to ${address} were lost`;
-    if (connection !== undefined && (await isLossless(origin, connection)))
-      return pass(`${symptom}, but TCP connections show no loss`);
-    // The failed connection already has the evidence.
-    return connection !== undefined || isOnlyProbe ? fail(symptom) : buildFailedHop("ping", symptom, undefined);
-  }
-  if (full.answered === 0) {
-    const symptom = `pings of ${full.bytes} bytes are lost`;
-    const http = reached.find(({ port }) => isHttpPort(port));
-    if (http !== undefined && (await answersLargeRequest(origin, http, full.bytes)))
-      return pass(`${symptom}, but a larger TCP request passes`);
-    return fail(`${symptom}, but small pings succeed`, full.bytes);
-  }
-  const text = `${answered} of ${sent} answered in ${delayMs.toFixed(1)} ms; packets of ${full.bytes} bytes pass`;
-  return { ...pass(text), verified: true as const };
+  if (ports === "none") return refusal ?? explainLoss(context, origin, ip, symptom, SMALL_PING_BYTES);
+  if (ports === "reached" && full.answered === 0 && !passesLargeRequest) noteUntestedSize(context, address);
+  if (refusal !== undefined) return pass(`network policy refuses pings to ${address}`);
+  // The failed connection already has the evidence.
+  if (ports === "failed") return buildFailedHop("ping", symptom, undefined);
+  if (answered === 0) return pass(`${address} does not answer pings`);
+  if (!target.confirmLoss) return asWarning(await explainLoss(context, origin, ip, symptom, SMALL_PING_BYTES));
+  return (await target.confirmLoss()) ?? pass(`${symptom}, but the TCP or UDP probes show no loss`);
 }
 
-async function explainLoss(
-  context: TraceContext,
-  origin: TraceOrigin,
-  ip: Ip,
-  { symptom, bytes }: { readonly symptom: string; readonly bytes: number },
-): Promise<Hop> {
-  const identifier = randomInt(1, 65_536);
-  const flow = { protocol: "icmp", sourcePort: identifier } as const;
-  const send = () => pingOnce(origin.kernel, ip, identifier, bytes);
-  const captured = await context.capturer.fromOrigin(origin, flow, { ip }, send);
-  // With partial loss, the captured ping can succeed. Its evidence then explains nothing.
-  const capture = captured.capture?.explanation.kind === "answered" ? undefined : captured.capture;
-  return buildFailedHop("ping", symptom, explainFailure(context, { address: formatIp(ip), capture }), capture);
+export function noteUntestedSize({ missing }: TraceContext, address: string): void {
+  missing.add(`full-size packets to ${address} were not tested, because pings do not pass`);
 }
 
-async function isLossless(origin: TraceOrigin, connection: Connection): Promise<boolean> {
-  let lost = 0;
-  for (let count = 0; count < CONFIRMING_CONNECTIONS; count++) {
-    if ((await connect(origin, connection, LOSSLESS_CONNECT_MS)).result !== "connected") lost++;
-    if (lost >= CONFIRMING_CONNECTIONS * MAX_LOSS) return false;
-    // The pause lets a server with a short accept queue keep up.
-    await Bun.sleep(20);
+async function explainLoss(context: TraceContext, origin: TraceOrigin, ip: Ip, symptom: string, bytes: number) {
+  const address = formatIp(ip);
+  for (let round = 0; round < MAX_CAPTURES; round++) {
+    const identifier = randomInt(1, 65_536);
+    const flow = { protocol: "icmp", sourcePort: identifier } as const;
+    const send = () => pingOnce(origin.kernel, ip, identifier, bytes);
+    const { outcome: isAnswered, capture } = await context.capturer.fromOrigin(origin, flow, { ip }, send);
+    if (!isAnswered) return buildFailedHop("ping", symptom, explainFailure(context, { address, capture }), capture);
   }
-  return true;
-}
-
-async function answersLargeRequest(origin: TraceOrigin, { ip, port }: Connection, bytes: number): Promise<boolean> {
-  const socket = origin.kernel.enter(() => ClientSocket.open("tcp", ip.family));
-  try {
-    if ((await socket.connect(ip, port, RESPONSE_MS)) !== "connected") return false;
-    socket.send(Buffer.from(`HEAD / HTTP/1.0\r\nX-Padding: ${"x".repeat(bytes)}\r\n\r\n`));
-    const response = await socket.receive(RESPONSE_MS);
-    return typeof response !== "string" && response.length > 0;
-  } finally {
-    socket.close();
-  }
+  return buildFailedHop("ping", symptom, explainFailure(context, { address, capture: undefined }));
 }

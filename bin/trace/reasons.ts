@@ -1,13 +1,16 @@
 import { toListenerObservations } from "../../agent/diagnosis/container-problems.ts";
 import { type ContainerInspection, inspectContainers } from "../../agent/diagnosis/containers.ts";
 import { findNodeByAddress } from "../../api/nodes.ts";
-import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
+import { isConclusive } from "../../diagnosis/canary/report.ts";
+import type { CaptureResult, Explanation } from "../../diagnosis/evidence/model.ts";
 import { type Finding, formatFinding } from "../../diagnosis/finding.ts";
 import { diagnoseListener } from "../../diagnosis/listening.ts";
 import { NO_ANSWER } from "../../kernel/client-socket.ts";
 import { contains, parseIp, tryParsePrefix } from "../../lib/address.ts";
 import type { TraceContext } from "./context.ts";
+import { findLastRequest } from "./datagram.ts";
 import type { Hop } from "./hop.ts";
+import type { Connection, Protocol } from "./probe.ts";
 
 export interface Reason {
   readonly cause: string;
@@ -17,10 +20,12 @@ export interface Reason {
 const OUTCOMES: Readonly<Record<string, string>> = {
   [NO_ANSWER]: "does not respond",
   ECONNREFUSED: "refuses connections",
+  EPERM: "is blocked by the sender's kernel (EPERM)",
 };
 
 /** Describes a failed probe as a phrase that follows the name of its target. */
-export function describeOutcome(result: string): string {
+export function describeOutcome(result: string, protocol: Protocol): string {
+  if (protocol === "udp" && result === "ECONNREFUSED") return "refuses datagrams";
   return OUTCOMES[result] ?? (/^E[A-Z]+$/.test(result) ? `is unreachable (${result})` : `failed: ${result}`);
 }
 
@@ -33,8 +38,8 @@ export function buildFailedHop(hop: string, symptom: string, reason: Reason | un
 export interface Failure {
   /** The address at which the probe should have arrived. */
   readonly address: string;
-  /** Set if a TCP connection to this port was refused. */
-  readonly refusedPort?: number | undefined;
+  /** Set if the probe was refused. */
+  readonly refused?: Pick<Connection, "protocol" | "port"> | undefined;
   readonly capture: CaptureResult | undefined;
 }
 
@@ -42,22 +47,35 @@ export interface Failure {
  * Explains a failed probe from observations only: the kernel's evidence, the state of the destination's container, or
  * else the last point where the packet was seen.
  */
-export function explainFailure(context: TraceContext, { address, refusedPort, capture }: Failure): Reason | undefined {
+export function explainFailure(context: TraceContext, { address, refused, capture }: Failure): Reason | undefined {
   const explanation = capture?.explanation;
-  if (explanation?.kind === "rule" || explanation?.kind === "diverted") return explanation;
-  const container = diagnoseContainer(context, address, refusedPort);
+  // Two containers with one address look like a stale neighbor entry.
+  if (isPathFault(explanation) && explanation?.reason !== "wrong-mac") return explanation;
+  // A refusal can come from another place than the destination, whose sockets then explain nothing.
+  const arrival = capture && findLastRequest(capture)?.event.packet;
+  const hasArrived =
+    arrival === undefined || (arrival.destination === address && arrival.destinationPort === refused?.port);
+  const closed = hasArrived ? refused : undefined;
+  const container = diagnoseContainer(context, address, closed);
   if (container !== undefined) return container;
   // The agent on another node knows the addresses that its containers listen on.
-  const reported = context.findings.find(({ object }) => refusedPort && namesEndpoint(object, address, refusedPort));
+  const reported = context.findings.find(
+    ({ area, object }) => closed && area !== "network" && namesEndpoint(object, address, closed.port),
+  );
   if (reported !== undefined) return { cause: formatFinding(reported), remedy: reported.remedy };
-  if (explanation?.kind === "drop" || refusedPort !== undefined) return explanation;
+  if (explanation?.kind === "drop" || refused !== undefined) return explanation;
   const related = findPathFinding(context, address);
   if (related === undefined) return explanation;
   const cause = [explanation?.cause ?? [], `the agent reports: ${formatFinding(related)}`].flat().join("; ");
   return { cause, remedy: related.remedy };
 }
 
-function diagnoseContainer(context: TraceContext, address: string, port: number | undefined): Reason | undefined {
+/** Returns true if the kernel stopped or diverted the packet for another reason than a closed port. */
+export function isPathFault(explanation: Explanation | undefined): boolean {
+  return isConclusive(explanation) && explanation.reason !== "no-listener";
+}
+
+function diagnoseContainer(context: TraceContext, address: string, closed: Failure["refused"]): Reason | undefined {
   const { kernel, missing, nodes } = context;
   if (process.geteuid?.() !== 0) {
     if (findNodeByAddress(nodes, address)?.self) missing.add("only root can inspect the sockets of containers");
@@ -69,9 +87,7 @@ function diagnoseContainer(context: TraceContext, address: string, port: number 
     .filter(({ addresses }) => addresses.some(({ ip }) => ip === address));
   if (container === undefined) return undefined;
   if (other !== undefined) return duplicateAddressReason(address, other, container);
-  return port === undefined
-    ? undefined
-    : diagnoseListener({ address, port, protocol: "tcp" }, toListenerObservations(container));
+  return closed && diagnoseListener({ address, ...closed }, toListenerObservations(container));
 }
 
 function duplicateAddressReason(address: string, container: ContainerInspection, other: ContainerInspection): Reason {
@@ -95,8 +111,10 @@ function findPathFinding({ nodes, findings }: TraceContext, address: string): Fi
   if (node === undefined || node.self === true) return undefined;
   // An agent of an older release reports no area or subjects.
   return findings.find(
-    ({ severity, area, subjects, object }) =>
+    ({ kind, blocks, severity, area, subjects, object }) =>
       severity === "failing" &&
+      // A failed check of one target says nothing about the node's other addresses.
+      (kind !== "traffic-fails" || blocks !== undefined) &&
       area === "network" &&
       (subjects.some(({ type, id }) => type === "node" && id === node.id) || subnetContains(object, address)),
   );

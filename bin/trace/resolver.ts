@@ -54,8 +54,8 @@ export function parseResolverConfig(resolvConf: string, hosts: string): Resolver
 }
 
 /**
- * Resolves a name as glibc does: the hosts file first, then each name of the search list at each server. `families` are
- * in order of preference; the result has the addresses of the first family that has any.
+ * Resolves a name as glibc does: the hosts file first, then each name of the search list at each server. The result has
+ * the addresses of all `families`, in that order.
  */
 export async function lookUp(
   config: ResolverConfig,
@@ -64,14 +64,15 @@ export async function lookUp(
   send: SendQuery,
 ): Promise<Lookup> {
   const listed = searchHostsFile(config.hosts, hostname).flatMap((text) => tryParseIp(text) ?? []);
-  const preferred = families.find((family) => listed.some((ip) => ip.family === family));
-  if (preferred !== undefined) return { addresses: listed.filter(({ family }) => family === preferred), attempts: [] };
+  const usable = families.flatMap((family) => listed.filter((ip) => ip.family === family));
+  if (usable.length > 0) return { addresses: usable, attempts: [] };
   const attempts: DnsAttempt[] = [];
   for (const name of applySearchList(hostname, config.search, config.ndots).flatMap((each) => parseName(each) || [])) {
-    const last = await queryFamilies(config, name, families, { send, attempts });
-    if (last?.addresses?.length) return { addresses: last.addresses, attempts };
+    const responses = await queryFamilies(config, name, families, { send, attempts });
+    const addresses = responses.flatMap((response) => response.addresses ?? []);
+    if (addresses.length > 0) return { addresses, attempts };
     // SERVFAIL moves on to the next search domain, but silence ends the lookup.
-    if (last === undefined) break;
+    if (responses.length === 0) break;
   }
   return { addresses: [], attempts };
 }
@@ -87,12 +88,13 @@ export function isNegative({ rcode }: DnsResult): boolean {
 }
 
 async function queryFamilies(config: ResolverConfig, name: string, families: readonly Family[], session: Session) {
-  let last: DnsAttempt | undefined;
+  const responses: DnsAttempt[] = [];
   for (const family of families) {
-    last = await queryServers(config, { name, family }, session);
-    if (last?.rcode !== RCODE.NOERROR || last.addresses?.length) break;
+    const response = await queryServers(config, { name, family }, session);
+    if (response !== undefined) responses.push(response);
+    if (response?.rcode !== RCODE.NOERROR) break;
   }
-  return last;
+  return responses;
 }
 
 /** Returns the first conclusive response, or else the last response. Returns undefined if no server responded. */

@@ -1,28 +1,36 @@
-import { findNodeByAddress } from "../../api/nodes.ts";
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
-import { isNoRoute, type ProbeResult } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
-import { buildNoRouteHop } from "./address.ts";
-import { isHttpPort, probeHttp } from "./answer.ts";
+import { isHttpPort } from "./answer.ts";
+import {
+  type BackendProbe,
+  buildBackendHops,
+  MAX_PROBED_BACKENDS,
+  probeBackends,
+  requestRoots,
+  traceLocalBackends,
+  withoutVerification,
+} from "./backends.ts";
 import type { QueryAgent } from "./capture.ts";
 import { diagnoseClosedNetwork, diagnoseUnsharedBackend } from "./closed.ts";
-import { type Connection, connect, explainConnection, traceIngress } from "./connect.ts";
-import type { TraceContext } from "./context.ts";
+import { explainConnection } from "./connect.ts";
+import { type TraceContext, takeFirst } from "./context.ts";
 import { buildEncryptionHops } from "./encryption.ts";
-import type { Hop } from "./hop.ts";
-import { listFamilies, type NameTracer } from "./name.ts";
-import { createHostOrigin, type TraceOrigin } from "./origin.ts";
+import { type Hop, isClean } from "./hop.ts";
+import { traceLargeRequest } from "./large-request.ts";
+import type { NameTracer } from "./name.ts";
+import { listFamilies, type TraceOrigin } from "./origin.ts";
+import { noteUntestedSize, tracePings } from "./ping-hop.ts";
+import { type Connection, connect } from "./probe.ts";
 import { buildFailedHop } from "./reasons.ts";
+import { MIN_ATTEMPTS, traceRepeatedly } from "./repeat.ts";
+import { traceStaleFlows } from "./stale-flows.ts";
 
-/** The maximum number of backends to probe per service. */
-const MAX_PROBED_BACKENDS = 50;
-/** The maximum number of backends that receive an HTTP request. */
-const MAX_HTTP_PROBES = 4;
-/** The maximum number of local backends that another node probes. */
-const MAX_INGRESS_PROBES = 4;
-
-type Backend = TracedService["backends"][number];
+/** With random balancing, a backend then gets no attempt in fewer than 1 of 1,000 traces. */
+const ATTEMPTS_PER_BACKEND = 7;
+const MAX_ATTEMPTS = ATTEMPTS_PER_BACKEND * MAX_PROBED_BACKENDS;
+/** The maximum number of backend addresses per service that are tested with full-size packets. */
+const MAX_SIZE_PROBES = 8;
 
 interface VipSelector {
   readonly name: string;
@@ -50,11 +58,11 @@ export async function traceNamedVip(
   // A missing route also breaks the lookup, and has the more precise fix.
   const isCutOff = hops.some(({ hop, ok }) => hop === "route" && !ok);
   if (!origin.isContainer || !names.hasClusterDns || name === undefined || isCutOff) return hops;
-  const { hop, addresses } = await names.resolve(name, [...new Set(usable.map(({ family }) => family))].sort());
-  const isWrong = hop.ok && !addresses.some((ip) => body.services.some((service) => service.ip === formatIp(ip)));
+  const { hop, others, addresses } = await names.resolve(name, [...new Set(usable.map(({ family }) => family))].sort());
+  const isWrong = hop.ok && !addresses.every((ip) => body.services.some((service) => service.ip === formatIp(ip)));
   const cause = `the virtual IP is ${usable[0]?.ip}`;
   const lookup = isWrong ? buildFailedHop("name", `in ${origin.name}, ${hop.text}`, { cause }) : hop;
-  return hops.toSpliced(body.hops.length, 0, lookup);
+  return hops.toSpliced(body.hops.length, 0, lookup, ...others);
 }
 
 /**
@@ -68,104 +76,46 @@ export async function traceVipBackends(
   requestsRoot = true,
 ): Promise<Hop[]> {
   if (hops.some(({ ok }) => !ok)) return [...hops];
-  const host = createHostOrigin(context.kernel);
-  const probes = (await Promise.all(services.map((service) => probeBackends(context, host, service)))).flat();
-  const backendHops = await Promise.all(probes.map((each) => buildBackendHop(context, host, each, probes)));
+  // A client with one address family uses only that family of a dual-stack virtual IP.
+  const families = listFamilies(origin);
+  const matching = services.filter(({ family }) => families.includes(family));
+  const usable = matching.length > 0 ? matching : services;
+  const probes = (await Promise.all(usable.map((service) => probeBackends(context, service)))).flat();
+  const backendHops = await buildBackendHops(context, probes);
   const tunnels = probes.flatMap(({ backend }) => buildEncryptionHops(context, origin, backend.ip));
   const all = [...hops, ...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...backendHops];
+  for (const service of services.filter((each) => !usable.includes(each))) {
+    const text = `${nameService(service)} is skipped: ${origin.name} has no IPv${service.family} address`;
+    all.push({ hop: "route", ok: true, text });
+  }
   if (all.some(({ ok }) => !ok)) return all;
-  const connected = probes.filter(({ first }) => first?.result === "connected");
-  const answers = await Promise.all(
-    connected
-      .filter(({ service, backend }) => requestsRoot && (isHttpPort(service.port) || isHttpPort(backend.port)))
-      .slice(0, MAX_HTTP_PROBES)
-      .map(({ backend: { ip, port } }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, ip)),
-  );
-  all.push(...answers.map(withoutVerification));
-  if (answers.some(({ ok }) => !ok)) return all;
-  const served = new Set(
-    [...connected, ...probes.filter(({ isRefused }) => isRefused)].map(({ service }) => service.family),
+  if (requestsRoot) all.push(...(await requestRoots(context, probes)));
+  if (all.some(({ ok }) => !ok)) return all;
+  // The virtual IP would only repeat the refusal of a backend that serves IPv4 only.
+  const refusing = new Set(
+    probes.filter((_, index) => backendHops[index]?.result === "ECONNREFUSED").map(({ service }) => service),
   );
   const serviceHops = await Promise.all(
-    services
-      .filter(({ family, protocol }) => served.has(family) || protocol === "udp")
-      .map((service) => traceService(context, origin, service, services)),
+    [...Map.groupBy(probes, ({ service }) => service)]
+      .filter(([service]) => !refusing.has(service))
+      .map(([service, own]) => traceService(context, origin, service, own)),
   );
-  const local = origin.isContainer
-    ? []
-    : connected
-        .filter(({ backend }) => findNodeByAddress(context.nodes, backend.ip)?.self)
-        .slice(0, MAX_INGRESS_PROBES);
-  const ingress = await Promise.all(local.map(({ connection }) => traceIngress(context, connection)));
-  return [...all, ...serviceHops.flat(), ...ingress.flat().map(withoutVerification)];
+  return [...all, ...serviceHops.flat(), ...(origin.isContainer ? [] : await traceLocalBackends(context, probes))];
 }
 
-/** Only a connection to the virtual IP itself shows that the virtual IP works. */
-function withoutVerification({ verified: _, ...hop }: Hop): Hop {
-  return hop;
-}
-
-interface BackendProbe {
-  readonly service: TracedService;
-  readonly backend: Backend;
-  readonly connection: Connection;
-  /** Absent for UDP. */
-  readonly first?: ProbeResult;
-  /** Set if a network policy refused the probe. */
-  readonly isRefused?: boolean;
-}
-
-function probeBackends(context: TraceContext, host: TraceOrigin, service: TracedService): Promise<BackendProbe[]> {
-  const live = service.backends.filter(({ weight }) => weight > 0).slice(0, MAX_PROBED_BACKENDS);
-  return Promise.all(
-    live.map(async (backend): Promise<BackendProbe> => {
-      const { ip, port, task, container } = backend;
-      const connection = {
-        hop: "backend",
-        name: `backend ${formatEndpoint(ip, port)} (${task})`,
-        ip: parseIp(ip),
-        port,
-        servers: container?.addresses,
-        containerPort: container?.port,
-      };
-      if (service.protocol === "udp") return { service, backend, connection };
-      const first = await connect(host, connection);
-      const refusal =
-        first.result === "connected" ? undefined : await context.findPolicyRefusal(host, ip, `tcp/${port}`);
-      return { service, backend, connection, first, isRefused: refusal !== undefined };
-    }),
-  );
-}
-
-async function buildBackendHop(
-  context: TraceContext,
-  host: TraceOrigin,
-  { backend, connection, first, isRefused }: BackendProbe,
-  all: readonly BackendProbe[],
-): Promise<Hop> {
-  const pass = (text: string): Hop => ({ hop: "backend", ok: true, text: `${connection.name} ${text}` });
-  if (first === undefined) return pass("uses UDP and cannot be probed");
-  if (isRefused) return pass("cannot be probed, because network policy refuses connections from this node");
-  // Dual-stack clients fall back to IPv4. The reverse does not hold, because most clients have no IPv6.
-  const isServing = all.some((other) => other.backend.task === backend.task && other.first?.result === "connected");
-  if (first.result !== "connected" && connection.ip.family === 6 && isServing)
-    return pass("serves IPv4 only, so clients fall back to IPv4");
-  if (isNoRoute(first.result)) return buildNoRouteHop(context, host, connection.ip, connection.name);
-  return withoutVerification(await explainConnection(context, host, connection, first));
+function nameService({ protocol, ip, port }: TracedService): string {
+  return `${protocol} ${formatEndpoint(ip, port)}`;
 }
 
 async function traceService(
   context: TraceContext,
   origin: TraceOrigin,
   service: TracedService,
-  services: readonly TracedService[],
+  probes: readonly BackendProbe[],
 ): Promise<Hop[]> {
-  const { protocol, ip, port } = service;
-  const name = `${protocol} ${formatEndpoint(ip, port)}`;
-  // A container with one address family uses only that family of a dual-stack virtual IP.
-  const families = listFamilies(origin);
-  if (!families.includes(service.family) && services.some(({ family }) => families.includes(family)))
-    return [{ hop: "route", ok: true, text: `${name} is skipped: ${origin.name} has no IPv${service.family} address` }];
+  const { ip, port } = service;
+  const protocol = service.protocol === "udp" ? "udp" : "tcp";
+  const name = nameService(service);
   // A probe can succeed by chance if a policy refuses only some of the backends.
   const refusal = await context.findPolicyRefusal(origin, ip, `${protocol}/${port}`);
   if (refusal !== undefined) return [refusal];
@@ -179,21 +129,81 @@ async function traceService(
   // This check needs no probe, which could succeed by chance if only some backends are blocked.
   const unshared = findUnshared();
   if (unshared !== undefined) return [unshared];
-  if (protocol === "udp") return [];
-  const servers = service.backends
-    .filter(({ weight }) => weight > 0)
-    .flatMap((backend) => [backend.ip, ...(backend.container?.addresses ?? [])]);
-  const connection = { hop: "backend", name, ip: parseIp(ip), port, servers };
+  const listServers = (backends: TracedService["backends"]) =>
+    backends.flatMap((backend) => [backend.ip, ...(backend.container?.addresses ?? [])]);
+  const servers = listServers(service.backends.filter(({ weight }) => weight > 0));
+  const connection: Connection = { hop: "backend", name, protocol, ip: parseIp(ip), port, servers, isVirtual: true };
   const first = await connect(origin, connection);
-  const { result } = first;
   // A container on several networks can route the virtual IP through another network than the backend.
   const block =
-    result === "connected"
+    first.result === "connected"
       ? undefined
       : (diagnoseSocketDataplane(context, origin, service) ?? findUnshared(parseIp(ip)));
   if (block !== undefined) return [block];
-  if (isNoRoute(result)) return [buildNoRouteHop(context, origin, connection.ip, name)];
-  return [await explainConnection(context, origin, connection, first)];
+  const hop = await explainConnection(context, origin, connection, first);
+  if (!isClean(hop)) return [hop];
+  const loss = await traceEachBackend(context, origin, connection, probes, first.result === "connected");
+  if (loss !== undefined) return [hop, loss];
+  // A draining backend keeps its flows.
+  const stale = await traceStaleFlows(context, { ...connection, servers: listServers(service.backends) });
+  return [hop, ...stale, ...(await traceFullSize(context, origin, connection, probes))];
+}
+
+/** Repeats the probe of the virtual IP until every backend is likely to have received one. */
+async function traceEachBackend(
+  context: TraceContext,
+  origin: TraceOrigin,
+  connection: Connection,
+  probes: readonly BackendProbe[],
+  isAnswered: boolean,
+): Promise<Hop | undefined> {
+  const weights = probes.map(({ backend }) => backend.weight);
+  const needed = Math.ceil((ATTEMPTS_PER_BACKEND * weights.reduce((a, b) => a + b)) / Math.min(...weights));
+  // Silence is no failure if a UDP backend ignores the probes.
+  const canRepeat = isAnswered && probes.every(({ first, isRefused }) => first.result === "connected" || isRefused);
+  if (canRepeat ? needed > MAX_ATTEMPTS : probes.length > 1)
+    context.missing.add(`the probes of ${connection.name} may not have reached every backend`);
+  const count = Math.max(MIN_ATTEMPTS, Math.min(needed, MAX_ATTEMPTS));
+  return canRepeat ? traceRepeatedly(context, origin, connection, { count }) : undefined;
+}
+
+/** A virtual IP answers no pings, so the origin pings the backends. Returns only the hops that show a problem. */
+async function traceFullSize(
+  context: TraceContext,
+  origin: TraceOrigin,
+  connection: Connection,
+  probes: readonly BackendProbe[],
+): Promise<Hop[]> {
+  const isHttp = probes.some(({ backend }) => isHttpPort(backend.port)) || isHttpPort(connection.port);
+  const large =
+    isHttp && connection.protocol === "tcp" ? await traceLargeRequest(context, origin, connection) : undefined;
+  if (large?.ok === false) return [large];
+  const passesLargeRequest = large !== undefined;
+  // The repeated probes of the virtual IP have already shown that no connections are lost.
+  const confirmLoss = probes.some(({ first, isRefused }) => first.result !== "connected" && !isRefused)
+    ? undefined
+    : async () => undefined;
+  const addresses = [...new Set(probes.map(({ backend }) => backend.ip))];
+  const selected = takeFirst(context, addresses, MAX_SIZE_PROBES, "backends were tested with full-size packets");
+  const hops = selected.map(async (address) => {
+    const ip = parseIp(address);
+    // A refused ping would appear as a policy denial.
+    const block =
+      diagnoseClosedNetwork(context, origin, ip) ?? (await context.findPolicyRefusal(origin, address, "icmp"));
+    if (block === undefined)
+      return tracePings(context, origin, {
+        ip,
+        ports: "reached",
+        passesLargeRequest,
+        confirmLoss,
+      });
+    if (!passesLargeRequest) noteUntestedSize(context, address);
+    return [];
+  });
+  return (await Promise.all(hops))
+    .flat()
+    .filter((hop) => !isClean(hop))
+    .map(withoutVerification);
 }
 
 /** The socket data plane connects clients directly to backends, so closed networks can block the connections. */

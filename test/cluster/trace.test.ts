@@ -1,7 +1,8 @@
-import { writeFileSync } from "node:fs";
+import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { TraceOutput } from "../../bin/trace/hop.ts";
+import { MIN_ATTEMPTS } from "../../bin/trace/repeat.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
@@ -48,6 +49,14 @@ while True:
   server.sendto(respond(query, True), client)
 `;
 
+/** Echoes datagrams on port 5300, and ignores them on port 5301. */
+const UDP_SERVER = `
+import socket
+echo, sink = [socket.socket(socket.AF_INET6, socket.SOCK_DGRAM) for _ in range(2)]
+echo.bind(("::", 5300)); sink.bind(("::", 5301))
+while True: echo.sendto(*echo.recvfrom(99))
+`;
+
 describeLab("trace", () => {
   const lab = new ClusterLab();
   /** The variables for {@link shell}. */
@@ -79,6 +88,7 @@ describeLab("trace", () => {
   const expectVerified = async (host: number, words: string): Promise<string> => {
     const output = await trace(host, words);
     expect(output, summarize(output)).to.deep.include({ verified: true, missing: [] });
+    expect(output.hops.filter(({ warning }) => warning)).to.deep.equal([]);
     return summarize(output);
   };
   const start = (node: number, name: string, ...rest: string[]) =>
@@ -113,6 +123,8 @@ describeLab("trace", () => {
       OWN: find("own")?.netns,
       WEB_NS: find("web")?.netns,
       WEB: find("web")?.addresses[0],
+      WEB6: find("web")?.addresses[1],
+      CLIENT_IP: find("client")?.addresses[0],
       WEB_NET: find("web")?.addresses[0]?.replace(/\.\d+$/, ""),
       UNDERLAY: join(lab.labs.root, "lab", "underlay"),
       MOOD: lab.path(1, "mood"),
@@ -124,6 +136,13 @@ describeLab("trace", () => {
       await start(2, "shop", "--vip", "/shop:80", "--publish", "8080:80", "--", "python3", "-c", SERVER, "shop");
       scene["SHOP"] = await lab.addressOf("shop");
       scene["SHOP_NS"] = await lab.netnsOf("shop");
+      await start(2, "udp", "--publish", "5300:5300/udp", "--", "python3", "-c", UDP_SERVER);
+      scene["ECHO"] = await lab.addressOf("udp");
+      const ports = [
+        { protocol: "udp", container: 5300, vips: ["/echo:5300", "192.0.2.53:5300"] },
+        { protocol: "udp", container: 5301, vips: ["/sink:5301"] },
+      ];
+      lab.setTask(2, "datagrams", { mode: "container", addresses: [scene["ECHO"]], ports });
       lab.configure(1, { ...lab.config(1), dns_upstreams: scene["RESOLVER"] });
       await lab.signal(1, "SIGHUP");
     }
@@ -216,17 +235,66 @@ describeLab("trace", () => {
       await run(2, `nft 'table inet site { chain c { type filter hook forward priority 0; ${rule}; }; }'`);
       try {
         expect(await expectVerified(1, "--from $CLIENT $WEB:80")).to.match(/^ping: .*, but .*TCP/m);
+        await expectVerified(1, "--from $CLIENT web.lab");
       } finally {
         await run(2, "nft delete table inet site");
       }
     });
   }
 
-  it("does not call a UDP service ok, because it saw no traffic", async () => {
-    const ports = [{ protocol: "udp", container: 53, vips: ["/names:53"] }];
-    lab.setTask(1, "names", { mode: "container", addresses: [scene["RESOLVER"]], ports });
-    const { stdout } = await works("dcos-net trace vip names.lab");
-    expect(stdout).to.match(/no traffic was seen to reach the destination\n$/);
+  it("verifies UDP destinations by their answer", async () => {
+    for (const to of ["$ECHO:5300/udp", "10.77.0.2:5300", "udp:5300/udp", "echo.lab", "$RESOLVER:53/udp"])
+      expect(await expectVerified(1, `--from $CLIENT ${to}`), to).to.include("answered a datagram from container");
+  });
+
+  it("verifies a silent UDP destination by the kernel's evidence, but not its return path", async () => {
+    for (const to of ["$ECHO:5301/udp", "sink.lab"]) {
+      const output = await trace(1, `--from $CLIENT ${to}`);
+      expect(output.verified, summarize(output)).to.equal(true);
+      expect(summarize(output)).to.match(/from container .* was delivered in container 9\.\S+ on node n2/);
+      expect(output.missing.join("\n")).to.include("the return path was not tested");
+    }
+  });
+
+  it("reports a closed UDP port, and a datagram that is lost between the nodes", async () => {
+    expect((await trace(2, "$ECHO:5302/udp")).broken?.text).to.include("listens on port 5300, 5301, not on 5302");
+    // The offset selects the destination port of the inner datagram.
+    const rule = "chain c { type filter hook forward priority 0; udp dport 64000 @th,416,16 5301 drop; }";
+    await run(1, `nsenter --net=$UNDERLAY nft 'table bridge site { ${rule}; }'`);
+    try {
+      const { broken } = await trace(1, "--from $CLIENT $ECHO:5301/udp");
+      expect(broken?.text).to.match(/does not respond: .*last seen on node n1.*not seen on node n2/);
+    } finally {
+      await run(1, "nsenter --net=$UNDERLAY nft delete table bridge site");
+    }
+  });
+
+  it("warns of a backend that listens only on IPv4, and lets its program see few connections", async () => {
+    const log = lab.path(2, "accepted");
+    const script = `import socket\ns=socket.create_server(('',82))\nwhile 1: s.accept()[0].close(); open('${log}','a').write('x')`;
+    await start(2, "old", "--vip", "/old:82", "--", "python3", "-c", script);
+    await works(
+      `echo >/dev/tcp/${await lab.addressOf("old")}/82 && dig +short @198.51.100.1 ${VIP_NAME.replace("web", "old")} AAAA | grep -q :`,
+    );
+    const output = await run(1, "dcos-net trace --from $CLIENT old.lab");
+    expect(output).to.match(/^first warning: backend: backend \[fd\S+ \(old\) refuses connections: .*; IPv4 works$/m);
+    expect(output).to.match(/ok +backend +tcp [\d.]+:82 accepted/);
+    expect(readFileSync(log, "utf8").length).to.be.below(MIN_ATTEMPTS);
+  });
+
+  it("names the rule that sends a DNS query to another server", async () => {
+    configure("nameserver 10.77.0.2\n");
+    const nat = (hook: string, rule: string) =>
+      `chain ${hook} { type nat hook ${hook} priority 0; udp dport 53 ${rule}; }`;
+    await run(
+      1,
+      `nft "table ip old { ${nat("prerouting", "dnat to $RESOLVER")}; ${nat("postrouting", "masquerade")}; }"`,
+    );
+    try {
+      expect((await trace(1, "--from $OWN db.example:80")).broken?.text).to.match(/returned NXDOMAIN: .*ip old/);
+    } finally {
+      await run(1, "nft delete table ip old");
+    }
   });
 
   it("lets a peer connect only to the addresses of the requesting node", async () => {

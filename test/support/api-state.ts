@@ -73,6 +73,7 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
+      countUdpFlows: async () => ({ targets: [], hasListener: false }),
       probeFromPeer: async () => ({ result: "connected", milliseconds: 1 }),
       policy: () => SAMPLE_POLICY_STATE,
       serviceMap: { report: async () => NO_TRAFFIC, recordDenial: () => {} },

@@ -9,7 +9,7 @@ export function withSyncConntrack(kernel: Kernel): Kernel {
   const { conntrack } = kernel;
   const atOnce: Conntrack = {
     list: (family) => conntrack.list(family),
-    countTranslated: () => conntrack.countTranslated(),
+    countTranslated: (only) => conntrack.countTranslated(only),
     delete: (...flows) => conntrack.delete(...flows),
     deleteUnanswered: (...flows) => conntrack.deleteUnanswered(...flows),
     deleteAsync: async (...flows) => conntrack.delete(...flows),

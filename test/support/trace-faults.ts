@@ -35,6 +35,19 @@ const ESSENTIALS = "iif lo accept; meta l4proto { icmp, icmpv6 } accept; th dpor
 const RAW_DROP = "-t raw -A PREROUTING -d $WEB ! -i m-dcos -j DROP";
 const staleDnat = (to: string): string =>
   `nft "table ip old { chain pre { type nat hook prerouting priority -150; tcp dport 8080 dnat to ${to}; }; }"`;
+const NO_OLD = "nft delete table ip old";
+const oldNat = (rule: string): string =>
+  `nft "table ip old { chain pre { type nat hook prerouting priority -150; ${rule}; }; }"`;
+/** Succeeds if the UDP destination echoes a datagram. Like many clients, this one keeps its source port. */
+const echoes = (address: string, port: number, sourcePort: number): string =>
+  `nsenter --net=$CLIENT python3 -c "import socket; s = socket.socket(2, 2); s.bind(('', ${sourcePort}))
+s.settimeout(${ATTEMPT_SECONDS}); s.sendto(b'x', ('${address}', ${port})); s.recv(9)"`;
+const staleFlow = (client: string, destination: string, port: number, target: string, sourcePort: number): string =>
+  `conntrack -D -p udp --sport ${sourcePort} || true; conntrack -I -p udp -t 600 -s ${client} -d ${destination} \\
+    --sport ${sourcePort} --dport ${port} -r ${target} -q ${client} --reply-port-src ${port} \\
+    --reply-port-dst ${sourcePort}`;
+const GET_FROM_40000 = `nsenter --net=$CLIENT python3 -c "import socket; s = socket.socket()
+s.setsockopt(1, 13, bytes([1] + 7 * [0])); s.bind(('', 40000)); s.settimeout(${ATTEMPT_SECONDS}); s.connect(('$VIP', 80))"`;
 
 export const TRACE_FAULTS: readonly TraceFault[] = [
   {
@@ -95,7 +108,7 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     trace: "10.77.0.2:8080",
     cause: /^ingress: from n1, .*host port of task shop.*(?=.*\.99).*ip old/,
     traffic: `${GET} http://10.77.0.2:8080/`,
-    after: "nft delete table ip old",
+    after: NO_OLD,
   },
   {
     name: "a stale DNAT rule leads a host port to another container",
@@ -104,7 +117,7 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     trace: "10.77.0.2:8080",
     cause: /^connect: .*leads to the wrong destination: .*ip old/,
     traffic: `${GET} http://10.77.0.2:8080/shop`,
-    after: "nft delete table ip old",
+    after: NO_OLD,
   },
   {
     name: "the backend lost its default route",
@@ -208,9 +221,109 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     on: 1,
     breaks: "echo servfail >$MOOD",
     trace: "--from $CLIENT failing.site.test:80",
-    cause: /^name: .*returned SERVFAIL: last error of upstream 9\.[\d.]+:53/,
+    cause: /^name: .*returned SERVFAIL: upstream 9\.[\d.]+:53 returned SERVFAIL/,
     traffic: resolves("a$RANDOM.site.test"),
     hasNoCommand: true,
     after: "echo >$MOOD",
+  },
+  {
+    name: "a host firewall rejects the agent's queries to its upstream",
+    on: 1,
+    breaks: site("output", "ip daddr $RESOLVER th dport 53 reject"),
+    trace: "--from $CLIENT rejected.site.test:80",
+    cause: /^name: .*returned SERVFAIL: upstream 9\.[\d.]+:53 .*inet site/,
+    traffic: resolves("a$RANDOM.site.test"),
+    after: NO_SITE,
+  },
+  {
+    name: "a packet mark selects a routing rule that rejects the packet",
+    on: 1,
+    breaks: `${site("prerouting", "iifname m-dcos ip daddr $WEB meta mark set 0x80000")}
+      ip rule add pref 5250 fwmark 0x80000/0xff0000 unreachable`,
+    trace: FROM_CLIENT,
+    cause: /^backend: tcp [\d.]+:80 (?!.*container \S+ has no route).*node n1/,
+    traffic: GET_VIP,
+    hasNoCommand: true,
+    after: `${NO_SITE}; ip rule del pref 5250 || true`,
+  },
+  {
+    name: "a rule redirects a container's connections to a closed port of its host",
+    on: 1,
+    breaks: oldNat("tcp dport 80 redirect to :15006"),
+    trace: "--from $CLIENT $WEB:80",
+    cause: /^connect: .*refuses connections: .*ip old/,
+    traffic: `nsenter --net=$CLIENT ${GET} http://$WEB/`,
+    after: NO_OLD,
+  },
+  {
+    name: "a rule sends a task's connections to another task",
+    on: 2,
+    breaks: oldNat("ip daddr $WEB dnat to $SHOP"),
+    trace: "--from $CLIENT $WEB:80",
+    cause: /^connect: .*leads to the wrong destination: .*ip old/,
+    traffic: `nsenter --net=$CLIENT ${GET} http://$WEB/web`,
+    after: NO_OLD,
+  },
+  ...["web.lab", "web.lab.containerip.dcos.thisdcos.directory:80"].map((name) => ({
+    name: `only IPv6 is blocked on the way to ${name}`,
+    on: 2,
+    breaks: site("forward", "ip6 daddr $WEB6 tcp dport 80 drop"),
+    trace: `--from $CLIENT ${name}`,
+    cause: /^(?:backend: backend|connect:) \[fd.*does not respond: .*inet site/,
+    traffic: `nsenter --net=$CLIENT ${GET} http://[$WEB6]/`,
+    after: NO_SITE,
+  })),
+  {
+    name: "a rule drops some of a container's connections",
+    on: 1,
+    breaks: site("forward", "ip daddr $WEB tcp sport and 4 == 0 drop"),
+    trace: FROM_CLIENT,
+    cause: /^backend: .*does not respond.*: .*inet site/,
+    traffic: GET_FROM_40000,
+    after: NO_SITE,
+  },
+  {
+    name: "a rule drops large TCP segments",
+    on: 2,
+    breaks: site("forward", "tcp dport 80 meta length gt 1000 drop"),
+    trace: FROM_CLIENT,
+    cause: /^size: tcp .* but a request of \d+ bytes is lost: .*inet site/,
+    traffic: `${GET_VIP} -H "X-Padding: $(printf %02000d 0)"`,
+    after: NO_SITE,
+  },
+  {
+    name: "a rule drops large IPv6 packets from the backend",
+    on: 2,
+    breaks: site("forward", "ip6 saddr $WEB6 meta length gt 1000 drop"),
+    trace: FROM_CLIENT,
+    cause: /^ping: pings of \d+ bytes to fd.* are lost, but small pings succeed: .*inet site/,
+    traffic: `nsenter --net=$CLIENT ping -c 1 -W ${ATTEMPT_SECONDS} -s 1200 $WEB6`,
+    after: NO_SITE,
+  },
+  {
+    name: "a rule drops datagrams to a virtual IP's backend",
+    on: 2,
+    breaks: site("forward", "udp dport 5300 drop"),
+    trace: "--from $CLIENT echo.lab:5300/udp",
+    cause: /^backend: backend \S+\/udp .*does not respond: .*inet site/,
+    traffic: echoes("$ECHO", 5300, 40_001),
+    after: NO_SITE,
+  },
+  {
+    name: "a tracked UDP flow to a host port leads to a container that is gone",
+    on: 2,
+    breaks: `${oldNat("udp dport 5300 dnat to $WEB_NET.99")}; conntrack -D -p udp --sport 40002
+      ${echoes("10.77.0.2", 5300, 40_002)} || true; ${NO_OLD}`,
+    trace: "--from $CLIENT 10.77.0.2:5300",
+    cause: /^flows: conntrack on node n2 has 1 stale flow to 10\.77\.0\.2:5300\/udp .*translation to [\d.]+\.99/,
+    traffic: echoes("10.77.0.2", 5300, 40_002),
+  },
+  {
+    name: "a tracked UDP flow is older than its virtual IP",
+    on: 1,
+    breaks: staleFlow("$CLIENT_IP", "192.0.2.53", 5300, "192.0.2.53", 40_003),
+    trace: "--from $CLIENT 192.0.2.53:5300/udp",
+    cause: /^flows: conntrack on node n1 has 1 stale flow to udp 192\.0\.2\.53:5300 without the translation/,
+    traffic: echoes("192.0.2.53", 5300, 40_003),
   },
 ];

@@ -139,6 +139,7 @@ describe("the HTTP API on a loopback port", () => {
         "/v1/encryption": '{"mode": "off"}',
         "/v1/encryption/rotate": '{"node": "m1"}',
         "/v1/probes": '{"node": "m1", "address": "9.0.0.2", "port": 80}',
+        "/v1/udp-flows": '{"node": "m1", "address": "9.0.0.2", "port": 53}',
         "/v1/drains": drain,
         "/v1/migration": '{"publishers": "off"}',
         "/v1/pools": web,

@@ -15,6 +15,12 @@ describe("the verdict of a trace", () => {
     ]);
   });
 
+  it("names the first warning, unless a hop is broken", () => {
+    const warning: Hop = { hop: "connect", ok: true, warning: true, text: "refused" };
+    expect(verdict([CONNECT, warning])).to.deep.equal(["first warning: connect: refused"]);
+    expect(verdict([warning, { ...ROUTE, ok: false }])).to.deep.equal(["first broken hop: route: exists"]);
+  });
+
   it("is not verified if any hop failed", () => {
     expect(summarizeHops([CONNECT, { ...ROUTE, ok: false }], []).verified).to.equal(false);
   });

@@ -29,7 +29,7 @@ async function resolve(conf: string, name: string, results: Record<string, DnsRe
 
 describe("name resolution in a trace", () => {
   it("prefers the hosts file", async () => {
-    expect(await resolve("", "DB", {}, "fd00::1 db\n9.0.0.9 other db # web")).to.deep.equal(["9.0.0.9"]);
+    expect(await resolve("", "DB", {}, "fd00::1 db\n9.0.0.9 other db # web")).to.deep.equal(["9.0.0.9", "fd00::1"]);
   });
 
   it("orders the search list by ndots, and skips it for an absolute name", async () => {
@@ -45,12 +45,17 @@ describe("name resolution in a trace", () => {
     const conf = "nameserver 10.0.0.1\nnameserver 10.0.0.2";
     expect(await resolve(conf, "a")).to.deep.equal(["10.0.0.1 udp a 4"]);
     const results = { "10.0.0.1 udp a 4": failure(RCODE.SERVFAIL), "10.0.0.2 udp a 4": FOUND };
-    expect(await resolve(conf, "a", results)).to.deep.equal([...Object.keys(results), "9.0.0.2"]);
+    expect(await resolve(conf, "a", results)).to.deep.equal([...Object.keys(results), "10.0.0.1 udp a 6", "9.0.0.2"]);
   });
 
   it("repeats a truncated query over TCP, and stops if no server responds", async () => {
     const results = { "127.0.0.1 udp a.x 4": { result: "truncated" }, "127.0.0.1 tcp a.x 4": { result: "no answer" } };
     expect(await resolve("search x y", "a", results)).to.deep.equal(Object.keys(results));
+  });
+
+  it("returns the addresses of both families", async () => {
+    const results = { "127.0.0.1 udp a 4": FOUND, "127.0.0.1 udp a 6": { ...FOUND, addresses: [parseIp("fd00::2")] } };
+    expect(await resolve("", "a", results)).to.deep.equal([...Object.keys(results), "9.0.0.2", "fd00::2"]);
   });
 
   it("queries IPv6 if the name has no IPv4 address", async () => {
