@@ -205,8 +205,6 @@ export interface BlockingRule extends DropRule {
   readonly port?: number;
   /** The firewall manager, which determines the command in the suggested fix. */
   readonly program: "firewalld" | "ufw" | "iptables" | "nftables";
-  /** False if the rule has a condition that cannot be evaluated, such as a random match. */
-  readonly isCertain: boolean;
   /** True if the rule drops packets that originate on this host. */
   readonly isOutgoing?: boolean;
   /** The links from which the rule drops forwarded packets. */

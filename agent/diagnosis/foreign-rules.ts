@@ -42,32 +42,20 @@ export class ForeignRules {
     const found = new Map<string, BlockingRule>();
     const needs = { gossip, tunnels: listTunnels(cluster, encryption) };
     for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, needs)) {
-      const { dropper, suspects } = evaluateRuleset(this.#ruleset, flow);
-      const isOutgoing = flow.hook === "output";
-      const recordRule = (rule: DropRule, isCertain: boolean): void => {
-        const key = `${traffic} ${isCertain} ${rule.family} ${rule.table} ${rule.chain} ${rule.handle}`;
-        const known = found.get(key);
-        const source = flow.hook === "forward" ? (flow.incoming ?? []) : [];
-        const sourceLinks = [...new Set((known?.sourceLinks ?? []).concat(source))];
-        if (known !== undefined) {
-          found.set(key, { ...known, sourceLinks });
-          return;
-        }
-        const program = identifyFirewall(this.#ruleset, rule);
-        found.set(key, {
-          ...rule,
-          traffic,
-          ...(port !== undefined && { port }),
-          program,
-          isCertain,
-          sourceLinks,
-          bridges,
-          isOutgoing,
-        });
+      const { dropper } = evaluateRuleset(this.#ruleset, flow);
+      if (dropper === undefined) continue;
+      const key = `${traffic} ${dropper.family} ${dropper.table} ${dropper.chain} ${dropper.handle}`;
+      const known = found.get(key) ?? {
+        ...dropper,
+        traffic,
+        ...(port !== undefined && { port }),
+        program: identifyFirewall(this.#ruleset, dropper),
+        sourceLinks: [],
+        bridges,
+        isOutgoing: flow.hook === "output",
       };
-      if (dropper !== undefined) recordRule(dropper, true);
-      // Only the tunnel has a loss measurement that can give weight to an uncertain verdict.
-      if (traffic === "tunnel") for (const suspect of suspects) recordRule(suspect, false);
+      const source = flow.hook === "forward" ? (flow.incoming ?? []) : [];
+      found.set(key, { ...known, sourceLinks: [...new Set(known.sourceLinks.concat(source))] });
     }
     return [...found.values()];
   }

@@ -43,7 +43,7 @@ export interface Flow {
   readonly state?: "new" | "established" | "untracked";
 }
 
-/** A rule or chain policy that drops, or may drop, a packet. */
+/** A rule or chain policy that drops a packet. */
 export interface DropRule {
   readonly family: string;
   readonly table: string;

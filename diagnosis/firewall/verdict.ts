@@ -6,10 +6,10 @@ export interface Verdict {
   /** The rule or policy that definitely drops the packet. */
   readonly dropper?: DropRule;
   /**
-   * Rules that may drop the packet, depending on conditions that only the kernel can evaluate: random numbers, rate
-   * limits, marks and iptables extensions.
+   * True if a drop depends on conditions that only the kernel can evaluate: random numbers, rate limits, marks and
+   * iptables extensions. A capture names such a rule.
    */
-  readonly suspects: readonly DropRule[];
+  readonly mayDrop: boolean;
 }
 
 /** `next` means that no verdict was reached, so evaluation continues with the next rule. */
@@ -31,13 +31,13 @@ export function evaluateRuleset(ruleset: Ruleset, flow: Flow): Verdict {
     .filter(({ family, hook }) => hook === flow.hook && families.includes(family))
     .sort((a, b) => (a.priority ?? 0) - (b.priority ?? 0));
   for (const base of baseChains) if (evaluator.evaluateBaseChain(base)) break;
-  return { ...(evaluator.dropper && { dropper: evaluator.dropper }), suspects: evaluator.suspects };
+  return { ...(evaluator.dropper && { dropper: evaluator.dropper }), mayDrop: evaluator.mayDrop };
 }
 
 class RulesetEvaluator {
   readonly #ruleset: Ruleset;
   readonly #flow: Flow;
-  readonly suspects: DropRule[] = [];
+  mayDrop = false;
   dropper: DropRule | undefined;
   /** False if an earlier rule may have accepted or diverted the packet. */
   #isCertain = true;
@@ -174,7 +174,7 @@ class RulesetEvaluator {
   #recordDrop({ family, table, name: chain }: Chain, rule: Rule | undefined): void {
     const dropper = { family, table, chain, ...(rule && { handle: rule.handle }), text: rule?.text ?? "policy drop" };
     if (this.#isCertain && !this.#isRewritten) this.dropper = dropper;
-    else this.suspects.push(dropper);
+    else this.mayDrop = true;
   }
 }
 
@@ -215,7 +215,7 @@ function canReject(type: unknown, flow: Flow): boolean {
 /** The JSON output omits the options of iptables extensions, so parse the conntrack state from the rule text. */
 function evaluateExtension(name: string, text: string, { state }: Flow): MatchResult {
   if (name === "comment") return true;
-  const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=) )?([\w,]+)/.exec(text) : undefined;
+  const states = name === "conntrack" || name === "state" ? /\bct state (?:(!=?) )?([\w,]+)/.exec(text) : undefined;
   if (states === undefined || states === null) return undefined;
   if (states[2]?.split(",").includes(state ?? "new") !== (states[1] === undefined)) return false;
   // The match may have further options, such as --ctorigdstport.

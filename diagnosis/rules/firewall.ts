@@ -37,7 +37,7 @@ export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
     severity: "failing",
     *find(observations) {
       for (const rule of observations.droppers ?? []) {
-        if (!rule.isCertain || isSeenWorking(rule, observations)) continue;
+        if (isSeenWorking(rule, observations)) continue;
         if (isDisproved("peer", rule.sourceLinks, observations)) continue;
         yield {
           ...describeDrop(rule),
@@ -52,7 +52,7 @@ export const FIREWALL_RULES: readonly DiagnosisRule<FirewallObservations>[] = [
     severity: "degraded",
     *find(observations) {
       for (const rule of observations.droppers ?? []) {
-        if (!rule.isCertain || !isSeenWorking(rule, observations)) continue;
+        if (!isSeenWorking(rule, observations)) continue;
         const { object, cause, remedy } = describeDrop(rule);
         yield { object, cause: `${cause} according to a simulation, but existing traffic still passes`, remedy };
       }
@@ -155,7 +155,7 @@ function buildTrustCommand(links: readonly string[]): string {
 }
 
 /** Returns a command that allows the traffic. Uses the host's firewall manager so that the change persists. */
-export function buildAllowCommand(blockingRule: BlockingRule): string {
+function buildAllowCommand(blockingRule: BlockingRule): string {
   const { traffic, bridges, port } = blockingRule;
   return traffic === "containers"
     ? buildAllowBridgesCommand(blockingRule, bridges)

@@ -1,9 +1,8 @@
 import { formatAge } from "../../lib/age.ts";
-import type { BlockingRule, MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
+import type { MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
-import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+import type { DiagnosisRule } from "../rule.ts";
 import type { EncryptionObservations } from "./encryption.ts";
-import { buildAllowCommand } from "./firewall.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
@@ -93,19 +92,14 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
   {
     kind: "tunnel-lossy",
     severity: "degraded",
-    *find({ paths = [], droppers = [] }) {
+    *find({ paths = [] }) {
       for (const path of paths) {
         const lossRatio = path.lost / path.sent;
         if (path.sent < MIN_PROBES || lossRatio < LOSS.degraded) continue;
         yield {
           object: `tunnel to ${path.name}`,
-          ...withSuspect(
-            {
-              cause: `${path.lost} of the last ${path.sent} probes were lost${path.isUnconfirmed ? UNCONFIRMED : ""}`,
-              remedy: `check both hosts for interface errors with \`ip -s link\`, and run \`dcos-net status\` on ${path.name} to check for a blocking rule`,
-            },
-            droppers,
-          ),
+          cause: `${path.lost} of the last ${path.sent} probes were lost${path.isUnconfirmed ? UNCONFIRMED : ""}`,
+          remedy: `find where packets are lost with \`dcos-net trace ADDRESS:PORT\` for a container on ${path.name}, and check both hosts for interface errors with \`ip -s link\``,
           ...(lossRatio >= LOSS.failing &&
             !path.isUnconfirmed && {
               severity: "failing",
@@ -119,21 +113,16 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
   {
     kind: "tunnel-narrow",
     severity: "failing",
-    *find({ paths = [], droppers = [] }) {
+    *find({ paths = [] }) {
       for (const { name, node, full, isUnconfirmed } of paths) {
         // Once the path MTU is known, the agent sets it on the routes and clients are unaffected.
         if (full === undefined || full.passes || full.pathMtu !== undefined) continue;
         const { bytes } = full;
         yield {
           object: `tunnel to ${name}`,
-          ...withSuspect(
-            {
-              cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU${isUnconfirmed ? UNCONFIRMED : ""}`,
-              remedy:
-                "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster, or dcos_overlay_mtu in DC/OS's config.yaml in the DC/OS mode; then restart the containers to apply the new MTU",
-            },
-            droppers,
-          ),
+          cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU${isUnconfirmed ? UNCONFIRMED : ""}`,
+          remedy:
+            "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster, or dcos_overlay_mtu in DC/OS's config.yaml in the DC/OS mode; then restart the containers to apply the new MTU",
           ...(isUnconfirmed
             ? { severity: "degraded" }
             : { impact: `connections to containers on ${name} open but hang on large responses` }),
@@ -169,26 +158,6 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     },
   },
 ];
-
-/**
- * Extends a finding with a possible cause: a firewall rule that may drop tunnel traffic but could not be fully
- * evaluated.
- */
-function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: readonly BlockingRule[]) {
-  const suspect = droppers.find(({ isCertain, traffic }) => !isCertain && traffic === "tunnel");
-  if (suspect === undefined) return found;
-  const { family, table, chain, handle, text } = suspect;
-  if (handle === undefined) {
-    return {
-      cause: `${found.cause}; the policy of chain ${chain} (table ${family} ${table}) on this host may be the cause`,
-      remedy: `allow the traffic: ${buildAllowCommand(suspect)}`,
-    };
-  }
-  return {
-    cause: `${found.cause}; rule \`${text}\` on this host may be the cause`,
-    remedy: `delete the rule: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,
-  };
-}
 
 function diagnoseUnreachable(
   { name, address, answersPings, port, gossipPort, node, successor }: UnreachableNode,

@@ -123,7 +123,7 @@ describe("kernel queries for diagnosis", () => {
     const { dropper } = evaluateRuleset(kernel.enter(readForeignRules), flow);
     expect(dropper).to.deep.include({ family: "inet", table: "other", chain: "site", text: "drop" });
     kernel.nftables.run([`delete rule inet other site handle ${dropper?.handle}`]);
-    expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ suspects: [] });
+    expect(evaluateRuleset(kernel.enter(readForeignRules), flow)).to.deep.equal({ mayDrop: false });
   });
 
   it("reports a forward policy until Docker's bridge is allowed too", () => {
@@ -227,7 +227,7 @@ describe("kernel queries for diagnosis", () => {
     const verdict = (to: string) =>
       evaluateRuleset(host.enter(readForeignRules), { hook: "output", protocol: "tcp", to });
     expect(verdict("9.0.1.2").dropper).to.include({ chain: "OUTPUT" });
-    expect(verdict("fd01:b::2")).to.deep.equal({ suspects: [] });
+    expect(verdict("fd01:b::2")).to.deep.equal({ mayDrop: false });
   });
 
   it("lists listening sockets with their addresses and dual-stack status", () => {

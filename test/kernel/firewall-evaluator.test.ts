@@ -1,3 +1,4 @@
+import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -5,10 +6,12 @@ import { expect } from "chai";
 import { readForeignRules } from "../../diagnosis/firewall/read.ts";
 import type { Flow } from "../../diagnosis/firewall/ruleset.ts";
 import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
+import { ClientSocket } from "../../kernel/client-socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { readDefaultDenyChains } from "../../kernel/nft/default-deny.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
+import { parseIp } from "../../lib/address.ts";
 import {
   DECIDABLE_MATCHES,
   declareTable,
@@ -24,11 +27,45 @@ import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const RULESETS = byLevel(150, 3000);
-const FLOWS: readonly Flow[] = ["127.0.0.1", "::1"].flatMap((ip) => {
-  const { source: sourcePort, destination: port } = PROBE_PORTS;
-  const flow = { hook: "input", incoming: "lo", from: ip, to: ip, protocol: "udp", port, sourcePort } as const;
-  return [flow, { ...flow, state: "untracked" }];
-});
+const PATHS = [
+  ...["127.0.0.1", "::1"].flatMap((ip) => [
+    { hook: "input", incoming: "lo", from: ip, to: ip } as const,
+    { hook: "output", outgoing: "lo", from: ip, to: ip } as const,
+  ]),
+  { hook: "forward", incoming: "in0", outgoing: "out0", from: "10.1.0.2", to: "10.2.0.2" } as const,
+  { hook: "forward", incoming: "in0", outgoing: "out0", from: "fd01::2", to: "fd02::2" } as const,
+];
+const ALL_FLOWS: readonly Flow[] = PATHS.flatMap((path) =>
+  (["udp", "tcp"] as const).flatMap((protocol) => {
+    const flow = { ...path, protocol, port: PROBE_PORTS.destination, sourcePort: PROBE_PORTS.source };
+    return [flow, { ...flow, state: "untracked" }];
+  }),
+);
+const FLOWS = ALL_FLOWS.filter(({ hook }) => hook === "input");
+const ROUTER = `link set in0 up
+link add out0 up type veth peer name out1
+link set out1 up
+address add 10.1.0.1/24 dev in0
+address add fd01::1/64 dev in0 nodad
+route add 10.2.0.0/24 dev out0
+route add fd02::/64 dev out0`;
+/** Permanent neighbor entries keep the rules under test from blocking neighbor discovery. */
+const CLIENT = `link add eth0 type veth peer name in0 address 02:00:00:00:00:01 netns HOST
+link set eth0 up
+address add 10.1.0.2/24 dev eth0
+address add fd01::2/64 dev eth0 nodad
+neighbor add 10.1.0.1 lladdr 02:00:00:00:00:01 dev eth0
+neighbor add fd01::1 lladdr 02:00:00:00:00:01 dev eth0
+route add default via 10.1.0.1
+route add default via fd01::1`;
+const IPTABLES_RULES = [
+  "-m conntrack --ctstate NEW -j DROP",
+  "-m conntrack ! --ctstate NEW -j DROP",
+  "-m conntrack --ctstate RELATED,ESTABLISHED -j DROP",
+  "-m state --state UNTRACKED -j DROP",
+  "-p udp -m comment --comment x -j REJECT",
+  "-j LOG",
+];
 const INPUT = "type filter hook input priority 0 ;";
 
 describe("the firewall evaluator against the kernel", function () {
@@ -36,6 +73,12 @@ describe("the firewall evaluator against the kernel", function () {
   let directory: string;
   let namespaces: Namespaces;
   let kernel: Kernel;
+  let client: Kernel;
+
+  const execute = (place: Kernel, command: string, input = "") => {
+    const [program = "", ...words] = command.split(" ");
+    place.enter(() => execFileSync(program, words, { input }));
+  };
 
   before(function () {
     if (process.getuid?.() !== 0) skipBecause(this, "needs root");
@@ -43,6 +86,10 @@ describe("the firewall evaluator against the kernel", function () {
     namespaces = new Namespaces(openLinux(), directory);
     kernel = namespaces.open("host").kernel;
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+    client = namespaces.open("client").kernel;
+    execute(client, "ip -batch -", CLIENT.replace("HOST", join(directory, "host")));
+    execute(kernel, "ip -batch -", ROUTER);
+    for (const name of ["ipv4/ip_forward", "ipv6/conf/all/forwarding"]) kernel.setSysctl(`net/${name}`, "1");
   });
   after(() => {
     namespaces?.close();
@@ -62,8 +109,8 @@ describe("the firewall evaluator against the kernel", function () {
   }
 
   /** Sends the flow's packet, and counts it before and after the chains under test. */
-  async function isDroppedByKernel({ from = "", state }: Flow): Promise<boolean> {
-    const isProbe = `udp sport ${PROBE_PORTS.source}`;
+  async function isDroppedByKernel({ hook, protocol, from = "", to = "", state }: Flow): Promise<boolean> {
+    const isProbe = `meta l4proto ${protocol} th sport ${PROBE_PORTS.source}`;
     const chain = (name: string, hook: string, priority: number, rule: string) => [
       `add chain inet dcos_test ${name} { type filter hook ${hook} priority ${priority} ; }`,
       `add rule inet dcos_test ${name} ${isProbe} ${rule}`,
@@ -72,17 +119,22 @@ describe("the firewall evaluator against the kernel", function () {
       "add table inet dcos_test",
       "delete table inet dcos_test",
       "add table inet dcos_test",
-      ...chain("before", "input", -100, "counter"),
+      ...chain("before", hook, -100, "counter"),
       // Without a reply, the connection stays new for every probe.
-      ...chain("after", "input", 100, "counter drop"),
-      ...chain("track", "output", -300, state === "untracked" ? "notrack" : "ct state new"),
+      ...chain("after", hook, 100, "counter drop"),
+      ...chain(
+        "track",
+        hook === "forward" ? "prerouting" : "output",
+        -300,
+        state === "untracked" ? "notrack" : "ct state new",
+      ),
     ]);
-    const sender = await kernel.enter(() =>
-      Bun.udpSocket({ hostname: from, port: PROBE_PORTS.source, socket: { error() {} } }),
-    );
+    const ports = { sourcePort: PROBE_PORTS.source, port: PROBE_PORTS.destination };
+    const flow = { ...ports, source: parseIp(from), destination: parseIp(to) };
+    const sender = (hook === "forward" ? client : kernel).enter(() => ClientSocket.dial(protocol, flow));
     try {
-      sender.send("probe", PROBE_PORTS.destination, from);
-      await until(() => readCounters()[0] === 1, "the probe");
+      if (protocol === "udp") sender.send(Buffer.from("probe"));
+      await until(() => readCounters()[0] !== 0, "the probe");
       return readCounters()[1] === 0;
     } finally {
       sender.close();
@@ -90,12 +142,27 @@ describe("the firewall evaluator against the kernel", function () {
   }
 
   it("predicts whether a single rule drops a packet", async () => {
-    for (const match of [...DECIDABLE_MATCHES, ...OPAQUE_MATCHES]) {
-      load([...declareTable("inet site"), `add chain inet site c { ${INPUT} }`, `add rule inet site c ${match} drop`]);
-      for (const flow of FLOWS) {
-        const { dropper, suspects } = evaluate(flow);
-        if (suspects.length > 0) expect(match).to.be.oneOf(OPAQUE_MATCHES);
+    for (const [index, match] of [...DECIDABLE_MATCHES, ...OPAQUE_MATCHES].entries()) {
+      const stride = byLevel(7, 1);
+      for (const flow of ALL_FLOWS.filter((_, number) => number % stride === index % stride)) {
+        const chain = `add chain inet site c { type filter hook ${flow.hook} priority 0 ; }`;
+        load([...declareTable("inet site"), chain, `add rule inet site c ${match} drop`]);
+        const { dropper, mayDrop } = evaluate(flow);
+        const readsUnknownLink = match.startsWith({ input: "oifname", output: "iifname", forward: "none" }[flow.hook]);
+        if (mayDrop) expect(readsUnknownLink || OPAQUE_MATCHES.includes(match), match).to.equal(true);
         else expect(dropper !== undefined, `${match}: ${JSON.stringify(flow)}`).to.equal(await isDroppedByKernel(flow));
+      }
+    }
+  });
+
+  it("predicts the verdicts of the iptables extensions that it knows", async () => {
+    for (const rule of IPTABLES_RULES) {
+      load([]);
+      for (const program of ["iptables-nft", "ip6tables-nft"]) execute(kernel, `${program} -A FORWARD ${rule}`);
+      for (const flow of ALL_FLOWS.filter(({ hook }) => hook === "forward")) {
+        const { dropper, mayDrop } = evaluate(flow);
+        const expected = [await isDroppedByKernel(flow), false];
+        expect([dropper !== undefined, mayDrop], `${rule}: ${JSON.stringify(flow)}`).to.deep.equal(expected);
       }
     }
   });
@@ -104,11 +171,11 @@ describe("the firewall evaluator against the kernel", function () {
     const random = seededRandom(SEED);
     const counts = { dropped: 0, passed: 0, undecided: 0 };
     for (let round = 0; round < RULESETS; round++) {
-      const commands = generateRuleset(random);
+      const flow = ALL_FLOWS[round % ALL_FLOWS.length] as Flow;
+      const commands = generateRuleset(random, flow.hook);
       load(commands);
-      const flow = FLOWS[round % FLOWS.length] as Flow;
-      const { dropper, suspects } = evaluate(flow);
-      const verdict = dropper !== undefined ? "dropped" : suspects.length > 0 ? "undecided" : "passed";
+      const { dropper, mayDrop } = evaluate(flow);
+      const verdict = dropper !== undefined ? "dropped" : mayDrop ? "undecided" : "passed";
       counts[verdict] += 1;
       if (verdict === "undecided") continue;
       const message = `${JSON.stringify(flow)}\n${commands.join("\n")}\n`;

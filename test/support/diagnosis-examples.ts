@@ -81,7 +81,6 @@ const DROP_POLICY: BlockingRule = {
   traffic: "tunnel",
   port: 64_000,
   program: "nftables",
-  isCertain: true,
   sourceLinks: [],
   bridges: ["m-dcos"],
 };
@@ -243,7 +242,6 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
           text: "policy drop",
           traffic: "containers",
           program: "iptables",
-          isCertain: true,
           sourceLinks: [],
           bridges: ["m-dcos"],
         },
@@ -312,14 +310,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 60_000 }] },
     { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 60_000 }], cluster: { ...CLUSTER, isStatic: true } },
   ],
-  "tunnel-lossy": [
-    { paths: [{ ...PATH, lost: 8 }] },
-    {
-      paths: [{ ...PATH, lost: 8 }],
-      droppers: [{ ...BLOCKING_RULE, isCertain: false, text: "numgen random mod 5 < 1 drop" }],
-    },
-    { paths: [{ ...PATH, lost: 8 }], droppers: [{ ...DROP_POLICY, isCertain: false }] },
-  ],
+  "tunnel-lossy": [{ paths: [{ ...PATH, lost: 8 }] }],
   "mtu-unconfirmed": [
     { paths: [{ ...PATH, isUnconfirmed: true, full: { bytes: 1450, passes: false, pathMtu: 1000 } }] },
   ],

@@ -127,7 +127,7 @@ export const FAULTS: readonly Fault[] = [
     name: "the network has partial packet loss",
     on: 2,
     breaks: chain("input", "udp dport 64000 numgen random mod 100 < 30 drop"),
-    cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost; rule `.*numgen random/,
+    cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost/,
     after: NO_TABLE,
   },
   {

@@ -27,6 +27,7 @@ export const DECIDABLE_MATCHES: readonly string[] = [
     "meta nfproto != ipv6",
     'iifname != "l*"',
     'iifname != { "eth0", "lo" }',
+    'oifname != "out*"',
     "ct state != new",
     "ct state != untracked",
     "ct state != { established, related }",
@@ -66,8 +67,8 @@ export function declareTable(table: string, flags = ""): string[] {
   ];
 }
 
-/** Generates input filters: up to two tables with jumps, gotos, verdict maps and a random policy. */
-export function generateRuleset(random: () => number): string[] {
+/** Generates filters for one hook: up to two tables with jumps, gotos, verdict maps and a random policy. */
+export function generateRuleset(random: () => number, hook: string): string[] {
   const pick = <T>(values: readonly T[]): T => values[Math.floor(random() * values.length)] as T;
   const repeat = <T>(max: number, create: () => T): T[] =>
     Array.from({ length: Math.floor(random() * (max + 1)) }, create);
@@ -93,13 +94,13 @@ export function generateRuleset(random: () => number): string[] {
   // nft rejects a rule that matches headers of conflicting protocols, so only the first condition may select one.
   const conditions = (): string[] =>
     repeat(2, () => pick(random() < 0.7 ? DECIDABLE_MATCHES : OPAQUE_MATCHES)).filter(
-      (match, index) => index === 0 || /^(?:ct|iifname|meta mark|limit|quota|fib) /.test(match),
+      (match, index) => index === 0 || /^(?:ct|[io]ifname|meta mark|limit|quota|fib) /.test(match),
     );
   return ["inet early", "inet late"]
     .slice(0, pick([1, 2]))
     .flatMap((table, priority) => [
       ...declareTable(table, random() < 0.05 ? "flags dormant ;" : ""),
-      `add chain ${table} c0 { type filter hook input priority ${priority} ; policy ${pick(["accept", "drop"])} ; }`,
+      `add chain ${table} c0 { type filter hook ${hook} priority ${priority} ; policy ${pick(["accept", "drop"])} ; }`,
       ...Array.from({ length: CHAINS - 1 }, (_, index) => `add chain ${table} c${index + 1}`),
       ...Array.from({ length: CHAINS }, (_, chain) =>
         repeat(3, () => `add rule ${table} c${chain} ${conditions().join(" ")} ${ending(chain)}`),

@@ -283,6 +283,16 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     after: NO_SITE,
   },
   {
+    name: "a rule drops the tunnel packets of some connections",
+    on: 2,
+    // The offset selects a bit of the inner source port.
+    breaks: site("input", "udp dport 64000 @th,312,8 6 @th,400,16 and 4 == 0 drop"),
+    trace: "--from $CLIENT $WEB:80",
+    cause: /^connect: .*does not respond.*: .*inet site/,
+    traffic: GET_FROM_40000,
+    after: NO_SITE,
+  },
+  {
     name: "a rule drops large TCP segments",
     on: 2,
     breaks: site("forward", "tcp dport 80 meta length gt 1000 drop"),

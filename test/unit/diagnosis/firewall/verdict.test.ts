@@ -31,8 +31,9 @@ function chain(name: string, rules: readonly Rule[], base: Partial<Chain> = {}):
 function droppedBy(chains: readonly Chain[], flow: Flow): string | undefined {
   return evaluateRuleset({ chains }, flow).dropper?.text;
 }
-function suspects(chains: readonly Chain[], flow: Flow): string[] {
-  return evaluateRuleset({ chains }, flow).suspects.map(({ text }) => text);
+function isUndecided(chains: readonly Chain[], flow: Flow): boolean {
+  const { dropper, mayDrop } = evaluateRuleset({ chains }, flow);
+  return mayDrop && dropper === undefined;
 }
 
 describe("firewall ruleset evaluation", () => {
@@ -90,10 +91,10 @@ describe("firewall ruleset evaluation", () => {
 
   it("marks drops as uncertain at and after a condition that it cannot evaluate", () => {
     const chance = match({ numgen: { mode: "random", mod: 100 } }, 20, "<");
-    expect(suspects([chain("input", [rule("chance", chance, DROP)], INPUT)], TUNNEL)).to.deep.equal(["chance"]);
+    expect(isUndecided([chain("input", [rule("chance", chance, DROP)], INPUT)], TUNNEL)).to.equal(true);
     const rules = [rule("perhaps", match(SOURCE, "@friends"), ACCEPT), rule("the rest", DROP)];
     expect(droppedBy([chain("input", rules, INPUT)], TUNNEL)).to.equal(undefined);
-    expect(suspects([chain("input", rules, INPUT)], TUNNEL)).to.deep.equal(["the rest"]);
+    expect(isUndecided([chain("input", rules, INPUT)], TUNNEL)).to.equal(true);
   });
 
   it("supports common iptables extensions", () => {
@@ -106,7 +107,7 @@ describe("firewall ruleset evaluation", () => {
     const invalid = rule("ct state invalid drop", xt("conntrack"), DROP);
     expect(droppedBy([chain("FORWARD", [invalid], FORWARD)], OUT)).to.equal(undefined);
     const limited = rule("statistic", xt("statistic"), DROP);
-    expect(suspects([chain("FORWARD", [limited], FORWARD)], OUT)).to.deep.equal(["statistic"]);
+    expect(isUndecided([chain("FORWARD", [limited], FORWARD)], OUT)).to.equal(true);
   });
 
   it("terminates on cyclic chains", () => {
