@@ -18,6 +18,8 @@ export interface TraceHop {
   readonly ok: boolean;
   /** A human-readable result. */
   readonly text: string;
+  /** Set for a failed hop that does not rule out traffic, so that the caller should still probe the backends. */
+  readonly mayWork?: true;
 }
 
 /** The kernel state at the time of the trace. */

@@ -96,12 +96,8 @@ function traceService(row: VipRow, input: VipTraceInput): TraceHop[] {
   const name = serviceName(service);
   if (lost) {
     const owners = [...new Set(members.map(({ fact }) => formatNode(fact.owner, input.nodeOf)))];
-    return [
-      fail(
-        "task",
-        `${name}: all backend nodes are unreachable (${owners.join(", ")}); keeping the last known backends`,
-      ),
-    ];
+    const text = `${name}: all backend nodes are unreachable (${owners.join(", ")}); keeping the last known backends`;
+    return [{ ...fail("task", text), mayWork: true }];
   }
   if (service.backends.some(({ weight }) => weight > 0)) return [];
   const reasons = members.map(({ fact: { body }, drain, balance }) => {

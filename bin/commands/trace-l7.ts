@@ -35,7 +35,7 @@ async function traceL7(app: App, url: string, options: ApiOptions): Promise<void
   const all: Hop[] = [...hops, ...failures.flat()];
   // With --api, the load balancer can run on another host.
   if (address !== undefined && options.api === undefined && all.every(({ ok }) => ok))
-    all.push(await probeHttp(host, /^https?:\/\//.test(url) ? url : `http://${url}`, address));
+    all.push(await probeHttp(context, host, /^https?:\/\//.test(url) ? url : `http://${url}`, address));
   showHops(app, options.json === true, all, context.missing);
 }
 

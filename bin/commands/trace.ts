@@ -8,7 +8,7 @@ import { type Destination, traceDestination } from "../trace/destination.ts";
 import { showHops } from "../trace/hop.ts";
 import { NameTracer } from "../trace/name.ts";
 import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
-import { fetchVipTrace, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
+import { fetchVipTrace, isRuledOut, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
 import { addTraceL7 } from "./trace-l7.ts";
 
@@ -69,7 +69,7 @@ async function runVipTrace(app: App, options: Options, origin: TraceOrigin, sele
     port,
     protocol,
   });
-  if (body.hops.some(({ ok }) => !ok)) return showHops(app, options.json === true, body.hops, []);
+  if (isRuledOut(body.hops)) return showHops(app, options.json === true, body.hops, []);
   const context = await fetchTraceContext(app, options);
   const hops =
     origin.isContainer && tryParseIp(name) === undefined

@@ -74,9 +74,10 @@ export async function traceTarget(context: TraceContext, origin: TraceOrigin, ta
 async function traceAttempts(context: TraceContext, origin: TraceOrigin, ip: Ip, attempts: readonly Attempt[]) {
   const hops: Hop[] = [];
   for (const each of attempts) hops.push(...(await tracePort(context, origin, each)));
-  const isWorking = hops.every(isClean);
+  // A refusal shows that the path works, so lost pings are no second failure.
+  const isWorking = hops.every(({ ok, result }) => ok || result === "ECONNREFUSED");
   const reached = attempts.flatMap(({ connection, first }) => (first.result === "connected" ? connection : []));
-  const http = isWorking ? reached.find(acceptsLargeRequest) : undefined;
+  const http = hops.every(isClean) ? reached.find(acceptsLargeRequest) : undefined;
   const large = http && (await traceLargeRequest(context, origin, http));
   if (large?.ok === false) return [...hops, large];
   const [connection] = reached;

@@ -1,10 +1,14 @@
 import { executable } from "../../host/self.ts";
+import { parseIp } from "../../lib/address.ts";
 import { readStart } from "../../lib/stream.ts";
+import type { TraceContext } from "./context.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
+import { buildFailedHop, describeOutcome, isPathFault } from "./reasons.ts";
 
 /** The HTTP response timeout in seconds. */
 const RESPONSE_TIMEOUT_S = 4;
+const CAPTURED_MS = 900;
 /** Ports that almost always serve HTTP, so a test request is harmless. */
 const HTTP_PORTS: ReadonlySet<number> = new Set([80, 8000, 8080]);
 
@@ -12,8 +16,33 @@ export function isHttpPort(port: number): boolean {
   return HTTP_PORTS.has(port);
 }
 
-/** Requests a URL from `address`. The request comes from a child process in the origin's network namespace. */
-export async function probeHttp(origin: TraceOrigin, url: string, address: string): Promise<Hop> {
+/** Requests a URL from `address`. If no response arrives, a capture decides whether the path or the server is at fault. */
+export async function probeHttp(
+  context: TraceContext,
+  origin: TraceOrigin,
+  url: string,
+  address: string,
+): Promise<Hop> {
+  const hop = await fetchFrom(origin, url, address);
+  const parsed = URL.parse(url);
+  if (hop.ok || hop.verified || parsed === null) return hop;
+  const ip = parseIp(address);
+  const isPlain = parsed.protocol === "http:";
+  const { outcome, capture } = await context.capturer.fromSocket(origin, "tcp", { ip }, async (socket) => {
+    const connected = await socket.connect(ip, Number(parsed.port || (isPlain ? 80 : 443)), CAPTURED_MS);
+    if (connected !== "connected" || !isPlain) return connected;
+    socket.send(Buffer.from(`GET ${parsed.pathname}${parsed.search} HTTP/1.0\r\nHost: ${parsed.host}\r\n\r\n`));
+    await Bun.sleep(CAPTURED_MS);
+    return connected;
+  });
+  if (outcome !== "connected")
+    return buildFailedHop("answer", `${url} ${describeOutcome(outcome, "tcp")}`, capture?.explanation, capture);
+  if (!isPathFault(capture?.explanation)) return hop;
+  return buildFailedHop("answer", `${url} returned no complete response`, capture?.explanation, capture);
+}
+
+/** The request comes from a child process in the origin's network namespace. */
+async function fetchFrom(origin: TraceOrigin, url: string, address: string): Promise<Hop> {
   const command = [
     executable(),
     "lab",
@@ -41,7 +70,7 @@ export async function probeHttp(origin: TraceOrigin, url: string, address: strin
       hop: "answer",
       ok: status < 500,
       text: summary,
-      ...(status < 500 && { verified: true }),
+      verified: true,
       ...(status >= 500 && { remedy: "check the application's log" }),
     };
   }

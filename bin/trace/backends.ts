@@ -84,7 +84,7 @@ export async function requestRoots(context: TraceContext, probes: readonly Backe
   const byTask = Map.groupBy(http, ({ backend }) => `${backend.task} ${backend.port}`);
   const backends = [...byTask.values()].flatMap(([first]) => first?.backend ?? []);
   const answers = takeFirst(context, backends, MAX_HTTP_PROBES, "backends received an HTTP request").map(
-    ({ ip, port }) => probeHttp(host, `http://${formatEndpoint(ip, port)}/`, ip),
+    ({ ip, port }) => probeHttp(context, host, `http://${formatEndpoint(ip, port)}/`, ip),
   );
   return (await Promise.all(answers)).map(withoutVerification);
 }

@@ -119,7 +119,7 @@ async function traceAddresses(search: Search, hops: readonly Hop[], ips: readonl
     );
   const [address] = vips[0] ?? [];
   if (address !== undefined && destination.url !== undefined && all.every(({ ok }) => ok))
-    all.push(await probeHttp(origin, destination.url, address));
+    all.push(await probeHttp(context, origin, destination.url, address));
   if (plain.length === 0) return all;
   const tasks = await search.listTasks();
   return traceTargets(
@@ -167,7 +167,7 @@ async function traceTargets(search: Search, hops: readonly Hop[], candidates: re
     return (destination.url === undefined ? guessed : [destination.url]).map((url) => ({ url, address }));
   });
   const selected = takeFirst(context, requests, 2 * MAX_TARGETS, "HTTP requests were sent");
-  return [...all, ...(await Promise.all(selected.map(({ url, address }) => probeHttp(origin, url, address))))];
+  return [...all, ...(await Promise.all(selected.map(({ url, address }) => probeHttp(context, origin, url, address))))];
 }
 
 function isOnOverlay({ nodes }: TraceContext, { ip }: Target): boolean {

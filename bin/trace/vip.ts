@@ -1,7 +1,7 @@
 import type { TracedService, VipTraceBody } from "../../api/vip-trace.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { formatIp, type Ip, parseIp } from "../../lib/address.ts";
-import { isHttpPort } from "./answer.ts";
+import { isHttpPort, probeHttp } from "./answer.ts";
 import {
   type BackendProbe,
   buildBackendHops,
@@ -16,7 +16,7 @@ import { diagnoseClosedNetwork, diagnoseUnsharedBackend } from "./closed.ts";
 import { explainConnection } from "./connect.ts";
 import { type TraceContext, takeFirst } from "./context.ts";
 import { buildEncryptionHops } from "./encryption.ts";
-import { type Hop, isClean } from "./hop.ts";
+import { asWarning, type Hop, isClean } from "./hop.ts";
 import { traceLargeRequest } from "./large-request.ts";
 import type { NameTracer } from "./name.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
@@ -75,7 +75,24 @@ export async function traceVipBackends(
   { hops, services }: VipTraceBody,
   requestsRoot = true,
 ): Promise<Hop[]> {
-  if (hops.some(({ ok }) => !ok)) return [...hops];
+  if (isRuledOut(hops)) return [...hops];
+  const probed = await probeServices(context, origin, services, requestsRoot);
+  // The backends of an unreachable node still work if only its agent is down.
+  const works = probed.every(({ ok }) => ok) && probed.some(({ verified }) => verified);
+  return [...hops.map((hop) => (hop.ok || !works ? hop : asWarning(hop))), ...probed];
+}
+
+/** Returns true if the agent's trace shows that probes cannot succeed. */
+export function isRuledOut(hops: VipTraceBody["hops"]): boolean {
+  return hops.some(({ ok, mayWork }) => !ok && mayWork !== true);
+}
+
+async function probeServices(
+  context: TraceContext,
+  origin: TraceOrigin,
+  services: readonly TracedService[],
+  requestsRoot: boolean,
+): Promise<Hop[]> {
   // A client with one address family uses only that family of a dual-stack virtual IP.
   const families = listFamilies(origin);
   const matching = services.filter(({ family }) => families.includes(family));
@@ -83,7 +100,7 @@ export async function traceVipBackends(
   const probes = (await Promise.all(usable.map((service) => probeBackends(context, service)))).flat();
   const backendHops = await buildBackendHops(context, probes);
   const tunnels = probes.flatMap(({ backend }) => buildEncryptionHops(context, origin, backend.ip));
-  const all = [...hops, ...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...backendHops];
+  const all = [...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...backendHops];
   for (const service of services.filter((each) => !usable.includes(each))) {
     const text = `${nameService(service)} is skipped: ${origin.name} has no IPv${service.family} address`;
     all.push({ hop: "route", ok: true, text });
@@ -100,7 +117,17 @@ export async function traceVipBackends(
       .filter(([service]) => !refusing.has(service))
       .map(([service, own]) => traceService(context, origin, service, own)),
   );
-  return [...all, ...serviceHops.flat(), ...(origin.isContainer ? [] : await traceLocalBackends(context, probes))];
+  all.push(...serviceHops.flat());
+  if (requestsRoot && all.every(isClean)) all.push(...(await requestThroughVips(context, origin, usable)));
+  return [...all, ...(origin.isContainer ? [] : await traceLocalBackends(context, probes))];
+}
+
+/** The responses take another path than the responses to the host. Returns only the failures. */
+async function requestThroughVips(context: TraceContext, origin: TraceOrigin, services: readonly TracedService[]) {
+  const requests = services
+    .filter(({ protocol, port }) => origin.isContainer && protocol === "tcp" && isHttpPort(port))
+    .map(({ ip, port }) => probeHttp(context, origin, `http://${formatEndpoint(ip, port)}/`, ip));
+  return (await Promise.all(requests)).filter(({ ok }) => !ok);
 }
 
 function nameService({ protocol, ip, port }: TracedService): string {

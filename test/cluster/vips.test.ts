@@ -188,10 +188,12 @@ describeLab("virtual IPs on three hosts", function () {
       async () => servers(await fetch("client", 30)),
       (seen) => seen.join() === "web1,web2",
     );
-    await named(
-      /^task: .*all backend nodes are unreachable \(node n3\); keeping the last known backends/,
-      "lone.lab:80",
+    const { stdout } = await eventually(
+      HANG_MS,
+      () => lab.tryCommand(1, "trace", "vip", "lone.lab:80"),
+      (result) => result.stdout.includes("are unreachable"),
     );
+    expect(stdout).to.match(/^first warning: task: .*unreachable \(node n3\); keeping the last known backends/m);
     await named(/^nothing$/, "web.lab:80");
     await lab.start(3);
     await isBackedBy(3);

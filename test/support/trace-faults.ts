@@ -302,6 +302,15 @@ export const TRACE_FAULTS: readonly TraceFault[] = [
     after: NO_SITE,
   },
   {
+    name: "a rule drops the data of TCP responses to a container",
+    on: 1,
+    breaks: site("forward", "ip saddr $WEB tcp sport 80 meta length gt 100 drop"),
+    trace: FROM_CLIENT,
+    cause: /^answer: http:\S+ returned no complete response: .*inet site/,
+    traffic: GET_VIP,
+    after: NO_SITE,
+  },
+  {
     name: "a rule drops large IPv6 packets from the backend",
     on: 2,
     breaks: site("forward", "ip6 saddr $WEB6 meta length gt 1000 drop"),
