@@ -5,6 +5,7 @@ import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
 import { type Family, formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
+import { readText } from "../../lib/text-file.ts";
 
 /** Reserved addresses (RFC 2544, RFC 5180) that only a default route matches. */
 const EXTERNAL_ADDRESSES = ["198.18.0.1", "2001:2::1"].map(parseIp);
@@ -120,8 +121,22 @@ export function shellSafeLinkName({ name, index }: Pick<Link, "name" | "index">)
 export function listListeningSockets(): ListeningSocket[] {
   const diag = SocketDiag.open();
   try {
-    return diag.listening();
+    return discountResets(diag.listening());
   } finally {
     diag.close();
   }
+}
+
+/**
+ * A listener's drop counter includes handshakes that the client resets, as probes and health checks do. The namespace's
+ * overflow counter does not, so it is the upper limit.
+ */
+function discountResets(sockets: ListeningSocket[]): ListeningSocket[] {
+  if (sockets.every(({ overflow }) => overflow === undefined)) return sockets;
+  const [names = "", values = ""] = (readText("/proc/thread-self/net/netstat") ?? "").split("\n");
+  const overflows = Number(values.split(" ")[names.split(" ").indexOf("ListenOverflows")] ?? 0);
+  return sockets.map(({ overflow, ...socket }) => {
+    if (overflow === undefined || (overflows === 0 && !overflow.isFull)) return socket;
+    return { ...socket, overflow: { ...overflow, drops: Math.min(overflow.drops, overflows) } };
+  });
 }

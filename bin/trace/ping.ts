@@ -10,7 +10,7 @@ const ROUNDS = 25;
 const FULL_EVERY = 5;
 const GAP_MS = 10;
 /** How long to wait for replies after the last request. */
-const REPLY_TIMEOUT_MS = 1000;
+const REPLY_TIMEOUT_MS = 1300;
 const ECHO = {
   4: { socket: "icmp", request: 8, reply: 0, headerBytes: 20 },
   6: { socket: "icmp6", request: 128, reply: 129, headerBytes: 40 },

@@ -10,6 +10,8 @@ import type { TraceOrigin } from "./origin.ts";
 const CONNECT_MS = 2000;
 /** Shorter than the first retransmission timeout, so that a lost packet fails the attempt. */
 export const SINGLE_PACKET_MS = 900;
+/** A capture must include the second ARP request, which follows after one second. */
+const CAPTURED_MS = 1300;
 const ROOT_QUESTION = { name: "", type: TYPE.NS, dnssecOk: false, checkingDisabled: false };
 
 export type Protocol = "tcp" | "udp";
@@ -67,7 +69,8 @@ export function captureAttempt(
   origin: TraceOrigin,
   connection: Connection,
 ): Promise<Captured<string>> {
-  return capturer.fromSocket(origin, connection.protocol, connection, (socket) =>
-    attempt(socket, connection, SINGLE_PACKET_MS),
-  );
+  return capturer.fromSocket(origin, connection.protocol, connection, (socket) => {
+    if (connection.protocol === "tcp") socket.withholdAck();
+    return attempt(socket, connection, CAPTURED_MS);
+  });
 }

@@ -40,7 +40,9 @@ def respond(query, is_udp):
 def serve_tcp(server):
   while True:
     client, _ = server.accept()
-    response = respond(client.recv(512)[2:], False)
+    query = client.recv(512)[2:]
+    if not query: continue
+    response = respond(query, False)
     client.sendall(len(response).to_bytes(2, "big") + response); client.close()
 threading.Thread(target=serve_tcp, args=[socket.create_server(("", 53))], daemon=True).start()
 server = socket.socket(socket.AF_INET, socket.SOCK_DGRAM); server.bind(("", 53))
