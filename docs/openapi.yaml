@@ -139,18 +139,7 @@ paths:
     post:
       operationId: probeFromPeer
       summary: Connect to this node from another node
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [node, address, port]
-              properties:
-                node: { type: string }
-                address: { type: string }
-                port: { type: integer, minimum: 1, maximum: 65535 }
-                sourcePort: { type: integer, minimum: 61900, maximum: 61999 }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node, address, port], properties: { node: { type: string }, address: { type: string }, port: { type: integer, minimum: 1, maximum: 65535 }, sourcePort: { type: integer, minimum: 61900, maximum: 61999 } } } } } }
       responses:
         "200": { description: The result of the connection attempt, content: { application/json: { schema: { type: object, required: [result, milliseconds], properties: { result: { type: string }, milliseconds: { type: number } } } } } }
         default: { $ref: "#/components/responses/Error" }
@@ -158,17 +147,7 @@ paths:
     post:
       operationId: countUdpFlows
       summary: Count a node's tracked UDP flows to a destination
-      requestBody:
-        required: true
-        content:
-          application/json:
-            schema:
-              type: object
-              required: [node, address, port]
-              properties:
-                node: { type: string }
-                address: { type: string }
-                port: { type: integer, minimum: 1, maximum: 65535 }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node, address, port], properties: { node: { type: string }, address: { type: string }, port: { type: integer, minimum: 1, maximum: 65535 } } } } } }
       responses:
         "200": { description: The flows by their destination after NAT, content: { application/json: { schema: { type: object, required: [targets, hasListener], properties: { targets: { type: array, items: { type: object } }, hasListener: { type: boolean } } } } } }
         default: { $ref: "#/components/responses/Error" }

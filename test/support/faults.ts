@@ -1,5 +1,7 @@
 import type { ClusterLab } from "./cluster-lab.ts";
+import { eventually } from "./lab.ts";
 import { SERVICE_FAULTS } from "./service-faults.ts";
+import { HANG_MS } from "./wait.ts";
 
 /** Runs the remedy's command that starts with `prefix`, with values for its placeholders. Returns the output. */
 export type RunPrinted = (prefix: string, values?: Readonly<Record<string, string>>) => Promise<string>;
@@ -34,6 +36,14 @@ table inet other {
   }
 }
 RULES`;
+/** Runs the suggested trace from host 2 to a container on host 1, and then the command that the trace suggests. */
+const followsTrace: NonNullable<Fault["fix"]> = async (lab, _, runPrinted) => {
+  await lab.labs.ok("lab", "run", "--node", "1", "--name", "far", "--", "dcos-net", "lab", "serve");
+  const values = { "ADDRESS:PORT": `${await lab.addressOf("far")}:80 || true` };
+  const findCommand = async () => /^suggested fix: .*`(nft .*)`/m.exec(await runPrinted("dcos-net trace", values))?.[1];
+  await lab.onHost(2, "bash", "-ec", (await eventually(HANG_MS, findCommand, Boolean)) ?? "false");
+  await lab.labs.ok("lab", "stop", "--name", "far");
+};
 const NO_TABLE = "nft delete table inet other";
 /** Creates a link that resembles a VPN interface. */
 const VPN = "ip link add tun0 type veth peer name tun1 && ip link set tun0 up";
@@ -128,6 +138,7 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: chain("input", "udp dport 64000 numgen random mod 100 < 30 drop"),
     cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost/,
+    fix: followsTrace,
     after: NO_TABLE,
   },
   {

@@ -47,7 +47,8 @@ const staleFlow = (client: string, destination: string, port: number, target: st
     --sport ${sourcePort} --dport ${port} -r ${target} -q ${client} --reply-port-src ${port} \\
     --reply-port-dst ${sourcePort}`;
 const GET_FROM_40000 = `nsenter --net=$CLIENT python3 -c "import socket; s = socket.socket()
-s.setsockopt(1, 13, bytes([1] + 7 * [0])); s.bind(('', 40000)); s.settimeout(${ATTEMPT_SECONDS}); s.connect(('$VIP', 80))"`;
+s.setsockopt(1, 13, bytes([1] + 7 * [0])); s.bind(('', 40000))
+s.settimeout(${ATTEMPT_SECONDS}); s.connect(('$VIP', 80))"`;
 
 export const TRACE_FAULTS: readonly TraceFault[] = [
   {
