@@ -56,8 +56,10 @@ export function planCapture(path: Case, around: Surroundings): PathPlan | undefi
   const peers = [...nodes].filter((node) => node !== around.self).slice(0, MAX_PEERS);
   const flow = { protocol, source: client, destination: formatIp(target.ip), destinationPort: target.port };
   const vip = row && shortenVip(vipName(row.vip));
+  // A dropped datagram can have the address of a stale translation, which must not count as the intended server.
+  const isUncertain = protocol === "udp" && path.hasDrops && server === "neighbor" && row === undefined;
   return {
-    request: { flow, peers, servers: servers.map(({ ip }) => formatIp(ip)) },
+    request: { flow, peers, servers: isUncertain ? [] : servers.map(({ ip }) => formatIp(ip)) },
     traits,
     name: `${formatEndpoint({ ip: destination, port })}${protocol === "udp" ? " over UDP" : ""}${vip ? ` (${vip})` : ""}`,
     node: nodes.size === 1 ? peers[0] : undefined,

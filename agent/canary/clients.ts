@@ -17,6 +17,7 @@ import { isLocalContainer, type PathPlan, planCapture } from "./client-paths.ts"
 
 /** Covers the first retransmission of a SYN, and the 3 seconds until the kernel gives up on a neighbor. */
 const CAPTURE_MS = 3300;
+const FINDINGS_CACHE_MS = 300;
 const RELIST_MS = 5000;
 const MAX_BTF_BYTES = 32 << 20;
 /** Multicast, broadcast and link-local destinations. */
@@ -49,11 +50,11 @@ export class ClientWatch {
     this.#context = context;
     this.#scope = scope;
     this.#monitor = new ClientMonitor(context.clock);
-    this.#unsubscribe = context.get(trafficFeature).subscribeSamples((edges) =>
-      forEachSliced(edges, (edge) => {
-        if (!scope.isCanary(edge.client)) this.#monitor.count(edge);
-      }),
-    );
+    this.#unsubscribe = context.get(trafficFeature).subscribeSamples(async (edges) => {
+      const clients = edges.filter(({ client }) => !scope.isCanary(client));
+      if (clients.length > 0) await forEachSliced(clients, (edge) => this.#monitor.count(edge));
+      this.#monitor.finishReading();
+    });
   }
 
   failures(): ClientFailure[] {
@@ -154,7 +155,8 @@ export class ClientWatch {
     if (severity === undefined) return "harmless";
     // The path may have recovered during the capture.
     await get(trafficFeature).sample();
-    this.#context.notifyStateChanged();
+    // The findings are cached for a moment.
+    clock.schedule(FINDINGS_CACHE_MS, () => this.#context.notifyStateChanged());
     return { ...target, traits, client, severity, explanation: result.explanation };
   }
 }

@@ -68,6 +68,7 @@ export class ClientMonitor {
   /** The time at which each budget is full again. */
   readonly #fullAt = { worked: Number.NEGATIVE_INFINITY, unknown: Number.NEGATIVE_INFINITY };
   #countedAt = Number.NEGATIVE_INFINITY;
+  #readAt = Number.NEGATIVE_INFINITY;
   #isExamining = false;
 
   constructor(clock: Clock) {
@@ -77,6 +78,11 @@ export class ClientMonitor {
   /** True if clients have recently opened connections or failed. */
   get isBusy(): boolean {
     return this.#clock.monotonic() - this.#countedAt <= QUIET_MS;
+  }
+
+  /** Records the end of a reading of the counters. */
+  finishReading(): void {
+    this.#readAt = this.#clock.monotonic();
   }
 
   /** Records a path's counts in one reading. */
@@ -95,6 +101,9 @@ export class ClientMonitor {
     for (const each of [ends, direct, translated]) this.#suspects.delete(pathKey(each));
     this.#remember(direct, path.backend === path.destination ? "direct" : "translated");
     if (path.backend !== path.destination) this.#remember(translated, "direct");
+    // The failure may have begun during this reading. An attempt that is only in flight succeeds in the next one.
+    const hasRoom = this.#suspects.size < MAX_SUSPECTS / 2;
+    if (path.protocol === "tcp" && attempts > accepted + resets && hasRoom) this.fail(ends, "silence");
   }
 
   /** Records that a path failed in one reading. */
@@ -160,15 +169,15 @@ export class ClientMonitor {
     const now = this.#clock.monotonic();
     const rank = ({ path, failure }: Suspect) => (failure ? 2 : 0) + (this.#findWorked(path) ? 0 : 1);
     return [...this.#suspects.values()]
-      .filter((each) => each.dueAt <= now && this.#isActive(each) && this.#isWorthCapture(each, now))
+      .filter((each) => each.dueAt <= now && this.#isActive(each) && this.#isWorthCapture(each))
       .sort((a, b) => rank(a) - rank(b) || a.captures - b.captures || b.lastAt - a.lastAt);
   }
 
-  #isWorthCapture({ path, readings, captures, lastAt }: Suspect, now: number): boolean {
+  #isWorthCapture({ path, readings, captures, lastAt }: Suspect): boolean {
     const worked = this.#findWorked(path);
     if (readings >= MIN_READINGS) return this.#hasBudget(worked, 1);
     // A client with a long timeout makes no second attempt for a while, but it repeats its SYN.
-    const isWaiting = worked !== undefined && captures === 0 && now - lastAt >= MIN_GAP_MS;
+    const isWaiting = worked !== undefined && captures === 0 && this.#readAt - lastAt >= MIN_GAP_MS;
     return isWaiting && this.#hasBudget(worked, BUDGETS.worked.burst - 1);
   }
 

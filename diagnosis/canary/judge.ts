@@ -24,7 +24,7 @@ export function judgeCapture({ evidence, explanation }: CaptureResult, path: Pat
   const isFault = isConclusive(explanation) ? provesFault(evidence, explanation, path) : isLost(evidence, path);
   if (explanation.kind === "answered" || explanation.kind === "unseen" || !isFault) return undefined;
   if (!path.hasWorked) {
-    const mayBeDeliberate = explanation.kind !== "drop" || DELIBERATE_REASONS.includes(explanation.reason ?? "");
+    const mayBeDeliberate = explanation.rule !== undefined || DELIBERATE_REASONS.includes(explanation.reason ?? "");
     return mayBeDeliberate || path.server === "outside" ? "notice" : "degraded";
   }
   const isBetweenHosts = path.client === "host" && path.server === "node" && !path.isVip;
@@ -41,8 +41,7 @@ function provesFault(evidence: Evidence, explanation: Explanation, path: PathTra
   const { reason = "", command, container } = explanation;
   if (ABSENCE_REASONS.includes(reason)) {
     const isGateway = container !== undefined && container === evidence.flow.source && path.server !== "neighbor";
-    const isStaleNat = !path.isVip && path.server !== "outside" && listDestinations(evidence).size > 1;
-    return isGateway || isStaleNat || (reason === "no-neighbor" && hasServer(evidence));
+    return isGateway || (reason === "no-neighbor" && hasServer(evidence));
   }
   if (!blamesHost(explanation)) return false;
   // Many clients try IPv6 on hosts that have none.
@@ -77,14 +76,6 @@ function isComplete({ nodes }: Evidence): boolean {
 function hasServer({ flow, nodes }: Evidence): boolean {
   return nodes.some(({ namespaces }) =>
     namespaces.some(({ container }) => container && container.name !== flow.source),
-  );
-}
-
-function listDestinations(evidence: Evidence): Set<string> {
-  return new Set(
-    listEvents(evidence).flatMap(({ packet }) =>
-      packet.direction === "request" && !packet.isTunnel ? packet.destination : [],
-    ),
   );
 }
 

@@ -79,8 +79,7 @@ const FAULTS: readonly ClientFault[] = [
       nft delete table inet site`,
     reporter: 2,
     expected: DEGRADED,
-    cause: /\.99:5300/,
-    fix: "conntrack -D -p udp --dport 5300",
+    cause: /old connection tracking entry .*\.99:5300/,
   },
   {
     name: "a container's own rule drops its DNS queries",

@@ -22,6 +22,7 @@ function setUp(outcome: Outcome) {
     for (let second = 0; second < seconds; second += 2) {
       await clock.advance(2000);
       observe(second);
+      monitor.finishReading();
       await monitor.examine((path) => async () => {
         captured.push(path);
         return outcome;
@@ -34,22 +35,29 @@ function setUp(outcome: Outcome) {
 describe("the monitor of real clients", () => {
   it("captures a path after two failed readings, and clears it with the first success", async () => {
     const { monitor, captured, runFor } = setUp(FAULT);
-    await runFor(2, () => monitor.count({ ...SILENCE, accepted: 1 }));
+    await runFor(2, () => monitor.count({ ...SILENCE, accepted: 2 }));
     await runFor(2, () => monitor.count(SILENCE));
     expect(captured).to.deep.equal([]);
     await runFor(2, () => monitor.count(SILENCE));
     expect(captured).to.deep.equal([{ ...PATH, worked: "translated", hasResets: false, hasDrops: false }]);
     expect(monitor.failures()).to.have.length(1);
-    monitor.count({ ...SILENCE, accepted: 1 });
+    monitor.count({ ...SILENCE, accepted: 2 });
     expect(monitor.failures()).to.deep.equal([]);
   });
 
   it("captures a single unanswered attempt only on a path that worked", async () => {
     const { monitor, captured, runFor } = setUp("unseen");
-    monitor.count({ ...SILENCE, accepted: 1 });
+    monitor.count({ ...SILENCE, accepted: 2 });
     for (const port of [80, 81]) monitor.count({ ...SILENCE, port });
     await runFor(20);
     expect(captured.map(({ port }) => port)).to.deep.equal([80]);
+  });
+
+  it("does not capture a busy path with attempts in flight", async () => {
+    const { monitor, captured, runFor } = setUp(FAULT);
+    await runFor(20, () => monitor.count({ ...SILENCE, attempts: 50, accepted: 49 }));
+    await runFor(20, (second) => second === 0 && monitor.count({ ...SILENCE, attempts: 0, accepted: 1 }));
+    expect(captured).to.deep.equal([]);
   });
 
   it("clears a path that goes quiet, and needs a new capture if it fails again", async () => {
@@ -83,7 +91,7 @@ describe("the monitor of real clients", () => {
     const deny = () => {
       for (let port = 1000; port < 2000; port++) monitor.fail({ ...PATH, port }, "drop");
     };
-    monitor.count({ ...SILENCE, accepted: 1 });
+    monitor.count({ ...SILENCE, accepted: 2 });
     await runFor(300, deny);
     expect(captured).to.have.length(13);
     await runFor(4, () => {
