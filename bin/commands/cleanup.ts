@@ -7,6 +7,7 @@ import { formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
 import { show } from "../../host/output.ts";
 import { requireRoot } from "../../host/self.ts";
+import { statusPath } from "../../host/status-file.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
 import { type App, EXIT } from "../app.ts";
 import { readTolerantConfig } from "../tolerant-config.ts";
@@ -28,7 +29,7 @@ export function addCleanup(program: Command, app: App): void {
   program
     .command("cleanup")
     .description("remove all resources that dcos-net created on this host; exits 1 if any remain")
-    .option("--dry-run", "list the resources without removing them")
+    .option("--dry-run", "list the resources without removing them; works while the agent runs")
     .option("--force", "also remove resources in use, which disconnects containers")
     .option("--state", "also remove the node's saved state: ID, allocations and records")
     .option("--cni-bin-dir <dir>", "plugin directory used by `cni install`", DEFAULT_PLUGIN_DIR)
@@ -56,24 +57,24 @@ async function cleanup(app: App, options: Options): Promise<void> {
   const { kernel, files } = app;
   const config = readTolerantConfig(app);
   rejectInDcosMode(config, "clean up this host");
-  const lock = holdRunDir(files, config.run_dir, process.pid, {
-    tried: "clean up this host",
-    remedy: "stop the agent first, or it will recreate the resources",
-  });
+  const { dryRun = false, force = false, state = false, cniBinDir } = options;
+  const purpose = { tried: "clean up this host", remedy: "stop the agent first, or it will recreate the resources" };
+  const lock = dryRun ? undefined : holdRunDir(files, config.run_dir, process.pid, purpose);
   try {
     // Imported lazily because it loads every feature.
     const { cleanHost } = await import("../../agent/clean-host.ts");
-    const { dryRun = false, force = false, state = false, cniBinDir } = options;
     const plugins = resolve(cniBinDir);
     if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE_WARNING);
     const steps = await cleanHost(
       { config, kernel, files },
       { dryRun, force, state, plugins, log: createCleanupLog(app) },
     );
+    // The last status describes resources that no longer exist.
+    if (!dryRun) files.remove(statusPath(config.run_dir));
     show(app.out, options.json === true, steps, formatCleanupSteps);
     if (!dryRun && !isClean(steps)) app.exitCode = EXIT.bad;
   } finally {
-    lock.release();
+    lock?.release();
   }
 }
 

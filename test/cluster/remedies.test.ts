@@ -92,10 +92,10 @@ describeLab("the suggested fix for an error in a cluster", function () {
   });
 
   it("lets cleanup succeed by stopping the agent", async () => {
-    const { stderr } = await fails(onHost(["cleanup", "--dry-run"]), "stop the agent first");
+    const clean = () => onHost(["cleanup", "--force", "--cni-bin-dir", `${labs.root}/no-plugins`]);
+    const { stderr } = await fails(clean(), "stop the agent first");
     const pid = Number(/an agent is already running as process (\d+)/.exec(stderr)?.[1]);
     process.kill(pid, "SIGTERM");
-    const clean = () => onHost(["cleanup", "--dry-run"]);
     const cleaned = await eventually(HANG_MS, clean, (result) => !result.stderr.includes("stop the agent first"));
     expect(cleaned.status, cleaned.stderr).to.equal(0);
   });

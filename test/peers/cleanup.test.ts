@@ -62,6 +62,15 @@ describePeer("host cleanup", NEEDS, () => {
     expect((await lab.node(1)).agent.healthy).to.equal(true);
   });
 
+  it("lists resources in a dry run while the agent runs, and leaves the agent's files alone", async () => {
+    const found = await steps("--dry-run");
+    expect(found.status).to.equal(0);
+    expect(found.steps).to.deep.include({ what: "link vtep1024", did: "found" });
+    const { pid, healthy } = (await lab.node(1)).agent;
+    expect(healthy).to.equal(true);
+    expect((await run()).stderr).to.include(`already running as process ${pid};`);
+  });
+
   it("lists resources without changing them in a dry run", async () => {
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "web", "--publish", "8080:80", "--", "sleep", "1d");
     await lab.onHost(1, "docker", "run", "--detach", "--name", "peer", "--network", "dcos", IMAGE, "sleep", "999");
@@ -85,6 +94,7 @@ describePeer("host cleanup", NEEDS, () => {
     ]);
     expect(found.steps.every(({ did }) => did === "found")).to.equal(true);
     expect(await kernel()).to.equal(before);
+    expect(existsSync(lab.path(1, "run/status.json"))).to.equal(true);
   });
 
   it("keeps resources that containers use, explains why and reflects this in its exit status", async () => {
@@ -115,6 +125,7 @@ describePeer("host cleanup", NEEDS, () => {
     expect(stdout).to.not.match(/^(left|failed)/m);
     expect(status).to.equal(0);
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(false);
+    expect(existsSync(lab.path(1, "run/status.json"))).to.equal(false);
     expect((await run(["--state"])).stdout).to.equal("no managed resources found\n");
     expect(await kernel()).to.not.match(/vtep|m-dcos|d-dcos|spartan|minuteman|lookup 42|proto 17[12]|dcos_/);
     expect(await lab.onHost(1, "docker", "network", "ls", "--format", "{{.Name}}")).to.equal("bridge\nhost\nnone\n");
