@@ -24,6 +24,8 @@ export interface Observations {
   readonly uplink?: { readonly name: string; readonly isUp: boolean; readonly isRunning: boolean } | undefined;
   /** Nodes that are unreachable by gossip and have not left the cluster. */
   readonly missing?: readonly UnreachableNode[];
+  /** Other nodes whose underlay address is also assigned to this host. */
+  readonly localPeerAddresses?: readonly LocalPeerAddress[];
   /** Tunnel paths to the nodes that are reachable by gossip or listed in the nodes file. */
   readonly paths?: readonly PathObservation[];
   /** Overlay subnets that the kernel does not route through the tunnel. */
@@ -149,6 +151,14 @@ export interface UnreachableNode {
   readonly gossipPort: number;
   /** Number of tasks on the node. */
   readonly tasks: number;
+}
+
+export interface LocalPeerAddress {
+  readonly node: string;
+  readonly name: string;
+  /** The local address with its prefix length. */
+  readonly prefix: string;
+  readonly dev: string;
 }
 
 /** Results of probing the tunnel to one peer. */

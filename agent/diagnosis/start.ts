@@ -46,6 +46,7 @@ import { KernelTables } from "./kernel-tables.ts";
 import { findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
+import { findLocalPeerAddresses } from "./peer-addresses.ts";
 import { findPortHolder } from "./port-holder.ts";
 import { ConfirmedProbes, ConnectionProbes, limitProbeSize, Probes } from "./tunnel-probes.ts";
 
@@ -64,6 +65,7 @@ const PING_BYTES = 576;
 /** These finding kinds affect other nodes, so the agent publishes them to the cluster. */
 const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
   "dropped",
+  "detour",
   "disk",
   "changed-by-others",
   "address-twice",
@@ -204,6 +206,13 @@ export class RunningDiagnosis {
       if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
       const isGossiping = state.gossip() !== undefined;
       this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
+      this.#runCheck("peer addresses", () => {
+        const isNeeded = !this.#tunnelPings.areAllHealthy || listMissingMembers(state).length > 0;
+        const nameOf = createNameLookup(state.facts());
+        this.#record({
+          localPeerAddresses: isNeeded ? findLocalPeerAddresses(kernel, cluster, source.self.id, nameOf) : [],
+        });
+      });
       this.#runCheck("routes", () => {
         const pollState = {
           pollCount: this.#pollCount,

@@ -38,6 +38,7 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
     reported.add(name);
     const count = (predicate: (member: VipRow["members"][number]) => boolean): number =>
       members.filter(predicate).length;
+    const keptNodes = new Set(members.flatMap(({ fact, drain }) => (lost && drain === undefined ? fact.owner : [])));
     yield {
       vip: name,
       tasks: members.length,
@@ -45,6 +46,7 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
       drained: count(({ drain }) => drain?.cause === "drained"),
       stopping: count(({ drain }) => drain?.cause === "killing"),
       lost: count((member) => member.lost),
+      ...(keptNodes.size > 0 && { keptNodes: [...keptNodes] }),
     };
   }
 }

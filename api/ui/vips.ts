@@ -216,9 +216,10 @@ function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Conditio
   const members = rows.flatMap((row) => row.members);
   if (found === "refused") return ["failing", "rejected by the kernel"];
   if (found === "missing") return ["failing", "not in the kernel"];
-  if (rows.some((row) => row.lost)) return ["failing", "backend nodes unreachable"];
   if (rows.some(({ service }) => service.backends.every(({ weight }) => weight === 0)))
     return ["failing", members.every(isUnhealthy) ? "all backends unhealthy" : "no available backends"];
+  // The kept backends may still work. A finding reports the failure if their hosts are down.
+  if (rows.some((row) => row.lost)) return ["degraded", "backend nodes unreachable"];
   if (found === "differs") return ["degraded", "kernel out of sync"];
   const unnamed = rows.some(({ vip, service }) => vip.host.kind === "name" && !vips.isNamed(vip.host.name, service.ip));
   if (unnamed) return ["degraded", "not in DNS"];

@@ -39,7 +39,8 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
         yield {
           object: `pool ${pool}`,
           cause: problem,
-          remedy: "check the HAProxy log: `journalctl -t haproxy -n 20`",
+          // HAProxy logs nothing if it cannot be started.
+          remedy: "check the logs of the agent and HAProxy: `journalctl -t dcos-net -t haproxy -n 50`",
           impact: "new tasks receive no requests, and requests may be sent to stopped tasks",
         };
       }

@@ -132,7 +132,7 @@ export const NODE_RULES: readonly DiagnosisRule[] = [
           remedy:
             key === undefined
               ? "check for a firewall script, network manager or configuration management tool that makes the change"
-              : `find the conflicting entry: \`grep -rs ${key} /etc/sysctl.conf /etc/sysctl.d /run/sysctl.d /usr/lib/sysctl.d\`; set it to 1 or remove it`,
+              : `look for a conflicting entry: \`grep -rs ${key} /etc/sysctl.conf /etc/sysctl.d /run/sysctl.d /usr/lib/sysctl.d\`; set it to 1 or remove it; if there is none, check scripts and configuration management tools`,
           scope: object,
         };
       }

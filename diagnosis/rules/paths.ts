@@ -1,4 +1,5 @@
 import { formatAge } from "../../lib/age.ts";
+import { subjectsOf } from "../finding.ts";
 import type { BlockingRule, MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 import type { DiagnosisRule, RuleMatch } from "../rule.ts";
@@ -16,12 +17,29 @@ const UNCONFIRMED = " (measured only with pings, because TCP probes get no reply
 /** Rules for connectivity to other nodes. */
 export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObservations>[] = [
   {
+    kind: "node-address-local",
+    severity: "failing",
+    suppresses: ["node-missing", "tunnel-silent", "tunnel-lossy", "traffic-fails"],
+    *find({ localPeerAddresses = [] }) {
+      for (const { node, name, prefix, dev } of localPeerAddresses) {
+        yield {
+          object: `node ${name}`,
+          subjects: subjectsOf("node", node),
+          cause: `this host has the node's address as ${prefix} on ${dev}, so packets for ${name} never leave this host`,
+          remedy: `remove the address: \`ip address del ${prefix} dev ${dev}\`; then find the program that added it; if ${name} was decommissioned, forget that node instead`,
+          impact: `local containers cannot reach containers on ${name}`,
+          scope: node,
+        };
+      }
+    },
+  },
+  {
     kind: "cut-off",
     severity: "failing",
     suppresses: ["node-missing", "tunnel-silent"],
     *find({ cluster, missing = [] }) {
       const others = cluster?.others ?? 0;
-      if (others < 2 || missing.length < others || missing.some(({ answersPings }) => answersPings)) return;
+      if (others < 2 || missing.length < others || missing.some(isHostUp)) return;
       yield {
         object: "this node",
         cause: `${others === 2 ? "both" : `all ${others}`} other nodes are unreachable`,
@@ -39,7 +57,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
       for (const observation of missing) {
         const { node, name, since, tasks } = observation;
         const taskImpact =
-          tasks === 0 ? "" : `; virtual IPs no longer route to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
+          tasks === 0 ? "" : `; virtual IPs prefer other backends to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
         yield {
           object: `node ${name}`,
           ...diagnoseUnreachable(observation, taskImpact),
@@ -73,7 +91,7 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     *find({ paths = [], cluster, encryption }) {
       const port =
         encryption?.mode === "required" ? "WireGuard port (UDP 64001 by default)" : "VXLAN port (UDP 64000 by default)";
-      const explanation = cluster?.isStatic === true ? "the remote host is down, or" : "the remote host is up, but";
+      const explanation = cluster?.isStatic === true ? "the remote host may be down" : "gossip with the node works";
       for (const path of paths) {
         if (path.silentMs === undefined) continue;
         const inboundWorks = path.lastProbeAgeMs !== undefined && path.lastProbeAgeMs < RECENT_PROBE_MS;
@@ -81,8 +99,8 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
           object: `tunnel to ${path.name}`,
           cause: inboundWorks
             ? `packets from ${path.name} arrive, but probes sent to it get no reply`
-            : `${explanation} tunnel traffic is blocked in both directions`,
-          remedy: `run \`dcos-net status\` on ${path.name} to check for a blocking rule; if none is reported, allow the ${port} in the firewalls between the nodes`,
+            : `no probe passes through the tunnel in either direction; ${explanation}`,
+          remedy: `run \`dcos-net status\` on ${path.name} to look for the cause there; if none is reported, check that the firewalls between the nodes allow the ${port}`,
           impact: `local containers cannot reach containers on ${path.name}`,
           owner: path.node,
           scope: path.node,
@@ -128,9 +146,9 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
           object: `tunnel to ${name}`,
           ...withSuspect(
             {
-              cause: `${bytes}-byte packets are dropped but small packets are not: the path MTU is below the interface MTU${isUnconfirmed ? UNCONFIRMED : ""}`,
+              cause: `${bytes}-byte packets are lost but small packets are not, and the agent has found no usable path MTU${isUnconfirmed ? UNCONFIRMED : ""}`,
               remedy:
-                "run `dcos-net config set overlay_mtu 1280`, or set overlay_mtu in the nodes file of a static cluster, or dcos_overlay_mtu in DC/OS's config.yaml in the DC/OS mode; then restart the containers to apply the new MTU",
+                "wait a few seconds while the agent tries smaller packets; if the finding remains, even 576-byte packets are lost, so a lower overlay_mtu does not help: check the MTU and errors of the links on both hosts with `ip -s link`, and look for a filter on packet length",
             },
             droppers,
           ),
@@ -181,53 +199,58 @@ function withSuspect(found: Pick<RuleMatch, "cause" | "remedy">, droppers: reado
   if (handle === undefined) {
     return {
       cause: `${found.cause}; the policy of chain ${chain} (table ${family} ${table}) on this host may be the cause`,
-      remedy: `allow the traffic: ${buildAllowCommand(suspect)}`,
+      remedy: `to exclude this cause, allow the traffic: ${buildAllowCommand(suspect)}`,
     };
   }
   return {
     cause: `${found.cause}; rule \`${text}\` on this host may be the cause`,
-    remedy: `delete the rule: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,
+    remedy: `if the rule is not needed, delete it: \`nft delete rule ${family} ${table} ${chain} handle ${handle}\``,
   };
 }
 
-function diagnoseUnreachable(
-  { name, address, answersPings, port, gossipPort, node, successor }: UnreachableNode,
-  taskImpact: string,
-) {
+/** Returns undefined until the host has been probed. A host that filters pings can still answer on the gossip port. */
+export function isHostUp({ answersPings, port, successor }: UnreachableNode): boolean | undefined {
+  if (successor !== undefined) return false;
+  return port === "connected" || port === "ECONNREFUSED" || answersPings;
+}
+
+function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
+  const { name, address, port, gossipPort, node, successor } = observation;
+  const isUp = isHostUp(observation);
   if (successor !== undefined) {
     return {
       cause: `node ID ${node} is unreachable, and its address ${address} now belongs to the running node ${successor}${taskImpact}`,
       remedy: `if the host was reinstalled or replaced, run \`dcos-net node forget ${node}\`; otherwise, bring it online with another address`,
     };
   }
-  if (answersPings === undefined) {
+  if (isUp === undefined) {
     return {
       cause: `the node (${address}) is unreachable by gossip${taskImpact}`,
       remedy: "wait a few seconds while the agent probes the node",
     };
   }
-  if (!answersPings) {
+  if (!isUp) {
     return {
-      cause: `the host does not respond at ${address} and may be powered off, disconnected or using a new address${taskImpact}`,
-      remedy: `bring the host online; if it was decommissioned, run \`dcos-net node forget ${node}\``,
+      cause: `the host does not respond at ${address}: it is down or has a new address, or the path between the nodes is broken${taskImpact}`,
+      remedy: `if the host is running, run \`dcos-net status\` there; otherwise bring it online, or if it was decommissioned, run \`dcos-net node forget ${node}\``,
     };
   }
   if (port === "ECONNREFUSED") {
     return {
-      cause: `the host is up, but its agent is not running${taskImpact}`,
-      remedy: `on ${name}: \`systemctl restart dcos-net-agent\``,
+      cause: `the host is up, but its agent is not running or a firewall rejects port ${gossipPort}${taskImpact}`,
+      remedy: `on ${name}: check \`dcos-net status\`; if the agent is not running, run \`systemctl restart dcos-net-agent\``,
     };
   }
   // The kernel accepts TCP connections even if the agent is hung.
   if (port === "connected") {
     return {
-      cause: `the host is up, but its agent is hung or UDP traffic to port ${gossipPort} is blocked${taskImpact}`,
-      remedy: `run \`dcos-net status\` on ${name}; if it reports neither a hung agent nor a blocking rule, allow the port in the firewalls between the nodes`,
+      cause: `the host is up and accepts TCP connections on port ${gossipPort}, but its agent does not answer gossip over UDP${taskImpact}`,
+      remedy: `run \`dcos-net status\` on ${name}; if it reports neither a hung agent nor a blocking rule, check that the firewalls between the nodes allow UDP to the port`,
     };
   }
   return {
-    cause: `the host is up, but TCP and UDP traffic to port ${gossipPort} is blocked${taskImpact}`,
-    remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, allow the port in the firewalls between the nodes`,
+    cause: `the host answers pings, but not TCP or UDP on port ${gossipPort}${taskImpact}`,
+    remedy: `run \`dcos-net status\` on ${name} to check for a blocking rule; if none is reported, check that the firewalls between the nodes allow the port`,
   };
 }
 
@@ -250,7 +273,8 @@ function suggestMisrouteFix({ range, rule, route, table }: MisroutedSubnet): str
     return `give overlay routes priority: \`ip rule add priority ${priority} to ${range} lookup main\`; then find the program that added rule ${rule.priority} (usually a VPN client) and configure it not to route ${range}`;
   }
   if (route === undefined) {
-    return "find and delete the route that rejects the packets: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)'`";
+    // Protocol 171 marks the agent's own routes, which reject only unallocated subnets.
+    return "find and delete the route or rule that rejects the packets: `ip route show table all | grep -E '^(blackhole|unreachable|prohibit)' | grep -v 'proto 171'` or `ip rule`";
   }
   return `delete the route: \`ip route del ${route}${table === undefined || table === 254 ? "" : ` table ${table}`}\`; then find the program that added the route and configure it not to route ${range}`;
 }
@@ -261,7 +285,7 @@ function buildClockFinding({ name, node, clockMs = 0 }: PathObservation, isLocal
   return {
     object: isLocalSkew ? "this node's clock" : `clock of ${name}`,
     cause: `the clock is ${skewText} ${isAhead ? "ahead of" : "behind"} ${isLocalSkew ? "the other nodes" : "this node"}`,
-    remedy: `${isLocalSkew ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually`,
+    remedy: `${isLocalSkew ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually${isLocalSkew ? "" : "; if that clock is correct, correct the clock of the reporting node"}`,
     ...(!isLocalSkew && { owner: node }),
     scope: node,
   };

@@ -1,7 +1,12 @@
+import { truncateList } from "../../lib/log.ts";
 import { subjectsOf } from "../finding.ts";
-import type { DiagnosisRule } from "../rule.ts";
+import type { Observations, UnreachableNode } from "../observations.ts";
+import type { DiagnosisRule, RuleMatch } from "../rule.ts";
+import { isHostUp } from "./paths.ts";
 
-export interface VipObservations {
+const MAX_NODES_SHOWN = 3;
+
+export interface VipObservations extends Pick<Observations, "missing"> {
   readonly vips?: ObservedVips;
 }
 
@@ -29,6 +34,8 @@ export interface IdleVip {
   readonly stopping?: number;
   /** Number of tasks on unreachable nodes. */
   readonly lost: number;
+  /** IDs of the unreachable nodes whose tasks remain backends, because the virtual IP has no other task. */
+  readonly keptNodes?: readonly string[];
 }
 
 export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
@@ -49,13 +56,13 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
     kind: "vip-idle",
     severity: "failing",
     area: "application",
-    *find({ vips }) {
+    *find({ vips, missing = [] }) {
       for (const idle of vips?.idle ?? []) {
         yield {
           object: idle.vip,
           subjects: subjectsOf("vip", idle.vip),
-          ...diagnoseIdleVip(idle),
           impact: `connections to ${idle.vip} are refused or time out`,
+          ...(idle.keptNodes === undefined ? diagnoseIdleVip(idle) : diagnoseKeptBackends(idle.keptNodes, missing)),
           scope: idle.vip,
         };
       }
@@ -98,6 +105,31 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   },
 ];
 
+/** Containers keep running without their agent, so the virtual IP fails only if their hosts are unreachable too. */
+function diagnoseKeptBackends(
+  nodes: readonly string[],
+  missing: readonly UnreachableNode[],
+): Omit<RuleMatch, "object"> {
+  const observed = nodes.map((id) => missing.find(({ node }) => node === id));
+  const names = truncateList(
+    nodes.map((id, index) => observed[index]?.name ?? id),
+    MAX_NODES_SHOWN,
+  ).join(", ");
+  const [noun, verb] = nodes.length === 1 ? ["node", "does"] : ["nodes", "do"];
+  const remedy = `see the findings for ${noun} ${names}, or start a task on another node`;
+  const explainedBy = ["node-address-local"];
+  if (observed.every((node) => node !== undefined && isHostUp(node) === false))
+    return { cause: `all backends are on ${noun} ${names}, which ${verb} not respond`, remedy, explainedBy };
+  return {
+    severity: "degraded",
+    area: "network",
+    cause: `all backends are on ${noun} ${names}, which ${verb} not report the state of tasks; the virtual IP keeps its last known backends`,
+    impact: "connections work only while those tasks keep running",
+    remedy,
+    explainedBy,
+  };
+}
+
 function diagnoseIdleVip({ tasks, unhealthy, drained, stopping = 0, lost }: IdleVip): {
   readonly cause: string;
   readonly remedy: string;
@@ -119,11 +151,6 @@ function diagnoseIdleVip({ tasks, unhealthy, drained, stopping = 0, lost }: Idle
     return {
       cause: `${all} stopping`,
       remedy: "start another task, or wait for the service to restart",
-    };
-  if (lost === tasks)
-    return {
-      cause: `${all} on unreachable nodes`,
-      remedy: "find the unreachable nodes with `dcos-net node ls`, then bring them back online",
     };
   const states = [
     [unhealthy, "unhealthy"],

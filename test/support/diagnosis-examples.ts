@@ -265,6 +265,11 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       paths: [{ ...PATH, silentMs: 9000 }],
     },
   ],
+  "node-address-local": [
+    {
+      localPeerAddresses: [{ node: "n2-84c6", name: "n2", prefix: "192.168.7.12/32", dev: "kube-ipvs0" }],
+    },
+  ],
   "cut-off": [
     {
       cluster: CLUSTER,
@@ -353,7 +358,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     { vips: { labels: [], idle: [IDLE] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, drained: 2 }] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, stopping: 2 }] } },
-    { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, lost: 2 }] } },
+    { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 0, lost: 2, keptNodes: ["n2"] }] } },
     { vips: { labels: [], idle: [{ ...IDLE, unhealthy: 1, drained: 1 }] } },
   ],
   "vip-closed": [{ vips: { labels: [], idle: [], isBlockedByClosedNetworks: true } }],

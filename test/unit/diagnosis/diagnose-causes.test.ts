@@ -66,6 +66,23 @@ describe("a finding", () => {
     expect(kindsOf(example("disk"), { agent: { ...agent, state: "T" } })).to.have.members(["disk", "agent-hung"]);
   });
 
+  it("about a node's address on this host hides the symptoms for that node", () => {
+    expect(kindsOf(example("node-address-local"), example("node-missing"))).to.deep.equal(["node-address-local"]);
+  });
+
+  it("about a host that filters pings does not call the host or its virtual IPs dead", () => {
+    const node = { node: "n2-84c6", name: "n2", address: "192.168.7.12", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
+    const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
+    const findings = find({
+      missing: [{ ...node, answersPings: false, port: "ECONNREFUSED" }],
+      vips: { labels: [], idle: [idle] },
+    });
+    expect(findings.map(({ severity, area }) => `${severity} ${area}`)).to.deep.equal(
+      Array(2).fill("degraded network"),
+    );
+    expect(findings[0]?.cause).to.match(/^the host is up/);
+  });
+
   it("about an application leaves the node healthy, and is listed separately", () => {
     const findings = find(example("vip-idle"));
     expect(buildHealthBody({ findings: () => findings })).to.deep.equal({
