@@ -5,8 +5,9 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { FAULTS, type Fault, type RunPrinted } from "../support/faults.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
-import { INSPECTIONS, listCommands, listPrintedCommands, RUN_BY_FAULT } from "../support/remedy-coverage.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { listCommands, Remedies } from "../support/remedies.ts";
+import { INSPECTIONS, listPrintedCommands, RUN_BY_FAULT } from "../support/remedy-coverage.ts";
+import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 interface Diagnosis {
   /** `object: cause`, or the text of the broken hop. */
@@ -72,6 +73,33 @@ describeLab("fault diagnosis in a cluster", () => {
         if (command === "dcos-net l7 ls") expect(stdout + stderr).to.match(/load balancer/);
         else expect(status, `${command}: ${stdout}${stderr}`).to.equal(0);
       }
+    });
+
+    it("blames the node for a virtual IP whose backend has lost its agent, and fails only with the host", async () => {
+      const serve = ["--", "dcos-net", "lab", "serve", "--port", "80"];
+      await lab.labs.ok("lab", "run", "--node", "3", "--name", "orphan", "--vip", "11.9.9.9:80", ...serve);
+      const fetch = () => lab.onHost(1, "curl", "-sSf", "-m", String(REPLY_SECONDS), "http://11.9.9.9/");
+      const awaitVipFinding = (cause: RegExp) =>
+        retry(async () => {
+          const found = (await Remedies.inLab(lab, 1).findings()).find(({ kind }) => kind === "vip-idle");
+          expect(found?.cause).to.match(cause);
+          return found;
+        });
+      await retry(fetch);
+      await lab.signal(3, "SIGKILL");
+      await Remedies.inLab(lab, 1).command("node-missing", "systemctl restart");
+      expect(await awaitVipFinding(/node n3, .* keeps its last known/)).to.include({
+        severity: "degraded",
+        area: "network",
+      });
+      await fetch();
+      await lab.command(1, "status");
+      await lab.plug(3, false);
+      expect(await awaitVipFinding(/node n3, which does not respond/)).to.include({ severity: "failing" });
+      await lab.plug(3, true);
+      await lab.start(3);
+      await lab.labs.ok("lab", "stop", "--name", "orphan");
+      await isHealthy();
     });
 
     it("does not blame a task that redirects its port to a sidecar", async () => {

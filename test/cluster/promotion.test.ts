@@ -6,6 +6,7 @@ import { describeLab, sweepLabs } from "../support/lab.ts";
 import { byLevel, IS_FULL } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { Remedies } from "../support/remedies.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("promotion with a file store", function () {
@@ -59,7 +60,8 @@ describeLab("promotion with a file store", function () {
   }
 
   if (IS_FULL) {
-    it("reports a subnet that was allocated twice, and the remedy restores connectivity", async () => {
+    /** Lets two masters allocate one subnet to hosts 3 and 4, which run the containers "old" and "c4". */
+    const allocateTwice = async () => {
       await lab.up("--nodes", "4");
       for (const host of [3, 4]) {
         await lab.signal(host, "SIGUSR1");
@@ -79,14 +81,38 @@ describeLab("promotion with a file store", function () {
       await runContainer(4, "c4");
       for (const host of [1, 3]) await lab.plug(host, true);
       for (const host of [1, 2, 3, 4]) await awaitFinding(host, "subnet-conflict");
-      const [, node = ""] = /dcos-net node renumber ([\w-]+)/.exec(await statusOf(1)) ?? [];
-      expect(node).to.match(/^n3-/);
-      await lab.command(1, "node", "renumber", node);
+    };
+
+    it("reports a subnet that was allocated twice, and the remedy restores connectivity", async () => {
+      await allocateTwice();
+      await Remedies.inLab(lab, 1).run("subnet-conflict", "dcos-net node renumber n3-");
       await awaitFinding(3, "address-outdated");
       await lab.labs.ok("lab", "stop", "--name", "old");
       await runContainer(3, "c3");
       await awaitPing("c3", "c4");
       await retry(async () => expect(await statusOf(3)).to.not.match(/subnet-conflict|address-outdated/));
+    });
+
+    it("ends a subnet conflict with a decommissioned node with the printed command", async () => {
+      await allocateTwice();
+      await lab.signal(3, "SIGKILL");
+      await lab.plug(3, false);
+      await Remedies.inLab(lab, 1).apply("subnet-conflict", "dcos-net node forget n3-");
+      await runContainer(1, "c1");
+      await awaitPing("c1", "c4");
+    });
+
+    it("removes one of two networks that two masters gave the same range with the printed command", async () => {
+      await lab.up("--nodes", "2");
+      await lab.plug(2, false);
+      await awaitFinding(2, "no-master");
+      await lab.command(2, "node", "promote");
+      for (const host of [1, 2])
+        await retry(() => lab.command(host, "network", "create", `net${host}`, "--subnet", "198.18.0.0/16"));
+      await lab.plug(2, true);
+      await Remedies.inLab(lab, 2).apply("network-conflict", "dcos-net network rm");
+      for (const host of [1, 2])
+        await retry(async () => expect((await lab.command(host, "network", "ls")).match(/^net\d/gm)).to.have.length(1));
     });
   }
 });

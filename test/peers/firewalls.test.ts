@@ -8,6 +8,7 @@ import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
+import { listCommands, Remedies } from "../support/remedies.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** The directory where scripts/install-beside installs firewalld and ufw, or records why it failed. */
@@ -218,6 +219,22 @@ describePeer("a host firewall", NEEDS, function () {
   });
 
   if (IS_FULL) {
+    it("is opened by the printed firewall-cmd commands, which survive a reload", async () => {
+      const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
+      const zones = "/etc/firewalld/zones";
+      await startAgent("DCOS_NET_HOST_FIREWALL=off");
+      await remedies.run("dropped", "firewall-cmd --add-port=64000");
+      await retry(async () => {
+        const found = (await remedies.findings()).filter(({ object }) => object === "firewall");
+        for (const { remedy } of found) await machine.must(onHost(1, "sh", "-c", listCommands(remedy)[0] ?? "false"));
+        expect([found, await open()]).to.deep.equal([[], OPEN]);
+      });
+      await machine.must(["firewall-cmd", "--reload"]);
+      await eventuallyEquals(HANG_MS, open, OPEN);
+      await stopAgent();
+      await machine.script(`rm -f ${zones}/*; firewall-cmd --reload`);
+    });
+
     it("keeps encryption, isolation and policies in force across a reload and restart of firewalld", async () => {
       const command = (line: string) => machine.must(onHost(1, ...CONFIGURED, ...line.split(" ")));
       const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();

@@ -1,4 +1,6 @@
+import { expect } from "chai";
 import type { ClusterLab } from "./cluster-lab.ts";
+import { Remedies } from "./remedies.ts";
 import { SERVICE_FAULTS } from "./service-faults.ts";
 
 /** Runs the remedy's command that starts with `prefix`, with values for its placeholders. Returns the output. */
@@ -131,6 +133,24 @@ export const FAULTS: readonly Fault[] = [
     after: NO_TABLE,
   },
   {
+    name: "a default-deny chain accepts only some tunnel packets",
+    on: 2,
+    breaks: chain(
+      "input",
+      "policy drop; udp dport != 64000 accept; meta l4proto != udp accept; numgen random mod 100 < 70 accept",
+    ),
+    cause: /^tunnel to n\d: \d+ of the last \d+ probes were lost; the policy of chain input/,
+    after: NO_TABLE,
+  },
+  {
+    name: "another node's address is assigned to this host",
+    on: 1,
+    breaks: `${VPN} && ip address add 10.77.0.2/32 dev tun0`,
+    cause: /^node n2: this host has the node's address as 10\.77\.0\.2\/32 on tun0/,
+    isFailing: true,
+    after: "ip link del tun0",
+  },
+  {
     name: "a VPN routing rule captures overlay traffic",
     on: 1,
     breaks: `${VPN} && ip route add 9.0.0.0/8 dev tun0 table 52 && ip rule add priority 5270 lookup 52`,
@@ -175,6 +195,7 @@ export const FAULTS: readonly Fault[] = [
     breaks: (lab) => lab.signal(3, "SIGKILL"),
     seenOn: 1,
     cause: /^node n3: the host is up, but its agent is not running/,
+    fix: (_lab, _remedy, runPrinted) => runPrinted("systemctl"),
   },
   {
     name: "a node's clock is a day ahead",
@@ -419,7 +440,7 @@ export const FAULTS: readonly Fault[] = [
     on: 1,
     breaks: "ip route add blackhole $(ip route | sed -n 's|^\\(9[0-9.]*\\)/24 via.*|\\1/25|p' | head -n 1)",
     cause: /containers on n\d are rejected/,
-    fix: (lab, remedy) => lab.onHost(1, "sh", "-c", `ip route del $(${/`(.*)`/.exec(remedy)?.[1]})`),
+    fix: (lab, remedy) => lab.onHost(1, "sh", "-c", `ip route del $(${/`(.*?)`/.exec(remedy)?.[1]})`),
   },
   {
     name: "a firewall's default policy drops forwarded traffic",
@@ -434,7 +455,14 @@ export const FAULTS: readonly Fault[] = [
     breaks: "for i in 1 2 3 4; do sysctl -qw net.ipv4.ip_forward=0; sleep 4; done",
     cause: /^net\.ipv4\.ip_forward: another program changed this sysctl \d times/,
     // The program has already exited. The finding persists for two minutes.
-    fix: async () => {},
+    fix: async (lab) => {
+      const printed = await Remedies.inLab(lab, 2).command("changed-by-others", "grep -rs");
+      const entry =
+        "mount -t tmpfs tmpfs /run; mkdir /run/sysctl.d; echo net.ipv4.ip_forward=0 >/run/sysctl.d/site.conf";
+      // grep exits with status 2 if one of the directories does not exist.
+      const found = await lab.onHost(2, "unshare", "--mount", "sh", "-c", `${entry}; ${printed} || true`);
+      expect(found).to.include("/run/sysctl.d/site.conf:net.ipv4.ip_forward=0");
+    },
   },
   ...SERVICE_FAULTS,
 ];

@@ -1,11 +1,7 @@
 import { diagnose } from "../../diagnosis/diagnose.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "./diagnosis-examples.ts";
 import { RULES } from "./features.ts";
-
-/** Returns the commands in a remedy. An option in backticks, such as `--force`, is not a command. */
-export function listCommands(remedy: string): string[] {
-  return Array.from(remedy.matchAll(/`([^`-][^`]*)`/g), ([, command = ""]) => command);
-}
+import { listCommands } from "./remedies.ts";
 
 /** Every command that the example findings print. */
 export function listPrintedCommands(): { readonly kind: string; readonly command: string }[] {
@@ -17,7 +13,7 @@ export function listPrintedCommands(): { readonly kind: string; readonly command
 
 /** Commands that only show information. test/cluster/faults.test.ts runs each one as printed, on a healthy lab. */
 export const INSPECTIONS =
-  /^(?:dcos-net (?:status|preflight|config check|\w+ (?:ls|show))|ip (?:route|-br address|-s link)|ss .*|lslocks)$/;
+  /^(?:dcos-net (?:status|preflight|config check|\w+ (?:ls|show))|ip (?:route|rule|-br address|-s link)|ss .*|lslocks)$/;
 
 /** A finding's kind, and the beginning of a command that it prints. */
 type Printed = readonly [kind: string, command: string];
@@ -28,6 +24,8 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["dropped", "iptables -I", "a FORWARD rule drops container traffic"],
   ["dropped", "nft insert", "a firewall drops gossip"],
   ["tunnel-lossy", "nft delete", "the network has partial packet loss"],
+  ["tunnel-lossy", "nft insert", "a default-deny chain accepts only some tunnel packets"],
+  ["node-address-local", "ip address del", "another node's address is assigned to this host"],
   ["detour", "ip rule add", "a VPN routing rule captures overlay traffic"],
   ["detour", "ip route del", "a more specific route overrides the overlay route"],
   ["link-dead", "ip link set", "the link is down"],
@@ -45,8 +43,61 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["no-master", "dcos-net node promote", "the only master is lost"],
 ];
 
-/** Commands that another test takes from the finding and runs. */
-export const RUN_BY_FILE: readonly (readonly [...Printed, file: string])[] = [
+/** Commands that another test takes from the finding with `Remedies`, by test file. */
+export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
+  "test/systemd/remedies.test.ts": [
+    ["agent-absent", "dcos-net init"],
+    ["agent-absent", "dcos-net join"],
+    ["agent-absent", "systemctl enable"],
+    ["agent-ended", "dcos-net config check && systemctl"],
+    ["agent-ended", "journalctl"],
+    ["agent-ended", "systemctl restart"],
+    ["agent-hung", "kill -KILL"],
+    ["dns-address", "systemctl disable"],
+    ["dns-problem", "journalctl"],
+    ["l7-failing", "journalctl"],
+    ["leave-unfinished", "dcos-net leave"],
+    ["network-file-not-applied", "systemctl reload"],
+    ["node-copied", "systemctl restart"],
+    ["node-missing", "systemctl restart"],
+    ["node-untrusted", "dcos-net join"],
+    ["node-untrusted", "dcos-net leave"],
+    ["overlay-refused", "dcos-net node forget"],
+    ["setting-ignored", "dcos-net config set"],
+    ["settings-invalid", "systemctl reload"],
+    ["settings-need-restart", "systemctl restart"],
+    ["source-failing", "systemctl restart docker"],
+    ["source-failing", "timeout 5 docker"],
+    ["upstream", "systemctl reload"],
+    ["upstreams-dead", "systemctl reload"],
+    ["upstreams-none", "dcos-net config set"],
+    ["upstreams-none", "systemctl reload"],
+  ],
+  "test/systemd/dcos.test.ts": [
+    ["migration-outdated", "dcos-net migrate apply"],
+    ["migration-refresh-failed", "systemctl restart"],
+    ["publisher-down", "dcos-net migrate finish"],
+    ["publisher-down", "journalctl"],
+    ["publisher-down", "systemctl start"],
+  ],
+  "test/cluster/promotion.test.ts": [
+    ["network-conflict", "dcos-net network rm"],
+    ["subnet-conflict", "dcos-net node forget"],
+    ["subnet-conflict", "dcos-net node renumber"],
+  ],
+  "test/qemu/remedies.test.ts": [
+    ["conntrack-full", "sysctl -w"],
+    ["disk", "dmesg"],
+    ["neighbors-full", "sysctl -w"],
+    ["policy-failed", "modprobe"],
+  ],
+  "test/docker/policy-identities.test.ts": [["policy-labels", "dcos-net task show"]],
+  "test/peers/firewalls.test.ts": [["dropped", "firewall-cmd"]],
+  "test/support/faults.ts": [["changed-by-others", "grep -rs"]],
+};
+
+/** Commands that a test takes from the finding in its own way. */
+export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["client-fails", "nft delete rule", "test/cluster/canary-clients.test.ts"],
   ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
@@ -54,39 +105,12 @@ export const RUN_BY_FILE: readonly (readonly [...Printed, file: string])[] = [
   ["traffic-fails", "nft delete rule", "test/cluster/canary-faults.test.ts"],
 ];
 
-/** Programs that no test runs as printed, with the reason. */
-export const UNAVAILABLE_PROGRAMS: Readonly<Record<string, string>> = {
-  systemctl: "labs do not run systemd",
-  journalctl: "labs do not run systemd",
-  timedatectl: "labs do not run systemd",
-  "firewall-cmd": "labs do not run firewalld",
-  modprobe: "it changes the kernel of the machine that runs the tests",
-  dmesg: "it reads the kernel log of the machine that runs the tests",
-};
-
-/** The remaining commands that no test takes from the finding. Do not add to this list: write a fault instead. */
-export const NOT_RUN: readonly Printed[] = [
-  // These limits apply to the whole machine that runs the tests.
-  ["conntrack-full", "sysctl -w"],
-  ["neighbors-full", "sysctl -w"],
-  ["agent-absent", "dcos-net init"],
-  ["agent-absent", "dcos-net join"],
-  ["agent-ended", "dcos-net config check && systemctl"],
-  ["agent-hung", "kill -KILL"],
-  ["leave-unfinished", "dcos-net leave"],
-  ["node-untrusted", "dcos-net leave"],
-  ["node-untrusted", "dcos-net join"],
-  ["overlay-refused", "dcos-net node forget"],
-  ["changed-by-others", "grep -rs"],
-  ["subnet-conflict", "dcos-net node renumber"],
-  ["subnet-conflict", "dcos-net node forget"],
-  ["tunnel-lossy", "nft insert"],
-  ["tunnel-narrow", "dcos-net config set"],
-  ["source-failing", "timeout 5 docker"],
-  ["publisher-down", "dcos-net migrate finish"],
-  ["migration-outdated", "dcos-net migrate apply"],
-  ["upstreams-none", "dcos-net config set"],
-  ["policy-labels", "dcos-net task show"],
-  ["setting-ignored", "dcos-net config set"],
-  ["network-conflict", "dcos-net network rm"],
+/** The commands that no test takes from the finding. Do not add to this list: write a fault instead. */
+export const NOT_RUN: readonly (readonly [...Printed, reason: string])[] = [
+  ["clock", "timedatectl", "containers share the test machine's clock, and no virtual machine has an NTP client"],
+  [
+    "overlay-missing",
+    "journalctl",
+    "the state ends with the first pass; the test of dns-problem runs the same command",
+  ],
 ];

@@ -10,6 +10,7 @@ import {
   expectPublisher,
   expectSameLines,
   expectVip,
+  PUBLISHER,
   rebootAgent,
   snapshotFiles,
   snapshotNetwork,
@@ -25,6 +26,7 @@ import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { IS_FULL } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { releasedDeb, requireRelease } from "../support/released.ts";
+import { Remedies } from "../support/remedies.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
@@ -94,6 +96,26 @@ describePeer("DC/OS hosts with systemd and without IPVS", NEEDS, function () {
     await onBoth(expectHealthyUnits);
   });
 
+  it("recover from a stopped publisher and a failed refresh with the printed commands", async () => {
+    const { master, agent } = pair();
+    const remedies = Remedies.on(agent.host);
+    await agent.host.must(`systemctl stop ${PUBLISHER}`);
+    expect(await remedies.run("publisher-down", "journalctl")).to.include("Stopped");
+    await remedies.apply("publisher-down", "systemctl start");
+    await expectPublisher(agent);
+
+    const file = "/opt/mesosphere/etc/dcos-dns.json";
+    await agent.host.must(`cp ${file} /run/dns.json; echo { >${file}; ! dcos-net migrate refresh`);
+    await agent.host.must(`cat /run/dns.json >${file}`);
+    await remedies.apply("migration-refresh-failed", "systemctl restart");
+    await expectWorkingCluster(pair());
+
+    await agent.host.must(`systemctl stop ${PUBLISHER}`);
+    await remedies.apply("publisher-down", "dcos-net migrate finish");
+    await master.host.must("dcos-net migrate finish --undo");
+    await onBoth(expectPublisher);
+  });
+
   it("return to their original state with undo", async () => {
     const { master, agent } = pair();
     // The task's plugin must stay installed for as long as the task runs.
@@ -142,7 +164,8 @@ describePeer(`DC/OS hosts that release ${OLD_RELEASE} migrated`, NEEDS, function
 
   it("get the reboot fixes from a repeated apply", async () => {
     const { master, agent } = pair();
-    for (const { host } of [master, agent]) await host.must("dcos-net migrate apply");
+    for (const { host } of [master, agent])
+      await Remedies.on(host).apply("migration-outdated", "dcos-net migrate apply");
     await onBoth(expectHealthyUnits);
     await rebootAgent(agent);
     await expectWorkingCluster(pair());

@@ -10,7 +10,7 @@ import {
   NOT_RUN,
   RUN_BY_FAULT,
   RUN_BY_FILE,
-  UNAVAILABLE_PROGRAMS,
+  RUN_DIRECTLY,
 } from "../../support/remedy-coverage.ts";
 
 /** Parses a command line with the real command tree, without running the command. */
@@ -30,7 +30,7 @@ function parse(line: string): void {
 
 describe("the commands that findings print", () => {
   const printed = listPrintedCommands();
-  const listed = [...RUN_BY_FAULT, ...RUN_BY_FILE, ...NOT_RUN];
+  const listed = [...RUN_BY_FAULT, ...Object.values(RUN_BY_FILE).flat(), ...RUN_DIRECTLY, ...NOT_RUN];
   const matches = ({ kind, command }: (typeof printed)[number], entry: (typeof listed)[number]): boolean =>
     entry[0] === kind && command.startsWith(entry[1]);
 
@@ -48,10 +48,7 @@ describe("the commands that findings print", () => {
 
   it("are each run by a test, or listed as a gap in test/support/remedy-coverage.ts", () => {
     const unknown = printed.filter(
-      (each) =>
-        !INSPECTIONS.test(each.command) &&
-        !Object.hasOwn(UNAVAILABLE_PROGRAMS, each.command.split(" ")[0] ?? "") &&
-        !listed.some((entry) => matches(each, entry)),
+      (each) => !INSPECTIONS.test(each.command) && !listed.some((entry) => matches(each, entry)),
     );
     expect(unknown).to.deep.equal([]);
   });
@@ -59,7 +56,14 @@ describe("the commands that findings print", () => {
   it("have no outdated entry in that file", () => {
     expect(listed.filter((entry) => !printed.some((each) => matches(each, entry)))).to.deep.equal([]);
     expect(FAULTS.map(({ name }) => name)).to.include.members(RUN_BY_FAULT.map(([, , fault]) => fault));
-    for (const [, , file] of RUN_BY_FILE)
-      expect(readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8"), file).to.match(/remedy|command/);
+    const read = (file: string) => readFileSync(new URL(`../../../${file}`, import.meta.url), "utf8");
+    for (const [, , file] of RUN_DIRECTLY) expect(read(file), file).to.match(/remedy|command/);
+    for (const [file, entries] of Object.entries(RUN_BY_FILE)) {
+      const text = read(file).replaceAll(/\s+/g, " ");
+      expect(
+        entries.filter(([kind, prefix]) => !text.includes(`"${kind}", "${prefix}`)),
+        file,
+      ).to.deep.equal([]);
+    }
   });
 });
