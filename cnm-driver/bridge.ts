@@ -44,6 +44,18 @@ export function removeBridge(kernel: Kernel, spec: BridgeSpec): void {
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
+/** Removes a network's gateways from a bridge that other networks still use, except for the gateways in `kept`. */
+export function removeGateways(kernel: Kernel, spec: BridgeSpec, kept: readonly Prefix[]): void {
+  const link = kernel.link(spec.name);
+  if (link === undefined || !isManaged(link, spec)) return;
+  const unused = spec.gateways.filter((gateway) => !kept.some((other) => equalPrefix(other, gateway)));
+  const present = kernel
+    .addresses(spec.name)
+    .filter(({ address }) => unused.some((each) => equalPrefix(each, address)));
+  if (present.length > 0)
+    kernel.apply(present.map(({ dev, address }) => ({ do: "address.delete", address: { dev, address } })));
+}
+
 /** Lists the bridges that this driver created, including those whose network has no record. */
 export function listDriverBridges(kernel: Kernel): Link[] {
   return kernel.links().filter(({ alias }) => alias?.startsWith(bridgeAlias("")) === true);

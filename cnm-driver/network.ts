@@ -13,7 +13,7 @@ import {
   toBoundPools,
   toFlatField,
 } from "./binding.ts";
-import { ensureBridge, removeBridge } from "./bridge.ts";
+import { ensureBridge, removeBridge, removeGateways } from "./bridge.ts";
 import { addEndpointFirewall, buildFirewallSpec, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields } from "./endpoint-routes.ts";
@@ -155,8 +155,11 @@ export class NetworkDriver {
     for (const endpoint of store.endpoints(id)) this.destroyEndpoint(endpoint);
     const record = store.network(id);
     if (record === undefined) return {};
-    const isShared = store.networks().some((other) => other.id !== id && other.bridge === record.bridge);
-    if (!isShared) {
+    const sharing = store.networks().filter((other) => other.id !== id && other.bridge === record.bridge);
+    if (sharing.length > 0) {
+      const kept = sharing.flatMap((other) => buildBridgeSpec(other, 0).gateways);
+      removeGateways(kernel, buildBridgeSpec(record, 0), kept);
+    } else {
       removeBridge(kernel, buildBridgeSpec(record, 0));
       history.remove(record.overlay);
       leases.removeEmptyStores(record.overlay);

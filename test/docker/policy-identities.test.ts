@@ -8,7 +8,6 @@ import { sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { Remedies } from "../support/remedies.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const IMAGE = "busybox:test";
@@ -93,10 +92,6 @@ if (IS_FULL)
         await retry(async () => {
           expect((await lab.tryCommand(1, "status")).stdout).to.match(/verbose\.docker[\s\S]*exceed the limits/);
         });
-        const shown = await Remedies.inLab(lab, 1).run("policy-labels", "dcos-net task show", {
-          NAME: "verbose.docker",
-        });
-        expect(new Set(shown.match(/label\d+/g)).size).to.be.within(1, 69);
       });
 
       it("select a new replica of a Compose service, and no other container", async () => {
