@@ -20,7 +20,8 @@ export const POLICY_LABEL_RULES: readonly DiagnosisRule<PolicyLabelObservations>
         object: `${tasks.length === 1 ? "task" : "tasks"} ${truncateList(tasks, MAX_SHOWN).join(", ")}`,
         subjects: subjectsOf("task", ...tasks.slice(0, MAX_SHOWN)),
         cause: "some labels or groups exceed the limits, so network policies cannot select by them",
-        remedy: "run `dcos-net task show NAME` to see the labels that are kept, and remove or shorten the others",
+        remedy:
+          "use at most 64 labels with 2,048 characters in total, and at most 16 groups; until then, the labels with the longest names and the last groups are omitted",
       };
     },
   },

@@ -1,5 +1,6 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
+import type { NodeEntry } from "../../api/nodes.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
@@ -100,6 +101,25 @@ describeLab("promotion with a file store", function () {
       await Remedies.inLab(lab, 1).apply("subnet-conflict", "dcos-net node forget n3-");
       await runContainer(1, "c1");
       await awaitPing("c1", "c4");
+    });
+
+    it("gives a refused node the subnet of a decommissioned node with the printed command", async () => {
+      await lab.up("--nodes", "3");
+      await lab.signal(3, "SIGUSR1");
+      lab.wipe(3);
+      await retry(() => lab.command(1, "node", "forget", "n3"));
+      await lab.command(1, "network", "create", "small", "--subnet", "198.18.0.0/23", "--prefix", "24");
+      const findSubnet = (host: number) => retry(() => lab.onHost(host, "sh", "-c", "ip route | grep 'dev m-small'"));
+      const subnet = (await findSubnet(2)).split(" ")[0];
+      await lab.start(3);
+      await awaitFinding(3, "overlay-refused");
+      await lab.signal(2, "SIGKILL");
+      await lab.plug(2, false);
+      await awaitFinding(3, "node-missing");
+      const nodes: NodeEntry[] = JSON.parse(await lab.command(3, "node", "ls", "--json"));
+      const ID = nodes.find(({ id }) => id.startsWith("n2-"))?.id ?? "";
+      await Remedies.inLab(lab, 3).apply("overlay-refused", "dcos-net node forget", { ID });
+      expect((await findSubnet(3)).split(" ")[0]).to.equal(subnet);
     });
 
     it("removes one of two networks that two masters gave the same range with the printed command", async () => {

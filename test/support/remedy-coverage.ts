@@ -62,7 +62,6 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["node-missing", "systemctl restart"],
     ["node-untrusted", "dcos-net join"],
     ["node-untrusted", "dcos-net leave"],
-    ["overlay-refused", "dcos-net node forget"],
     ["setting-ignored", "dcos-net config set"],
     ["settings-invalid", "systemctl reload"],
     ["settings-need-restart", "systemctl restart"],
@@ -82,6 +81,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
   ],
   "test/cluster/promotion.test.ts": [
     ["network-conflict", "dcos-net network rm"],
+    ["overlay-refused", "dcos-net node forget"],
     ["subnet-conflict", "dcos-net node forget"],
     ["subnet-conflict", "dcos-net node renumber"],
   ],
@@ -91,7 +91,6 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["neighbors-full", "sysctl -w"],
     ["policy-failed", "modprobe"],
   ],
-  "test/docker/policy-identities.test.ts": [["policy-labels", "dcos-net task show"]],
   "test/peers/firewalls.test.ts": [["dropped", "firewall-cmd"]],
   "test/support/faults.ts": [["changed-by-others", "grep -rs"]],
 };

@@ -7,7 +7,7 @@ import { IS_FULL } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { Remedies } from "../support/remedies.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
-import { AGENT_UNIT, listNodes, RUNNING, readAgentPid, readUnitState, usePair } from "./cluster.ts";
+import { AGENT_UNIT, RUNNING, readAgentPid, readUnitState, usePair } from "./cluster.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
@@ -216,21 +216,15 @@ WantedBy=multi-user.target
     await onMaster.apply("network-file-not-applied", "systemctl reload");
   });
 
-  it("finish an interrupted leave, and release the subnets that the node left behind", async () => {
-    await master.must("dcos-net network create small --subnet 10.65.0.0/23 --prefix 24");
-    const file = "/etc/cni/net.d/small-net.conflist";
+  it("finish an interrupted leave", async () => {
+    const file = "/etc/cni/net.d/dcos-net.conflist";
     // A mount point cannot be deleted.
     await worker.retry(`mount --bind ${file} ${file}`);
     await worker.must("! dcos-net leave");
     await worker.must(`umount ${file}`);
     await onWorker.apply("leave-unfinished", "dcos-net leave");
     expect(await worker.must("ip link")).to.not.include("vtep1024");
-
-    const [old] = (await listNodes(master)).filter(({ self }) => self !== true);
     await join("dcos-net join ADDRESS");
-    await onWorker.apply("overlay-refused", "dcos-net node forget", { ID: old?.id ?? "" });
-    await worker.retry(`test -e ${file}`);
-    await master.retry("dcos-net network rm small");
   });
 
   it("let a removed node join again", async () => {
@@ -242,6 +236,7 @@ WantedBy=multi-user.target
 
   it("give a clone a new ID", async () => {
     const clone = await pair().addHost();
+    // Docker's data is not copied, so the agent must also remove the gateway of a network that Docker does not know.
     const disk = await worker.must("tar -cz /etc/dcos-net /var/lib/dcos-net 2>/dev/null | base64 -w0");
     await clone.must(`dpkg --install ${pair().deb}; echo ${disk} | base64 -d | tar -xz -C /`);
     // A clone that finds the original when it starts takes a new ID without help.
