@@ -31,7 +31,7 @@ function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
 /** Reports each virtual IP once, although it has a row for each address family and protocol. */
 function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
   const reported = new Set<string>();
-  for (const { vip, members } of rows) {
+  for (const { vip, members, lost } of rows) {
     const { host, port } = vip;
     const name = host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port });
     if (reported.has(name)) continue;
