@@ -117,16 +117,14 @@ function diagnoseKeptBackends(
   ).join(", ");
   const [noun, verb] = nodes.length === 1 ? ["node", "does"] : ["nodes", "do"];
   const remedy = `see the findings for ${noun} ${names}, or start a task on another node`;
-  const explainedBy = ["node-address-local"];
   if (observed.every((node) => node !== undefined && isHostUp(node) === false))
-    return { cause: `all backends are on ${noun} ${names}, which ${verb} not respond`, remedy, explainedBy };
+    return { cause: `all backends are on ${noun} ${names}, which ${verb} not respond`, remedy };
   return {
     severity: "degraded",
     area: "network",
     cause: `all backends are on ${noun} ${names}, which ${verb} not report the state of tasks; the virtual IP keeps its last known backends`,
     impact: "connections work only while those tasks keep running",
     remedy,
-    explainedBy,
   };
 }
 
