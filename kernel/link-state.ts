@@ -1,6 +1,7 @@
 import { equalIp, type Ip, ipFromBytes } from "../lib/address.ts";
+import { fromCString } from "../lib/bytes.ts";
 import { hasErrno } from "../lib/error.ts";
-import { type Attributes, readAttributes, readU8, readU16, readU32 } from "./attribute.ts";
+import { type Attributes, readAttributes, readU16, readU32 } from "./attribute.ts";
 import type { Mac } from "./kernel.ts";
 import { encodeLinkGet, formatMac } from "./link.ts";
 import { encodeFdbDump, encodeNeighborDump } from "./neighbor.ts";
@@ -12,12 +13,11 @@ import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 const NDA = { header: 12, dst: 1, mac: 2, master: 9 } as const;
 const NUD_UNRESOLVED = 0x01 | 0x20;
 const NUD_STATIC = 0x40 | 0x80;
-const IFLA = { header: 16, linkInfo: 18, portData: 5, xdp: 43, xdpMode: 2 } as const;
+const IFLA = { header: 16, qdisc: 6, linkInfo: 18, portData: 5, xdp: 43, xdpMode: 2 } as const;
 const BRPORT_UNICAST_FLOOD = 9;
 const BRPORT_MULTICAST_FLOOD = 27;
 const BRPORT_BROADCAST_FLOOD = 30;
 const IFF_NOARP = 0x80;
-const XDP_MODES: Readonly<Record<number, string>> = { 1: "xdpdrv", 2: "xdpgeneric", 3: "xdpoffload", 4: "xdp" };
 
 export interface NeighborState {
   /** Absent if the resolution is pending or has failed. */
@@ -53,8 +53,9 @@ export interface LinkFlags {
   readonly isArpOff: boolean;
   /** The flooding options that are off for a bridge port, as `ip link` names them. */
   readonly floodingOff: readonly string[];
-  /** The `ip link` keyword for the attached XDP program's mode. */
-  readonly xdp: string | undefined;
+  readonly hasXdp: boolean;
+  /** The kind of the root queueing discipline. */
+  readonly qdisc: string;
 }
 
 /** Returns undefined if the link is gone. */
@@ -71,7 +72,8 @@ export function readLinkFlags(index: number): LinkFlags | undefined {
     return {
       isArpOff: (readU32(payload, 8) & IFF_NOARP) !== 0,
       floodingOff: Object.entries(options).flatMap(([name, type]) => (port.get(type)?.[0] === 0 ? name : [])),
-      xdp: XDP_MODES[readU8(nested(attributes, IFLA.xdp).get(IFLA.xdpMode) ?? Uint8Array.of(0))],
+      hasXdp: (nested(attributes, IFLA.xdp).get(IFLA.xdpMode)?.[0] ?? 0) !== 0,
+      qdisc: fromCString(attributes.get(IFLA.qdisc) ?? new Uint8Array()),
     };
   };
   try {

@@ -1,8 +1,7 @@
-import { readLinkFlags } from "../../kernel/link-state.ts";
-import { listForeignPriorities } from "../../kernel/range-filter/clsact.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
-import type { Direction, DropEvent, Packet } from "../../kernel/trace/events.ts";
+import type { Direction, Packet } from "../../kernel/trace/events.ts";
 import { formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
+import { inspectDrops, listIngressPrograms } from "./drop-sources.ts";
 import { inspectSegment, openEndpoint } from "./link-layer.ts";
 import { inspectNat } from "./nat-state.ts";
 import { inspectReturnRoute, inspectRouting, inspectUnsent } from "./routing.ts";
@@ -17,7 +16,7 @@ export function listInspections(scene: Scene): (() => Observation[])[] {
     ...(["request", "reply"] as const).map((direction) => () => inspectPath(scene, direction)),
     () => inspectServer(scene),
     () => scene.sites.flatMap((site) => inspectNat(scene, site)),
-    () => scene.sites.flatMap(inspectFilters),
+    () => scene.sites.flatMap((site) => inspectDrops(scene, site)),
     () => inspectEnds(scene),
   ];
 }
@@ -96,20 +95,6 @@ function inspectListener(site: Site, request: Packet): Observation[] {
   }
 }
 
-/** Identifies the filter behind a tc drop. The kernel does not name it, so it must be the device's only one. */
-function inspectFilters(site: Site): Observation[] {
-  const { kernel, events } = site;
-  const drop = events.findLast(
-    (event): event is DropEvent => event.type === "drop" && /^TC_(?:IN|E)GRESS$/.test(event.reason),
-  );
-  const link = drop?.device === undefined ? undefined : kernel.link(drop.device);
-  if (drop === undefined || link === undefined) return [];
-  const priorities = listForeignPriorities(kernel, link, drop.reason === "TC_INGRESS" ? "ingress" : "egress");
-  return priorities.length === 1
-    ? [observe(site, drop.packet, "tc-filter", { device: link.name, value: `${priorities}` })]
-    : [];
-}
-
 /** Examines the state that matters even if no packet was seen on this node. */
 function inspectEnds(scene: Scene): Observation[] {
   const { flow, host, sites } = scene;
@@ -133,15 +118,6 @@ function inspectEnds(scene: Scene): Observation[] {
   return [
     ...found,
     ...(client?.isTraced ? inspectUnsent(scene, client, packet) : []),
-    ...listXdpPrograms(host, packet),
+    ...listIngressPrograms(host, packet),
   ];
-}
-
-/** XDP drops a packet before any hook or tracepoint sees it. */
-function listXdpPrograms(host: Site, packet: Packet): Observation[] {
-  const uplinks = new Set(host.kernel.addresses().map(({ dev }) => dev));
-  return host.kernel.links().flatMap(({ index, name }) => {
-    const mode = uplinks.has(name) ? host.kernel.enter(() => readLinkFlags(index))?.xdp : undefined;
-    return mode === undefined ? [] : [observe(host, packet, "xdp", { device: name, value: mode })];
-  });
 }

@@ -15,7 +15,7 @@ export function addCircumstances(input: Case, symptom: Verdict): Verdict {
     findMisplacedAddress(input, symptom) ??
     findOtherRoute(input, symptom) ??
     findStaticNeighbor(input, symptom) ??
-    findXdpProgram(input, symptom) ??
+    findIngressProgram(input, symptom) ??
     symptom
   );
 }
@@ -98,17 +98,15 @@ function findStaticNeighbor(input: Case, [at, symptom]: Verdict): Found {
   ];
 }
 
-function findXdpProgram(input: Case, [at, symptom]: Verdict): Found {
-  const program = listConditions(input, "xdp").find(({ node }) => node !== at.node);
+/** The program may be harmless, so the result remains the last point. */
+function findIngressProgram(input: Case, [at, symptom]: Verdict): Found {
+  const program = listConditions(input, "xdp", "tc-ingress").find(({ node }) => node !== at.node);
   if (symptom.reason !== "lost-between-nodes" || program === undefined) return undefined;
-  const [device, mode] = [program.event.device, program.event.value].map((word) => quoteWord(word ?? ""));
-  const cause = `${symptom.cause}, where an XDP program on ${device} can drop packets before they are seen`;
-  return [
-    program,
-    {
-      ...symptom,
-      cause,
-      ...suggest(program, "if the program is a leftover, detach it", [`ip link set dev ${device} ${mode} off`]),
-    },
-  ];
+  const device = quoteWord(program.event.device ?? "");
+  const [name, command] =
+    program.event.condition === "xdp"
+      ? ["an XDP program", `ip link show ${device}`]
+      : ["a tc filter", `tc filter show dev ${device} ingress`];
+  const cause = `${symptom.cause}; ${name} on ${device} ${describePlace(program)} can take packets before they are seen`;
+  return [at, { ...symptom, cause, remedy: suggest(program, "check whether it is a leftover", [command]).remedy }];
 }

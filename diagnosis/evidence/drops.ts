@@ -117,7 +117,12 @@ export function explainDrop(at: Located<DropEvent>, protocol: TracedProtocol): C
   if (event.reason === "NO_SOCKET" && protocol === "icmp") return undefined;
   if (event.reason === "OTHERHOST" && isCopy(at)) return undefined;
   const cause = `${start} because ${known.because(event)}`;
-  return { kind: "drop", reason: known.reason, cause, ...(suggestFix(at) ?? suggestInspection(at, known)) };
+  return {
+    kind: "drop",
+    reason: known.reason,
+    cause,
+    ...(suggestFix(at, known.reason) ?? suggestInspection(at, known)),
+  };
 }
 
 /** A bridge floods frames to containers that they are not addressed to, and passes them up if it is promiscuous. */
@@ -132,14 +137,27 @@ function suggestInspection(at: Located<DropEvent>, { inspect }: KnownReason): Pi
   return { remedy: `${action} on node ${at.node}: \`${buildCommand(at, [command])}\`` };
 }
 
-function suggestFix(at: Located<DropEvent>): Pick<Conclusion, "remedy" | "command"> | undefined {
+/** A condition with the name of the drop's reason identifies the responsible object. */
+function suggestFix(at: Located<DropEvent>, reason: string): Pick<Conclusion, "remedy" | "command"> | undefined {
   const { event } = at;
-  if (event.device === undefined) return undefined;
-  const filter = at.namespace.events.find(
+  const source = at.namespace.events.find(
     (each): each is ConditionEvent =>
-      each.type === "condition" && each.condition === "tc-filter" && each.device === event.device,
+      each.type === "condition" && each.condition === reason && (each.device ?? event.device) === event.device,
   );
-  if (filter === undefined || !event.reason.startsWith("TC_")) return undefined;
-  const command = `tc filter del dev ${device(event)} ${tcSide(event)} pref ${Number(filter.value)}`;
-  return suggest(at, "remove the filter", [command]);
+  switch (source?.condition) {
+    case "tc-filter":
+      return suggest(at, "remove the filter", [
+        `tc filter del dev ${device(event)} ${tcSide(event)} pref ${Number(source.value)}`,
+      ]);
+    case "qdisc":
+      return suggest(at, `if the ${source.value} discipline is not intended, remove it`, [
+        `tc qdisc del dev ${device(event)} root`,
+      ]);
+    case "ipsec-policy":
+      return suggest(at, `if the policy for ${source.value} is stale, remove it`, [
+        `ip xfrm policy delete ${source.policy?.map(quoteWord).join(" ")}`,
+      ]);
+    default:
+      return undefined;
+  }
 }

@@ -64,7 +64,10 @@ const CIRCUMSTANCES = [
   "old-conntrack",
   "foreign-source",
   "tc-filter",
+  "qdisc",
+  "ipsec-policy",
   "xdp",
+  "tc-ingress",
 ] as const;
 export const CONDITIONS = [...FAULTS, ...CIRCUMSTANCES] as const;
 
@@ -84,7 +87,7 @@ export interface ConditionEvent {
   readonly ports?: readonly string[] | undefined;
   /** The deciding route, as arguments of `ip route`. */
   readonly route?: readonly string[] | undefined;
-  /** The deciding policy rule, as arguments of `ip rule`, if another program has added it. */
+  /** The deciding policy rule, as arguments of `ip rule`, if another program has added it. Or an IPsec policy. */
   readonly policy?: readonly string[] | undefined;
   /** Removing only the route would not change the path. */
   readonly isPolicyAtFault?: boolean | undefined;

@@ -5,7 +5,7 @@ import { type Located, ofType } from "./route.ts";
 import { explainChange, explainDiversion, withoutStrings } from "./rules.ts";
 import { type Conclusion, describePacket, describePlace, formatEndpoint, suggest } from "./wording.ts";
 
-// Other programs translate and change healthy flows too. These functions blame a change only if it explains the symptom.
+// Other programs translate and change healthy flows too. A change is blamed only if it explains the symptom.
 
 /** The symptoms of a packet with a wrong destination. */
 const DEAD_ENDS = ["no-listener", "no-owner", "no-neighbor", "no-route", "unassigned", "other"];
@@ -108,12 +108,13 @@ function findDeadTarget(input: Case, [end, symptom]: Verdict): Found {
 
 function findOldEntry(input: Case, [end, symptom]: Verdict): Found {
   const { servers, protocol } = input;
-  const at = listConditions(input, "old-conntrack").find(({ event, namespace }) => {
-    const isTranslated = event.address !== event.packet.destination;
-    if (!isDeadEnd(symptom) || end.event.packet.direction === "reply") return false;
+  const isRefused = symptom.reason === "no-listener";
+  const isStray = missesServers(input) && (isRefused || symptom.reason === "unassigned");
+  const at = listConditions(input, "old-conntrack").find(({ event: { address = "", packet }, namespace }) => {
+    if (end.event.packet.direction === "reply" || end.event.packet.destination !== address) return false;
     // An entry without DNAT is harmless on the way. It is stale on a host that should pass the request on.
-    if (!isTranslated) return missesServers(input) && isDeliveredIn(input, namespace);
-    return missesServers(input) || (symptom.reason === "no-owner" && !servers.includes(event.address ?? ""));
+    if (address === packet.destination) return isStray && isRefused && namespace === end.namespace;
+    return isStray || (symptom.reason === "no-owner" && !servers.includes(address));
   });
   if (at === undefined) return undefined;
   const { packet, address = "", value } = at.event;
@@ -157,7 +158,7 @@ function findForeignSource(input: Case, [end, symptom]: Verdict): Found {
 function findNotrack(input: Case, [end, symptom]: Verdict): Found {
   const at = listForeignRules(input, "notrack").find(({ namespace, event: { packet } }) => {
     if (symptom.kind === "rule")
-      return namespace === end.namespace && /ct state \S*untracked/.test(symptom.rule?.text ?? "");
+      return namespace === end.namespace && /ct state .*(?:untracked|invalid)/.test(symptom.rule?.text ?? "");
     if (packet.isTunnel || (!isDeadEnd(symptom) && symptom.reason !== "wrong-source")) return false;
     const translated = ofType(input.events, "rule").some(
       (each) => each.namespace === namespace && each.event.target !== undefined,

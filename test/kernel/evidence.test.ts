@@ -1,10 +1,14 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
 import type { CaptureCoordinator } from "../../agent/evidence/coordinator.ts";
+import { inspectNat } from "../../agent/evidence/nat-state.ts";
+import type { Scene } from "../../agent/evidence/scene.ts";
 import { listTraceTables } from "../../agent/evidence/tables.ts";
+import { explain } from "../../diagnosis/evidence/explain.ts";
 import type { CaptureResult, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { linuxFiles } from "../../kernel/file.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
 import { KERNEL_BTF } from "../../kernel/trace/drop-trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -159,7 +163,8 @@ describe("kernel evidence", () => {
     ["leads to a container that is gone", "dnat to 9.0.2.99", "sends the request to 10.0.0.2:53 to 9.0.2.99:53"],
     ["is older than the host port", "accept", "keeps the request to 10.0.0.2:53 from the current NAT rules"],
   ]) {
-    it(`names a conntrack entry that ${name}`, async () => {
+    it(`names a conntrack entry that ${name}`, async function () {
+      if (!existsSync(KERNEL_BTF)) skipBecause(this, "the kernel has no BTF");
       const setRule = (rule?: string) =>
         network.run(
           "n2",
@@ -190,6 +195,29 @@ describe("kernel evidence", () => {
       }
     });
   }
+
+  it("names a full connection tracking table", () => {
+    // The limit applies to the whole machine, so the test cannot lower it.
+    const packet = {
+      direction: "request",
+      isTunnel: false,
+      source: CLIENT[4],
+      destination: VIP,
+      sourcePort: 9,
+      destinationPort: 80,
+    } as const;
+    const events = [
+      { type: "seen", packet, traceId: 1, family: "inet", hook: "prerouting", position: "start" },
+    ] as const;
+    const inspect = (count: number) => {
+      const sysctl = (path: string) => String(path.endsWith("max") ? 1000 : count);
+      const site = { kernel: { sysctl } as unknown as Kernel, events, isTraced: true, watchesNat: false };
+      const found = inspectNat({ flow: IDLE_FLOW } as Scene, site).map(([, event]) => event);
+      const namespaces = [{ isTraced: true, isTruncated: false, events: [...events, ...found] }];
+      return explain({ flow: IDLE_FLOW, nodes: [{ node: "n1", limits: [], namespaces }] }).command;
+    };
+    expect([inspect(500), inspect(1000)]).to.deep.equal([undefined, "sysctl -w net.netfilter.nf_conntrack_max=2000"]);
+  });
 
   it("names a container's MTU", async () => {
     network.run("web", "ip link set eth0 mtu 1300");

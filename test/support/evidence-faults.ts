@@ -185,6 +185,14 @@ export const FILTER_FAULTS: readonly Fault[] = [
     isFixed: true,
   },
   {
+    name: "a queueing discipline that a fault injector has left",
+    scripts: { web: "tc qdisc add dev eth0 root pfifo limit 0" },
+    expected: { reason: "qdisc", container: WEB[4], direction: "reply" },
+    cause: /the queueing discipline of eth0 discards it$/,
+    needs: "drop reasons",
+    isFixed: true,
+  },
+  {
     name: "a changed MAC address of the tunnel",
     scripts: { n2: "ip link set vtep1024 address 02:00:00:00:09:09" },
     expected: { reason: "wrong-mac", node: "n2" },
@@ -196,6 +204,7 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { n2: "ip xfrm policy add src 10.0.0.1 dst 10.0.0.2 dir in tmpl proto esp mode transport" },
     expected: { reason: "ipsec-policy", node: "n2" },
     cause: /VXLAN packet .* an IPsec policy does not admit it/,
+    isFixed: true,
     needs: "drop reasons",
   },
   {
@@ -203,6 +212,7 @@ export const FILTER_FAULTS: readonly Fault[] = [
     scripts: { n1: "ip xfrm policy add src 10.0.0.1 dst 10.0.0.2 dir out tmpl proto esp mode transport" },
     expected: { reason: "ipsec-policy", node: "n1" },
     cause: /without a security association/,
+    isFixed: true,
     needs: "drop reasons",
   },
   {
@@ -213,6 +223,6 @@ export const FILTER_FAULTS: readonly Fault[] = [
         tc filter add dev eth0 ingress u32 match u32 0 0 action mirred egress redirect dev sink`,
     },
     expected: { kind: "last-seen", node: "n1" },
-    cause: /VXLAN .* was last seen on node n1, leaving through eth0; it was not seen on node n2$/,
+    cause: /VXLAN .* last seen on node n1, leaving through eth0; it was not seen on node n2; a tc filter on eth0 /,
   },
 ];

@@ -6,16 +6,18 @@ import { VIP, WEB } from "./evidence-network.ts";
 const nat = (hook: string, rule: string) =>
   `nft 'table ip other { chain c { type nat hook ${hook} priority -150; ${rule}; }; }'`;
 const raw = (rule: string) => chain("ip", "prerouting", rule).replace("priority 0", "priority -300");
-const waitForPort = (port: string) => `until bridge link show dev ${port} | grep -q forwarding; do sleep 0.02; done`;
+const waitForPort = (port: string) =>
+  `until ip link show ${port} && bridge link show dev ${port} | grep -q forwarding; do sleep 0.02; done`;
 /** Makes the namespace `outside` a second container on n2. */
 const SIBLING = `ip link add veth1 master m-dcos up type veth peer name eth0 netns ./outside
-  nsenter --net=./outside sh -ec 'ip link set eth0 up; ip address add 9.0.2.3/24 dev eth0; ip route add default via 9.0.2.1'
+  nsenter --net=./outside sh -ec 'ip link set eth0 up; ip address add 9.0.2.3/24 dev eth0
+    ip route add default via 9.0.2.1'
   ${waitForPort("veth1")}`;
 const FROM_SIBLING = ["outside", "9.0.2.3"] as const;
 const inSibling = (command: string) => `nsenter --net=./outside ${command}`;
 /** Adds an interface that leads nowhere. */
-const VPN =
-  "ip link add tun0 up arp off type veth peer name void; ip link set void up; ip address add 100.64.0.1/24 dev tun0";
+const VPN = `ip link add tun0 up type veth peer name void netns ./outside; nsenter --net=./outside ip link set void up
+  ip address add 100.64.0.1/24 dev tun0`;
 const FORGET_WEB = `ip neigh del ${WEB[4]} dev m-dcos; ip neigh del ${WEB[6]} dev m-dcos`;
 
 const fault = (name: string, scripts: Fault["scripts"], cause: RegExp, more: Partial<Fault> = {}): Fault => ({
@@ -85,6 +87,20 @@ const NAT_FAULTS = [
     },
     /expects a reply from 11.0.0.1:80; the bridge forwards the reply without NAT$/,
     { from: FROM_SIBLING, to: VIP, needs: "br_netfilter" },
+  ),
+  fault(
+    "notrack that makes the reply invalid",
+    {
+      n1: `iptables-nft -t raw -A PREROUTING -p tcp --dport 80 -j NOTRACK; ${chain("inet", "forward", "ct state invalid drop")}`,
+    },
+    /exempts the request .*; rule `ct state invalid drop` .* drops the reply/,
+  ),
+  fault(
+    "a TPROXY rule whose proxy is gone",
+    {
+      n1: `${chain("ip", "prerouting", "tcp dport 80 meta mark set 1 tproxy to :15001")}; ip rule add fwmark 1 lookup 100; ip route add local default dev lo table 100`,
+    },
+    /^route `local default dev lo table 100` \(selected by policy rule .* the packet has mark 0x1/,
   ),
 ];
 
@@ -164,6 +180,24 @@ const ROUTING_FAULTS = [
     "a client without a default route",
     { client: "ip route del default" },
     /^there is no route to 9.0.2.2 in container 9.0.1.2/,
+  ),
+  fault(
+    "a strict reverse-path filter on an asymmetric underlay",
+    {
+      n2: `${VPN}; sysctl -w net.ipv4.conf.all.rp_filter=1; ip rule add pref 9 to 10.0.0.1 ipproto udp sport 64000 lookup 9; ip route add default dev tun0 table 9`,
+    },
+    /arrives through eth0, but the way back to 10.0.0.1 is route `default dev tun0 table 9`/,
+  ),
+  fault(
+    "a VPN's table that takes the tunnel's packets",
+    { n1: `${VPN}; ip route add default dev tun0 table 52; ip rule add pref 9 to 10.0.0.2 lookup 52` },
+    /sends the VXLAN packet to 10.0.0.2:64000 .* through tun0 instead of eth0; /,
+  ),
+  fault(
+    "a blackhole route for UDP",
+    { n2: "ip route add blackhole 9.0.2.2" },
+    /^route `blackhole 9.0.2.2\/32` on node n2 refuses/,
+    { protocol: "udp", to: VIP },
   ),
 ];
 
@@ -246,12 +280,12 @@ const LINK_FAULTS = [
   fault("a server's port that is down", { n2: `${SIBLING}; ip link set veth0 down` }, /^veth0 is down on node n2/),
   fault(
     "arp_ignore",
-    { n2: FORGET_WEB, web: "sysctl -w net.ipv4.conf.all.arp_ignore=8" },
+    { web: "sysctl -w net.ipv4.conf.all.arp_ignore=8", n2: FORGET_WEB },
     /ignores ARP requests \(arp_ignore=8\)/,
   ),
   fault(
     "NOARP",
-    { n2: FORGET_WEB, web: "ip link set eth0 arp off" },
+    { web: "ip link set eth0 arp off", n2: FORGET_WEB },
     /^neighbor discovery is off .* in container 9.0.2.2/,
   ),
   fault(
