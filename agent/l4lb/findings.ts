@@ -31,13 +31,14 @@ function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
 /** Reports each virtual IP once, although it has a row for each address family and protocol. */
 function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
   const reported = new Set<string>();
-  for (const { vip, members } of rows) {
+  for (const { vip, members, lost } of rows) {
     const { host, port } = vip;
     const name = host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port });
     if (reported.has(name)) continue;
     reported.add(name);
     const count = (predicate: (member: VipRow["members"][number]) => boolean): number =>
       members.filter(predicate).length;
+    const keptNodes = new Set(members.flatMap(({ fact, drain }) => (lost && drain === undefined ? fact.owner : [])));
     yield {
       vip: name,
       tasks: members.length,
@@ -45,6 +46,7 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
       drained: count(({ drain }) => drain?.cause === "drained"),
       stopping: count(({ drain }) => drain?.cause === "killing"),
       lost: count((member) => member.lost),
+      ...(keptNodes.size > 0 && { keptNodes: [...keptNodes] }),
     };
   }
 }
