@@ -18,6 +18,8 @@ import { isLocalContainer, type PathPlan, planCapture } from "./client-paths.ts"
 /** Covers the first retransmission of a SYN, and the 3 seconds until the kernel gives up on a neighbor. */
 const CAPTURE_MS = 3300;
 const FINDINGS_CACHE_MS = 300;
+/** The number of polls for each reading of the counters on a node without traffic. */
+const IDLE_POLLS = 3;
 const RELIST_MS = 5000;
 const MAX_BTF_BYTES = 32 << 20;
 /** Multicast, broadcast and link-local destinations. */
@@ -65,12 +67,12 @@ export class ClientWatch {
     return this.#monitor.captures;
   }
 
-  /** On an idle node, only every other call reads the counters. Never rejects. */
+  /** An idle node reads the counters less often. Never rejects. */
   async poll(): Promise<void> {
     if (this.#isPolling) return;
     this.#isPolling = true;
     try {
-      const isDue = this.#polls++ % 2 === 0;
+      const isDue = this.#polls++ % IDLE_POLLS === 0;
       if (isDue && !this.#hasHadContainers) await this.#watchDropsIfNeeded();
       await this.#readDrops();
       // A success clears the drops of its path, so it is read last.
