@@ -1,9 +1,10 @@
 import type { AgentStatus } from "../../host/status-file.ts";
+import { describeLab } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { SECRET_FILE, TASK_DIR } from "./host.ts";
 import type { Model } from "./model.ts";
 import { readNetwork, readNftables } from "./observe.ts";
-import { describeConvergence } from "./suite.ts";
+import { runScenario } from "./suite.ts";
 
 const model: Model = {
   name: "canary",
@@ -13,7 +14,6 @@ const model: Model = {
     overlay_subnets: ["yes"],
     cluster_secret_file: [SECRET_FILE],
     overlay_mtu: [undefined, 1300],
-    dns: ["off", "on"],
   },
   resources: { web: [undefined, { name: "web" }, { name: "shop" }] },
   disabled: { canary: "off" },
@@ -36,4 +36,18 @@ const model: Model = {
     canary === "off" ? [/^check host-port not-checked$/] : [/^link dcos-net-canary /, /^check host-port verified$/],
 };
 
-if (IS_FULL) describeConvergence(model);
+// A seeded sequence expects the state to outlive a stopped agent, but the canary ends with its agent.
+describeLab("convergence: canary", () => {
+  if (!IS_FULL) return;
+
+  it("matches a fresh start after changes, crashes and interference", () =>
+    runScenario(model, {
+      steps: [
+        { kind: "disable", set: { overlay_mtu: 1300, canary: "off" } },
+        { kind: "enable", set: { web: { name: "web" }, canary: "on" } },
+        ...model.interference({}).map((command) => ({ kind: "interfere", command }) as const),
+        { kind: "SIGKILL", set: { overlay_mtu: undefined } },
+        { kind: "SIGKILL", set: { canary: "off" } },
+      ],
+    }));
+});

@@ -35,7 +35,7 @@ export function describeConvergence(model: Model, scenarios: Readonly<Record<str
   });
 }
 
-async function runScenario(model: Model, { initial = {}, steps }: Scenario): Promise<void> {
+export async function runScenario(model: Model, { initial = {}, steps }: Scenario): Promise<void> {
   const run = new Run(model, await Host.create());
   const history: string[] = [];
   try {
