@@ -197,7 +197,7 @@ function describeFailure(first: CanaryFailure, others: readonly CanaryFailure[],
   };
 }
 
-/** The task is at fault if the packet ends inside its container, if the container is gone, or if nothing points to a host. */
+/** The task is at fault if the packet ends in its container, the container is gone, or nothing points to a host. */
 function isHostFault({ explanation }: CanaryFailure): boolean {
   return isConclusive(explanation) && explanation.container === undefined && explanation.reason !== "no-owner";
 }
