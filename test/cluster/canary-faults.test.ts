@@ -21,7 +21,7 @@ interface PathFault {
 
 const UPSTREAM = "10.77.0.254";
 const ECHO_DNS = `const s = await Bun.udpSocket({ hostname: "${UPSTREAM}", port: 53,
-  socket: { data(s, query, port, address) { query[2] |= 0x80; s.send(query, port, address); } } });`;
+  socket: { error() {}, data(s, query, port, address) { query[2] |= 0x80; s.send(query, port, address); } } });`;
 const buildTable = (hook: string, rule: string) => `nft 'table inet site { chain c { type ${hook}; ${rule}; }; }'`;
 
 const FAULTS: readonly PathFault[] = [
