@@ -144,6 +144,8 @@ export interface UnreachableNode {
   readonly since: number;
   /** Name of the live node that now has this address. Probes of the address reach that node. */
   readonly successor?: string;
+  /** The host will not be probed, because the underlay is IPv6 or too many nodes are unreachable. */
+  readonly isUnprobed?: true;
   /** Whether the host responds to ping on the underlay. Omitted until the probe completes. */
   readonly answersPings?: boolean;
   /** Result of connecting to the gossip port: `connected`, `no answer` or an errno name. */

@@ -315,22 +315,16 @@ export class RunningDiagnosis {
   /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
   #probeMissing(state: Observed): void {
     const own = tryParseIp(state.self.address);
-    const unreachable = listMissingMembers(state).slice(0, MAX_PROBED_HOSTS);
-    if (unreachable.length === 0 || own?.family !== 4) {
-      this.#underlayPings.stop();
-      return;
-    }
-    const nameOf = createNameLookup(state.facts());
-    const targets = unreachable.flatMap(({ id, ip }): Peer[] =>
-      ip?.family === 4 ? [{ node: id, name: nameOf(id), endpoint: ip }] : [],
-    );
-    this.#underlayPings.follow(own, PING_BYTES, targets);
+    const targets = selectProbedHosts(state);
+    if (own === undefined || targets.length === 0) this.#underlayPings.stop();
+    else this.#underlayPings.follow(own, PING_BYTES, targets);
   }
 
   #describeUnreachableNodes(state: Observed): UnreachableNode[] {
     const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
     const nameOf = createNameLookup(state.facts());
     const missing = listMissingMembers(state);
+    const probed = new Set(selectProbedHosts(state).map(({ node }) => node));
     const alive = missing.length === 0 ? [] : [...state.members()].filter(({ status }) => status === "alive");
     const liveIds = new Map(alive.map(({ id, address }) => [parseEndpoint(address).host, id]));
     return missing.map(({ id, ip, since, gossipPort }) => {
@@ -347,6 +341,7 @@ export class RunningDiagnosis {
         gossipPort,
         tasks: countLostTasks(state, id),
         ...(successor !== undefined && { successor: nameOf(successor) }),
+        ...(!probed.has(id) && { isUnprobed: true }),
         ...(hasPingResult && { answersPings: path.silentMs === undefined }),
         ...(port !== undefined && { port }),
       };
@@ -422,4 +417,12 @@ function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
     .filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined)
     .slice(0, MAX_REPORTED)
     .map(toReport);
+}
+
+/** The probes use IPv4. */
+function selectProbedHosts(state: Observed): Peer[] {
+  const unreachable = listMissingMembers(state).slice(0, MAX_PROBED_HOSTS);
+  if (unreachable.length === 0 || tryParseIp(state.self.address)?.family !== 4) return [];
+  const nameOf = createNameLookup(state.facts());
+  return unreachable.flatMap(({ id, ip }) => (ip?.family === 4 ? [{ node: id, name: nameOf(id), endpoint: ip }] : []));
 }

@@ -195,7 +195,9 @@ function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
   if (isUp === undefined) {
     return {
       cause: `the node (${address}) is unreachable by gossip${taskImpact}`,
-      remedy: "wait a few seconds while the agent probes the node",
+      remedy: observation.isUnprobed
+        ? `check that the host is running, and run \`dcos-net status\` on ${name}`
+        : "wait a few seconds while the agent probes the node",
     };
   }
   if (!isUp) {

@@ -105,7 +105,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   },
 ];
 
-/** Containers keep running without their agent, so the virtual IP fails only if their hosts are unreachable too. */
+/** Containers keep running without their agent, so the virtual IP fails only if no host is found to be up. */
 function diagnoseKeptBackends(
   nodes: readonly string[],
   missing: readonly UnreachableNode[],
@@ -117,7 +117,7 @@ function diagnoseKeptBackends(
   ).join(", ");
   const [noun, verb] = nodes.length === 1 ? ["node", "does"] : ["nodes", "do"];
   const remedy = `see the findings for ${noun} ${names}, or start a task on another node`;
-  if (observed.every((node) => node !== undefined && isHostUp(node) === false))
+  if (observed.every((node) => node !== undefined && (node.isUnprobed || isHostUp(node) === false)))
     return { cause: `all backends are on ${noun} ${names}, which ${verb} not respond`, remedy };
   return {
     severity: "degraded",

@@ -83,6 +83,17 @@ describe("a finding", () => {
     expect(findings[0]?.cause).to.match(/^the host is up/);
   });
 
+  it("about a host that is not probed fails its virtual IPs, and does not promise a probe", () => {
+    const node = { node: "n2-84c6", name: "n2", address: "fd00::2", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
+    const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
+    const findings = find({ missing: [{ ...node, isUnprobed: true }], vips: { labels: [], idle: [idle] } });
+    expect(findings.map(({ kind, severity }) => `${kind} ${severity}`)).to.have.members([
+      "vip-idle failing",
+      "node-missing degraded",
+    ]);
+    expect(findings.find(({ kind }) => kind === "node-missing")?.remedy).to.match(/^check that the host is running/);
+  });
+
   it("about an application leaves the node healthy, and is listed separately", () => {
     const findings = find(example("vip-idle"));
     expect(buildHealthBody({ findings: () => findings })).to.deep.equal({
