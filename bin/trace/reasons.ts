@@ -49,8 +49,9 @@ export interface Failure {
  */
 export function explainFailure(context: TraceContext, { address, refused, capture }: Failure): Reason | undefined {
   const explanation = capture?.explanation;
-  // Two containers with one address look like a stale neighbor entry.
-  if (isPathFault(explanation) && explanation?.reason !== "wrong-mac") return explanation;
+  // For two local containers with one address, the inspection below can name both.
+  const mayBeDuplicate = ["wrong-mac", "duplicate-address"].includes(explanation?.reason ?? "");
+  if (isPathFault(explanation) && !mayBeDuplicate) return explanation;
   // A refusal can come from another place than the destination, whose sockets then explain nothing.
   const arrival = capture && findLastRequest(capture)?.event.packet;
   const hasArrived =
