@@ -43,6 +43,7 @@ export interface TableInput {
   /** The host's connections to these ports are the agent's own traffic. */
   readonly agentPorts: readonly number[];
   readonly vxlanPort: number;
+  readonly countsBytes: boolean;
 }
 
 const TABLE = `inet ${TRAFFIC_TABLE}`;
@@ -75,7 +76,7 @@ export function buildDeclarations(): string[] {
   return [
     `add table ${TABLE}`,
     ...sets.map((set) => `add set ${TABLE} ${set}`),
-    ...Object.keys(buildChains(0)).map((name) => {
+    ...Object.keys(buildChains(0, true)).map((name) => {
       const hook = hooks.has(name) ? ` { type filter hook ${name} priority ${hooks.get(name)} ; policy accept ; }` : "";
       return `add chain ${TABLE} ${name}${hook}`;
     }),
@@ -83,7 +84,7 @@ export function buildDeclarations(): string[] {
 }
 
 /** Returns the commands that replace the rules and the input sets. The counters are preserved. */
-export function buildContents({ containers, host, agentPorts, vxlanPort }: TableInput): string[] {
+export function buildContents({ containers, host, agentPorts, vxlanPort, countsBytes }: TableInput): string[] {
   const fill = (set: string, elements: readonly (string | number)[]) => [
     `flush set ${TABLE} ${set}`,
     ...(elements.length === 0 ? [] : [`add element ${TABLE} ${set} { ${[...new Set(elements)].sort().join(", ")} }`]),
@@ -94,18 +95,18 @@ export function buildContents({ containers, host, agentPorts, vxlanPort }: Table
       ...fill(`host${family}`, host.filter((ip) => ip.family === family).map(formatIp)),
     ]),
     ...fill("agent_ports", agentPorts),
-    ...Object.entries(buildChains(vxlanPort)).flatMap(([name, rules]) => [
+    ...Object.entries(buildChains(vxlanPort, countsBytes)).flatMap(([name, rules]) => [
       `flush chain ${TABLE} ${name}`,
       ...rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`),
     ]),
   ];
 }
 
-function buildChains(vxlanPort: number): Record<string, readonly string[]> {
+function buildChains(vxlanPort: number, countsBytes: boolean): Record<string, readonly string[]> {
   // Most packets of an established connection evaluate only these rules, without any set lookup.
   const everyPacket = [
     "ct status & assured == 0 jump opening",
-    `numgen random mod ${SAMPLING_RATES.large} == 0 goto sample`,
+    ...(countsBytes ? [`numgen random mod ${SAMPLING_RATES.large} == 0 goto sample`] : []),
   ];
   const hostPacket = [`udp dport ${vxlanPort} accept`, ...everyPacket];
   const unanswered = `ct label & ${ANSWERED_LABEL} != ${ANSWERED_LABEL}`;

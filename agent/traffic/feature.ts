@@ -32,7 +32,7 @@ async function startTraffic(context: FeatureContext): Promise<RunningTraffic> {
   let overlay: AppliedOverlay | undefined;
   let isStopped = false;
   const applySetting = async (): Promise<void> => {
-    if (config.traffic_counters === "on" && !isStopped) {
+    if (config.traffic_counters !== "off" && !isStopped) {
       const { TrafficCounting } = await import("./start.ts");
       counting ??= new TrafficCounting(context, feed, () => overlay);
       return;

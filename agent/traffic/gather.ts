@@ -30,6 +30,7 @@ export interface QueriedNode {
 
 type Gap = Pick<MissingNode, "state" | "cause">;
 
+const NO_BYTES: Gap = { state: "not-counting", cause: "bytes, because traffic_counters is set to connections" };
 export const OLDER_RELEASE: Gap = { state: "not-counting", cause: "the node runs a release without traffic counters" };
 
 /** Queries the nodes and adds up their traffic. A node that fails is listed and does not fail the query. */
@@ -47,7 +48,8 @@ export async function gatherTraffic(
     const answer = await rpc.call(node.id, READ_TRAFFIC, query);
     if (answer.problem === undefined || answer.pairs.length > 0) await merger.add(node, answer);
     if (answer.problem !== undefined) return { state: "not-counting", cause: answer.problem };
-    return answer.overflow === undefined ? undefined : { state: "overflowed", cause: answer.overflow };
+    if (answer.overflow !== undefined) return { state: "overflowed", cause: answer.overflow };
+    return answer.omitsBytes ? NO_BYTES : undefined;
   };
   const queue = nodes.values();
   const work = async (): Promise<void> => {

@@ -22,6 +22,7 @@ const response = v.object({
   problem: v.optional(text),
   /** Set if some traffic is missing or not attributed. */
   overflow: v.optional(text),
+  omitsBytes: v.optional(v.boolean()),
   /** The node's current minute since 1970, which is the last entry of `minutes`. */
   minute: amount,
   /** The time since the history began. */

@@ -82,7 +82,8 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     if (query.vip !== undefined && this.#context.state.vips()?.current()?.dataplane.kind === "socket")
       return { ...answer, problem: "the socket data plane does not reveal the virtual IP; filter by service instead" };
     if (status.state === "off") return { ...answer, problem: "the counters are starting" };
-    return status.state === "failed" ? { ...answer, problem: status.problem.slice(0, 1000) } : answer;
+    if (status.state === "failed") return { ...answer, problem: status.problem.slice(0, 1000) };
+    return this.#context.config.traffic_counters === "connections" ? { ...answer, omitsBytes: true } : answer;
   }
 
   #selectNodes(wanted: string | undefined): QueriedNode[] {

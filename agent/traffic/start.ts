@@ -129,7 +129,8 @@ export class TrafficCounting {
     const { config, kernel } = this.#dependencies;
     const overlay = this.#overlay();
     const known = this.#input;
-    if (overlay !== undefined && overlay === known?.overlay) return known.value;
+    const isCurrent = overlay === known?.overlay && known?.value.countsBytes === (config.traffic_counters === "on");
+    if (overlay !== undefined && isCurrent) return known.value;
     const value = computeTableInput(config, kernel, overlay);
     this.#input = { overlay, value: known !== undefined && Bun.deepEquals(known.value, value) ? known.value : value };
     return this.#input.value;

@@ -34,6 +34,7 @@ export function computeTableInput(
     host: addresses.map(({ address }) => address.ip),
     agentPorts: [...tunnelPorts, config.gossip_port, MIGRATED_GOSSIP_PORT, config.api_port, ...QUERIED_PORTS],
     vxlanPort,
+    countsBytes: config.traffic_counters === "on",
   };
 }
 

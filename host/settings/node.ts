@@ -32,7 +32,11 @@ export const NODE_SETTINGS = {
     "on",
     "Allow overlay and cluster traffic through firewalld, ufw and iptables automatically.",
   ),
-  traffic_counters: choice(["on", "off"], "on", "Count connections and bytes in the kernel for the service map."),
+  traffic_counters: choice(
+    ["on", "connections", "off"],
+    "on",
+    "Count connections and bytes in the kernel for the service map. `connections` omits bytes, which costs less throughput.",
+  ),
   canary: choice(["on", "off"], "on", "Verify the paths of containers with traffic from a test namespace."),
   lab_dir: path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot."),
 } as const satisfies Readonly<Record<string, Setting>>;

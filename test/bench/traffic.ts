@@ -31,13 +31,13 @@ const BURSTS_PER_BATCH = 4;
  */
 export const TRAFFIC: Benchmark = {
   name: "traffic",
-  runs: 100,
+  runs: 60,
   whyNot: () => {
     if (process.getuid?.() !== 0) return "needs root";
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   async run(runs) {
-    const measurements = await measureCounting(runs);
+    const measurements = [...(await measureCounting(runs, true)), ...(await measureCounting(runs, false))];
     for (const vips of SCRAPE_VIPS) measurements.push(await measureScrapes(vips, Math.min(runs, 20)));
     return measurements;
   },
@@ -61,10 +61,10 @@ interface Testbed {
  * The machine's speed changes by more than the effect within the time that a change of hooks takes. Two identical
  * networks therefore run alternating batches, one with counters and one without, and swap these roles after each run.
  */
-async function measureCounting(runs: number): Promise<Measurement[]> {
+async function measureCounting(runs: number, countsBytes: boolean): Promise<Measurement[]> {
   const closers: (() => void)[] = [];
   try {
-    const [first, second] = [await openTestbed(closers), await openTestbed(closers)];
+    const [first, second] = [await openTestbed(countsBytes, closers), await openTestbed(countsBytes, closers)];
     const results = first.workloads.map((workload) => ({ ...workload, on: [] as number[], off: [] as number[] }));
     for (let run = 0; run < runs; run++) {
       const [counted, plain] = run % 2 === 0 ? [first, second] : [second, first];
@@ -83,18 +83,24 @@ async function measureCounting(runs: number): Promise<Measurement[]> {
     if (counters.length < results.length) throw new Error("the table did not count the benchmark's traffic");
     return results.map(({ name, unit, on, off }) => {
       const samples = { dcosNet: summarize(on), baseline: summarize(off) };
-      return { name, unit, reference: "traffic_counters off", ...samples, budget: { minRatio: 0.97 } };
+      return {
+        name: countsBytes ? name : `${name}, without bytes`,
+        unit,
+        reference: "traffic_counters off",
+        ...samples,
+        budget: { minRatio: 0.97 },
+      };
     });
   } finally {
     for (const close of closers.reverse()) close();
   }
 }
 
-async function openTestbed(closers: (() => void)[]): Promise<Testbed> {
+async function openTestbed(countsBytes: boolean, closers: (() => void)[]): Promise<Testbed> {
   const network = new PolicyNetwork();
   closers.push(() => network.close());
   addDefaultTables(network);
-  for (const number of NODES) addTrafficTable(network, number);
+  for (const number of NODES) addTrafficTable(network, number, countsBytes);
   const [client, server] = [network.container(1, "open", 1), network.container(2, "open", 1)];
   await network.waitFor([client, server]);
   const workloads = [
@@ -118,12 +124,12 @@ function setCounting({ network }: Testbed, isOn: boolean): void {
   for (const number of NODES) network.node(number).kernel.nftables.run([command]);
 }
 
-function addTrafficTable(network: PolicyNetwork, number: number): void {
+function addTrafficTable(network: PolicyNetwork, number: number, countsBytes: boolean): void {
   const { port, nodes } = network.cluster;
   const { kernel } = network.node(number);
   const containers = [...(nodes[number - 1]?.subnets.values() ?? [])].flatMap(({ v4 }) => v4 ?? []);
   const host = kernel.addresses().flatMap(({ address, scope }) => (scope === "global" ? address.ip : []));
-  const contents = buildContents({ containers, host, agentPorts: [port], vxlanPort: port });
+  const contents = buildContents({ containers, host, agentPorts: [port], vxlanPort: port, countsBytes });
   kernel.nftables.run([...buildDeclarations(), ...contents]);
 }
 

@@ -56,6 +56,18 @@ describeLab("traffic counters in a running cluster", function () {
     });
   }
 
+  it("stops and resumes the sampling of bytes on reload, and reports the omission", async () => {
+    const readTable = () => cluster.onHost(1, "nft", "list", "chain", "inet", "dcos_traffic", "forward");
+    await reload("connections");
+    await retry(async () => expect(await readTable()).not.to.include("numgen"));
+    const accepted = await metric(1, "traffic_accepted_total");
+    await client.peer.probe(target, 3);
+    await reaches("traffic_accepted_total", accepted + 3);
+    expect(await cluster.command(2, "traffic")).to.include("n1: not counting: bytes, because traffic_counters is");
+    await reload("on");
+    await retry(async () => expect(await readTable()).to.include("numgen"));
+  });
+
   it("removes and restores the table on reload", async () => {
     await reload("off");
     await retry(async () => expect(await listObjects()).not.to.match(/dcos_traffic|traffic-counters/));

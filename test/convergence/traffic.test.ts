@@ -10,7 +10,7 @@ const COUNTER = /^table inet dcos_traffic set (?:edges|resumed|overflow)\d?: ele
 
 const model: Model = {
   name: "traffic counters",
-  settings: { traffic_counters: ["on"], api_port: [62_080, 62_090] },
+  settings: { traffic_counters: ["on", "connections"], api_port: [62_080, 62_090] },
   resources: { subnet: ["9.0.0.0/8", "10.64.0.0/12", undefined], port: [undefined, 4789] },
   disabled: { traffic_counters: "off" },
   invalidFiles: [{ path: NODES_FILE, text: '{"nodes": [' }],
@@ -35,7 +35,7 @@ const model: Model = {
       (exec 3<>/dev/tcp/${PEER.address}/9) 2>/dev/null || true
       [ "$(count || true)" = "$before" ] && echo "not counted" || echo counted`),
   required: ({ traffic_counters: setting }) =>
-    setting === "on" ? [/^counted$/, /^traffic-counters$/] : [/^not counted$/],
+    setting !== "off" ? [/^counted$/, /^traffic-counters$/] : [/^not counted$/],
 };
 
 if (IS_FULL) describeConvergence(model);

@@ -15,6 +15,7 @@ const INPUT: TableInput = {
   host: ["10.77.0.1", "192.0.2.1", "2001:db8::1"].map(parseIp),
   agentPorts: [62_501],
   vxlanPort: 64_000,
+  countsBytes: true,
 };
 const HOST_RULES = `table inet host {
   chain prerouting { type nat hook prerouting priority -110; ip daddr 11.0.0.1 dnat ip to 192.0.2.2;
