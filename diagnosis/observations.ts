@@ -2,6 +2,7 @@ import type { PendingRetry } from "../lib/retries.ts";
 import type { ErrorSummary } from "./error-summary.ts";
 import type { DnsDrop } from "./firewall/dns.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
+import type { PortExhaustion } from "./source-ports.ts";
 
 /**
  * The input to diagnosis. Observations are plain data so that tests can describe any scenario. A field is omitted if it
@@ -43,6 +44,7 @@ export interface Observations {
   /** Containers whose addresses are outside this node's subnets. */
   readonly outdatedAddresses?: readonly { readonly container: string; readonly address: string }[];
   readonly disconnectedContainers?: readonly DisconnectedContainer[];
+  readonly containerFaults?: readonly ContainerFault[];
   /** Failed operations that are being retried. `since` is in Unix milliseconds. */
   readonly unfinished?: readonly PendingRetry[];
   readonly sources?: readonly SourceObservation[];
@@ -292,6 +294,17 @@ export interface DuplicateAddress {
     readonly dev: string;
     readonly prefix: string;
   }[];
+}
+
+/** A fault inside a local container that currently causes failures. */
+export interface ContainerFault {
+  readonly container: string;
+  readonly pid: number;
+  readonly address: string | undefined;
+  readonly problem:
+    | { readonly type: "resolver"; readonly servers: readonly string[] }
+    | { readonly type: "mtu"; readonly link: string; readonly mtu: number; readonly hostMtu: number }
+    | ({ readonly type: "ports" } & PortExhaustion);
 }
 
 /** A local container that has lost part of its network configuration. */

@@ -21,6 +21,7 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
 const STATES = 0xfff & ~(1 << 10) & ~(1 << 6);
 /** LISTEN for TCP. Unconnected UDP sockets are in state CLOSE. */
 const LISTENING_STATES = { tcp: 1 << 10, udp: 1 << 7 } as const;
+const TIME_WAIT = 6;
 const ESTABLISHED_STATE = 1 << 1;
 const INET_DIAG_SKV6ONLY = 11;
 const INET_DIAG_SKMEMINFO = 7;
@@ -127,6 +128,17 @@ export class SocketDiag {
   /** Lists both ends of all established TCP connections and connected UDP sockets. */
   established(): EstablishedSocket[] {
     return this.#dumpAll(() => ESTABLISHED_STATE, decodeEstablishedSocket);
+  }
+
+  /** Lists the TCP sockets that have a peer, including those in TIME_WAIT. */
+  tcpConnections(): (EstablishedSocket & { readonly isTimeWait: boolean })[] {
+    return this.#dumpAll(
+      (protocol) => (protocol === "tcp" ? STATES | (1 << TIME_WAIT) : 0),
+      (message, protocol) => ({
+        ...decodeEstablishedSocket(message, protocol),
+        isTimeWait: readU8(message.payload, 1) === TIME_WAIT,
+      }),
+    );
   }
 
   /** Lists listening TCP sockets and unconnected UDP sockets. */

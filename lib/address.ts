@@ -281,3 +281,7 @@ function longestZeroRun(groups: readonly number[]): { start: number; length: num
   }
   return best;
 }
+
+export function isLoopback({ family, value }: Ip): boolean {
+  return family === 6 ? value === 1n : value >> 24n === 127n;
+}

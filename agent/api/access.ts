@@ -5,7 +5,7 @@ import type { Config } from "../../host/config.ts";
 import { parseSocketTable } from "../../host/socket-table.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
-import { equalIp, type Ip, parseIp } from "../../lib/address.ts";
+import { equalIp, type Ip, isLoopback, parseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
@@ -89,10 +89,6 @@ export function findOwnersInTable(lines: readonly string[], { ip, port }: Destin
 function readSocketTable(name: "tcp" | "tcp6"): string[] {
   // The tcp6 table does not exist on hosts without IPv6.
   return existsSync(`/proc/self/net/${name}`) ? readFileSync(`/proc/self/net/${name}`, "utf8").split("\n") : [];
-}
-
-function isLoopback({ family, value }: Ip): boolean {
-  return family === 4 ? value >> 24n === 127n : value === 1n;
 }
 
 /** Converts an IPv4-mapped IPv6 address to IPv4 (RFC 4291 section 2.5.5.2). */

@@ -16,6 +16,7 @@ import type { Cluster } from "../../overlay/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../overlay/subnet.ts";
 import type { BackendChecks, TaskSocket } from "./backend-checks.ts";
 import type { ContainerChanges } from "./container-changes.ts";
+import type { ContainerFaults } from "./container-faults.ts";
 import { type ContainerInspection, inspectContainers } from "./containers.ts";
 import type { Observed } from "./observe.ts";
 
@@ -24,14 +25,20 @@ const LISTEN_GRACE_MS = 10_000;
 const RECHECK_MS = 1000;
 const MAX_NETSTAT_BYTES = 65_536;
 
+/** The checks that keep state between inspections. */
+interface ContainerMonitors {
+  readonly checks: BackendChecks;
+  readonly changes: ContainerChanges;
+  readonly faults: ContainerFaults;
+}
+
 /** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
 export async function findContainerProblems(
   kernel: Kernel,
   cluster: Cluster,
   state: Observed,
   { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
-  checks: BackendChecks,
-  changes: ContainerChanges,
+  { checks, changes, faults }: ContainerMonitors,
 ): Promise<Observations> {
   const networks = cluster.overlays.map(({ name }) => name);
   // On a migrated host, Mesos also runs tasks on Docker's own bridges.
@@ -44,6 +51,7 @@ export async function findContainerProblems(
   if (isSuspect) await Bun.sleep(RECHECK_MS);
   return {
     disconnectedContainers: isSuspect ? changes.update(await inspect()) : [],
+    containerFaults: await faults.update(kernel, inspections),
     missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
     overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
     duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),

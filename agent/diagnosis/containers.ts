@@ -19,6 +19,7 @@ export interface ContainerInspection {
   /** Shell-safe interface name; see {@link shellSafeLinkName}. */
   readonly link: string;
   readonly isUp: boolean;
+  readonly mtu: number;
   /** The host's end of the link. */
   readonly port: Link;
   /** The address families in which the container has a route to the outside. */
@@ -93,6 +94,7 @@ function inspectNamespace(
         pid,
         link: shellSafeLinkName(containerLink),
         isUp: containerLink.up,
+        mtu: containerLink.mtu,
         port,
         routedFamilies: containerKernel
           .enter(() => lookUpRoutes(EXTERNAL_ADDRESSES.map((to) => ({ to }))))

@@ -38,6 +38,7 @@ import type { Feature, HostObservations } from "../feature.ts";
 import { AddressPools } from "./address-pools.ts";
 import { BackendChecks } from "./backend-checks.ts";
 import { ContainerChanges } from "./container-changes.ts";
+import { ContainerFaults } from "./container-faults.ts";
 import { findContainerProblems } from "./container-problems.ts";
 import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -101,6 +102,7 @@ export class RunningDiagnosis {
   readonly #failedAdds: FailedAdds;
   readonly #backendChecks: BackendChecks;
   readonly #containerChanges = new ContainerChanges();
+  readonly #containerFaults = new ContainerFaults();
   readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
   #portHolders = new Map<string, BoundProcess | undefined>();
@@ -290,9 +292,8 @@ export class RunningDiagnosis {
     this.#isInspectingContainers = true;
     try {
       const { kernel, config } = this.#dependencies;
-      this.#record(
-        await findContainerProblems(kernel, cluster, state, config, this.#backendChecks, this.#containerChanges),
-      );
+      const monitors = { checks: this.#backendChecks, changes: this.#containerChanges, faults: this.#containerFaults };
+      this.#record(await findContainerProblems(kernel, cluster, state, config, monitors));
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

@@ -8,6 +8,7 @@ import { type Destination, traceDestination } from "../trace/destination.ts";
 import { showHops } from "../trace/hop.ts";
 import { NameTracer } from "../trace/name.ts";
 import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { explainBindError } from "../trace/source-ports.ts";
 import { fetchVipTrace, isRuledOut, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
 import { addTraceL7 } from "./trace-l7.ts";
@@ -57,7 +58,9 @@ async function runTrace(app: App, options: Options, origin: TraceOrigin, destina
     tasks ??= queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
     return tasks;
   };
-  const hops = await traceDestination({ context, origin, destination, listTasks });
+  const hops = await traceDestination({ context, origin, destination, listTasks }).catch((error: unknown) =>
+    explainBindError(context, origin, error),
+  );
   showHops(app, options.json === true, hops, context.missing);
 }
 
@@ -71,10 +74,11 @@ async function runVipTrace(app: App, options: Options, origin: TraceOrigin, sele
   });
   if (isRuledOut(body.hops)) return showHops(app, options.json === true, body.hops, []);
   const context = await fetchTraceContext(app, options);
-  const hops =
+  const probe = async () =>
     origin.isContainer && tryParseIp(name) === undefined
-      ? await traceNamedVip(context, origin, body, await NameTracer.open(context, origin))
-      : await traceVipBackends(context, origin, body);
+      ? traceNamedVip(context, origin, body, await NameTracer.open(context, origin))
+      : traceVipBackends(context, origin, body);
+  const hops = await probe().catch((error: unknown) => explainBindError(context, origin, error));
   showHops(app, options.json === true, hops, context.missing);
 }
 

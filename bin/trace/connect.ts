@@ -12,9 +12,10 @@ import { judgeSilence } from "./datagram.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";
 import { type Connection, captureAttempt } from "./probe.ts";
-import { buildFailedHop, describeOutcome, explainFailure } from "./reasons.ts";
+import { buildFailedHop, describeOutcome, explainFailure, isPathFault } from "./reasons.ts";
 import { MIN_ATTEMPTS, traceRepeatedly } from "./repeat.ts";
 import { buildNoRouteHop, findRoute } from "./route.ts";
+import { compareSourcePorts } from "./source-ports.ts";
 
 /** The number of nodes to try, because a node can be unreachable or run an older release. */
 const MAX_PROBING_NODES = 3;
@@ -30,12 +31,15 @@ export async function explainConnection(
   // The error alone proves nothing, because a router's ICMP message causes the same one.
   if (first.result !== "connected" && findRoute(origin, ip) === undefined && !isTranslatedAtConnect(connection, first))
     return buildNoRouteHop(context, origin, ip, name);
-  return buildHop(context, connection, {
+  const hop = await buildHop(context, connection, {
     name: origin.name,
     first,
     repeat: (target) => captureAttempt(context, origin, target),
     measureLoss: (failed) => traceRepeatedly(context, origin, connection, { count: MIN_ATTEMPTS, failed }),
   });
+  if (hop.result !== NO_ANSWER || isPathFault(hop.explanation)) return hop;
+  const filter = await compareSourcePorts(context, origin, connection);
+  return filter === undefined ? hop : { ...hop, text: `${hop.text}; ${filter.cause}`, remedy: filter.remedy };
 }
 
 /** The socket data plane needs no route to a virtual IP. */

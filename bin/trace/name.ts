@@ -4,14 +4,14 @@ import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { formatRcode } from "../../dns/codes.ts";
 import { type Endpoint, formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import { isOwnTable } from "../../kernel/trace/events.ts";
-import { formatIp, type Ip } from "../../lib/address.ts";
+import { type Family, formatIp, type Ip, isLoopback } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
 import type { TraceContext } from "./context.ts";
 import { isSilent, queryServer } from "./dns-query.ts";
 import { asWarning, type Hop } from "./hop.ts";
 import { listFamilies, type TraceOrigin } from "./origin.ts";
 import { withSocket } from "./probe.ts";
-import { buildFailedHop, describeOutcome, explainFailure } from "./reasons.ts";
+import { buildFailedHop, describeOutcome, explainFailure, isPathFault, type Reason } from "./reasons.ts";
 import {
   type DnsAttempt,
   isNegative,
@@ -20,6 +20,7 @@ import {
   type ResolverConfig,
   type SendQuery,
 } from "./resolver.ts";
+import { type Answer, findSearchCapture } from "./search-list.ts";
 import { traceUpstreams, type UpstreamFault } from "./upstream.ts";
 
 const QUERY_MS = 2000;
@@ -86,8 +87,19 @@ export class NameTracer {
     const found = attempts.find((attempt) => attempt.addresses?.length);
     const source = found === undefined ? "in the hosts file" : `using ${this.#describeServer(found)}`;
     const text = `${found?.question.name ?? name} resolves to ${addresses.map(formatIp).join(", ")} ${source}`;
+    const capture =
+      found && (await this.#findSearchCapture({ name, queried: found.question.name, addresses }, families));
+    if (capture !== undefined)
+      return { hop: buildFailedHop("name", text, capture), others: [], addresses: [], isAnswered };
     const others = [...this.#listDelays(attempts), ...(found === undefined ? [] : await this.#checkUpstreams(found))];
     return { hop: { hop: "name", ok: true, text }, others, addresses, isAnswered };
+  }
+
+  #findSearchCapture(answer: Answer, families: readonly Family[]): Promise<Reason | undefined> {
+    return findSearchCapture(answer, {
+      resolveExactly: async (name) => (await lookUp(this.#config, `${name}.`, families, this.#send)).addresses,
+      isInClusterZone: async (name) => (await this.queryAgent(name))?.zone !== undefined,
+    });
   }
 
   /** Repeats the first unanswered query to a server in a capture. That is also the retry that a resolver would make. */
@@ -130,9 +142,23 @@ export class NameTracer {
 
   #explainSilence(prefix: string, attempt: DnsAttempt): Hop {
     const capture = this.#captures.get(keyOf(attempt));
-    const reason = explainFailure(this.#context, { address: formatIp(attempt.server.ip), capture });
+    const isInside = this.#origin.isContainer && isLoopback(attempt.server.ip) && !isPathFault(capture?.explanation);
+    const reason = isInside
+      ? this.#explainLoopback(attempt)
+      : explainFailure(this.#context, { address: formatIp(attempt.server.ip), capture });
     const outcome = `${this.#describeServer(attempt)} ${describeOutcome(attempt.result, attempt.protocol)}`;
     return buildFailedHop("name", `${prefix}${outcome}`, reason, capture);
+  }
+
+  /** Such a query never leaves the container, so the node's capture shows nothing. */
+  #explainLoopback({ result }: DnsAttempt): Reason {
+    const state = result === "ECONNREFUSED" ? "no DNS server listens" : "no DNS server answers";
+    const [own] = this.#own;
+    const server = own === undefined ? "a name server outside the container" : `the name server ${formatIp(own.ip)}`;
+    return {
+      cause: `the container's resolv.conf selects its own loopback interface, where ${state}`,
+      remedy: `repair the container's own DNS server if it has one; otherwise start the container with ${server}`,
+    };
   }
 
   #describeServer({ server, protocol }: DnsAttempt): string {

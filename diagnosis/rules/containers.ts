@@ -1,6 +1,12 @@
 import { subjectsOf } from "../finding.ts";
 import { diagnoseListener } from "../listening.ts";
+import type { ContainerFault } from "../observations.ts";
 import type { DiagnosisRule } from "../rule.ts";
+import { explainExhaustion } from "../source-ports.ts";
+
+function describeContainer({ container, address }: Pick<ContainerFault, "container" | "address">): string {
+  return `container ${container}${address === undefined ? "" : ` (${address})`}`;
+}
 
 /** Rules for problems inside local containers. */
 export const CONTAINER_RULES: readonly DiagnosisRule[] = [
@@ -43,7 +49,7 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
     *find({ disconnectedContainers = [] }) {
       for (const { container, address, change, command } of disconnectedContainers) {
         yield {
-          object: `container ${container}${address === undefined ? "" : ` (${address})`}`,
+          object: describeContainer({ container, address }),
           cause: `the container's network has changed: ${change}`,
           remedy:
             command === undefined
@@ -52,6 +58,54 @@ export const CONTAINER_RULES: readonly DiagnosisRule[] = [
           impact: `connections from and to container ${container} fail`,
           // A workload may change its own namespace on purpose.
           ...(command === undefined && { severity: "degraded", area: "application" }),
+        };
+      }
+    },
+  },
+  {
+    kind: "container-resolver-dead",
+    severity: "failing",
+    area: "application",
+    *find({ containerFaults = [] }) {
+      for (const { problem, ...fault } of containerFaults) {
+        if (problem.type !== "resolver") continue;
+        yield {
+          object: describeContainer(fault),
+          cause: `the container's resolv.conf lists only its own loopback interface (${problem.servers.join(", ")}), where no DNS server listens`,
+          remedy: "start the container with the node's DNS server as its name server, not with the host's resolv.conf",
+          impact: `container ${fault.container} cannot resolve names`,
+        };
+      }
+    },
+  },
+  {
+    kind: "container-mtu",
+    severity: "degraded",
+    area: "application",
+    *find({ containerFaults = [] }) {
+      for (const { problem, ...fault } of containerFaults) {
+        if (problem.type !== "mtu") continue;
+        const { link, mtu, hostMtu } = problem;
+        yield {
+          object: describeContainer(fault),
+          cause: `${link} in the container drops packets: its MTU is ${mtu}, but the host's end of the link has ${hostMtu}`,
+          remedy: `correct the MTU: \`nsenter --net=/proc/${fault.pid}/ns/net ip link set dev ${link} mtu ${hostMtu}\``,
+          impact: `large packets ${mtu < hostMtu ? "to" : "from"} container ${fault.container} are lost`,
+        };
+      }
+    },
+  },
+  {
+    kind: "container-ports-exhausted",
+    severity: "failing",
+    area: "application",
+    *find({ containerFaults = [] }) {
+      for (const { problem, ...fault } of containerFaults) {
+        if (problem.type !== "ports") continue;
+        yield {
+          object: describeContainer(fault),
+          ...explainExhaustion(problem, `/proc/${fault.pid}/ns/net`),
+          impact: `container ${fault.container} cannot open connections to ${problem.destination}`,
         };
       }
     },

@@ -1,5 +1,6 @@
 const POOL = { network: "dcos", half: "CNI", subnet: "9.0.1.0/25", size: 125, leaked: 0 } as const;
 const SERVER = { backend: "shop_80", task: "shop.1", endpoint: "9.0.2.2:80", hostnames: ["shop.example"] };
+const WEB = { container: "web", pid: 901, address: "9.0.1.2" };
 
 /** Observations that trigger the findings about exhausted capacity and failing connections. */
 export const ERROR_RATE_EXAMPLES = {
@@ -29,6 +30,22 @@ export const ERROR_RATE_EXAMPLES = {
           message: "host port 8080 is in use",
           isConflict: true,
           isExhausted: false,
+        },
+      ],
+    },
+  ],
+  "container-resolver-dead": [
+    { containerFaults: [{ ...WEB, problem: { type: "resolver", servers: ["127.0.0.53"] } }] },
+  ],
+  "container-mtu": [
+    { containerFaults: [{ ...WEB, problem: { type: "mtu", link: "eth0", mtu: 1300, hostMtu: 1450 } }] },
+  ],
+  "container-ports-exhausted": [
+    {
+      containerFaults: [
+        {
+          ...WEB,
+          problem: { type: "ports", low: 40_000, high: 40_199, destination: "9.0.2.2:80", connections: 200, closed: 0 },
         },
       ],
     },

@@ -98,6 +98,8 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
 /** Commands that a test takes from the finding in its own way. */
 export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["client-fails", "nft delete rule", "test/cluster/canary-clients.test.ts"],
+  ["container-mtu", "nsenter", "test/cluster/container-faults.test.ts"],
+  ["container-ports-exhausted", "nsenter", "test/cluster/container-faults.test.ts"],
   ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],

@@ -1,9 +1,10 @@
 import { readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { listActiveNetns, netnsIdentity } from "../../host/process.ts";
-import { readText } from "../../lib/text-file.ts";
+import { readText } from "../lib/text-file.ts";
+import { listActiveNetns, netnsIdentity } from "./process.ts";
 
 const MAX_FILE_BYTES = 4 << 20;
+const MAX_RESOLV_CONF_BYTES = 65_536;
 /** Linux's limit for one path lookup. */
 const MAX_SYMLINKS = 40;
 
@@ -24,15 +25,21 @@ export function readHostFiles(): ResolverFiles {
  */
 export function readContainerFiles(path: string): ResolverFiles {
   const pid = findProcess(path);
-  const root = `/proc/${pid}/root`;
-  // A container in a lab has the host's file system. The device and inode identify any file, not only a namespace.
-  const differs = (file: string): boolean => netnsIdentity(resolveInRoot(root, file)) !== netnsIdentity(file);
-  if (pid !== undefined && (differs("/etc") || differs("/etc/resolv.conf")))
-    return { resolvConf: readInRoot(root, "/etc/resolv.conf"), hosts: readInRoot(root, "/etc/hosts") };
+  const resolvConf = pid === undefined ? undefined : readContainerResolvConf(Number(pid));
+  if (resolvConf !== undefined) return { resolvConf, hosts: readInRoot(`/proc/${pid}/root`, "/etc/hosts") };
   if (!/^(?:\/var)?\/run\/netns$/.test(dirname(path))) return readHostFiles();
   // `ip netns exec` mounts these files over those in /etc.
   const read = (name: string) => readText(join("/etc/netns", basename(path), name), MAX_FILE_BYTES);
   return { resolvConf: read("resolv.conf"), hosts: read("hosts") ?? readHostFiles().hosts };
+}
+
+/** Returns undefined if the process uses the host's file. Throws like {@link readContainerFiles}. */
+export function readContainerResolvConf(pid: number): string | undefined {
+  const root = `/proc/${pid}/root`;
+  // A container in a lab has the host's file system. The device and inode identify any file, not only a namespace.
+  const differs = (file: string): boolean => netnsIdentity(resolveInRoot(root, file)) !== netnsIdentity(file);
+  if (!differs("/etc") && !differs("/etc/resolv.conf")) return undefined;
+  return readInRoot(root, "/etc/resolv.conf", MAX_RESOLV_CONF_BYTES);
 }
 
 function findProcess(path: string): string | undefined {
@@ -46,8 +53,8 @@ function findProcess(path: string): string | undefined {
   );
 }
 
-function readInRoot(root: string, path: string): string {
-  return readText(resolveInRoot(root, path), MAX_FILE_BYTES) ?? "";
+function readInRoot(root: string, path: string, limit = MAX_FILE_BYTES): string {
+  return readText(resolveInRoot(root, path), limit) ?? "";
 }
 
 /** Follows symbolic links inside `root`. The kernel would follow an absolute link to a file of the host. */
