@@ -276,6 +276,7 @@ export class CanaryChecks {
           source: formatIp(source),
           sourcePort,
           destination: formatIp(ip),
+          destinationPort: port,
         } as const;
         const request = { flow, peers: target.node === undefined ? [] : [target.node], servers: [formatIp(server)] };
         const canary = { name: "canary", netns: attachment.path };

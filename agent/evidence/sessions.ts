@@ -28,6 +28,8 @@ export interface SessionHost {
   /** The DC/OS mode supports kernels without nftables, and never loads it next to the host's iptables. */
   readonly isDcosMode?: boolean;
   readonly listTaskAddresses?: Scene["listTaskAddresses"] | undefined;
+  /** Returns the addresses of the tasks that publish the flow's destination as a host port. */
+  readonly listPortTargets?: ((flow: CapturedFlow) => readonly string[]) | undefined;
 }
 
 interface Session {
@@ -62,7 +64,9 @@ export class CaptureSessions {
       if (this.#isStopped)
         throw new NetError("unavailable", { tried: "start a capture", said: "the agent is stopping" });
       const id = crypto.randomUUID();
-      const state = new LocalCapture({ ...request, kernel, table, containers, dropLayout, listTaskAddresses });
+      // Only this node knows the container behind a host port, whose routes and rules can stop the flow too.
+      const servers = [...request.servers, ...(this.host.listPortTargets?.(request.flow) ?? [])];
+      const state = new LocalCapture({ ...request, servers, kernel, table, containers, dropLayout, listTaskAddresses });
       const cancel = clock.schedule(request.durationMs, () => this.#expire(id));
       this.#sessions.set(id, { caller, table, state, cancel });
       return id;

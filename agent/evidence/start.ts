@@ -1,6 +1,8 @@
+import { findPortTarget } from "../../api/vip-trace.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import type { CaptureRequest, CaptureResult } from "../../diagnosis/evidence/model.ts";
+import type { CapturedFlow, CaptureRequest, CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import type { NamedNamespace } from "./containers.ts";
@@ -76,6 +78,7 @@ export class RunningEvidence implements RunningFeature {
           files,
           clock,
           listTaskAddresses,
+          listPortTargets: (flow) => this.#listPortTargets(flow),
           isDcosMode: isDcosMode(config),
         });
         const findNode = (node: string) => this.#findNode(node);
@@ -91,6 +94,14 @@ export class RunningEvidence implements RunningFeature {
       if (body.state === "running" && addresses.includes(address)) return addresses;
     }
     return [];
+  }
+
+  #listPortTargets({ protocol, destination, destinationPort }: CapturedFlow): string[] {
+    if (destination === undefined || destinationPort === undefined) return [];
+    return [...this.context.state.facts().tasks.values()].flatMap(({ body }) => {
+      if (body.state !== "running" || !body.agent.addresses.includes(destination)) return [];
+      return findPortTarget(body, protocol, parseIp(destination), destinationPort)?.addresses ?? [];
+    });
   }
 
   #findNode(node: string): CaptureNode | undefined {

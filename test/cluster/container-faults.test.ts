@@ -199,8 +199,14 @@ s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
     const vpn = `ip tuntap add tun0 mode tun; ip address add 10.8.0.6/24 dev tun0; ip link set tun0 up
       ip route add 0.0.0.0/1 via 10.8.0.1; ip route add 128.0.0.0/1 via 10.8.0.1`;
     await lab.script(2, `nsenter --net=${await lab.netnsOf("vpn")} sh -ec '${vpn}'`);
-    const finding = await awaitFinding(1, /route `0\.0\.0\.0\/1 via 10\.8\.0\.1 dev tun0` in container/);
-    expect(finding).to.include({ area: "application" });
+    const cause = /route `0\.0\.0\.0\/1 via 10\.8\.0\.1 dev tun0` in container/;
+    const finding = await awaitFinding(1, cause);
+    // The canary and the real client report independently.
+    for (let round = 0; round < 2; round++) await lab.verifies(1, ["peer"]);
+    for (const each of listFindings()) {
+      expect(each.cause).to.match(cause);
+      expect(each.area).to.equal("application");
+    }
     await apply(2, finding.remedy);
     await works(request);
     await awaitNoFindings();
