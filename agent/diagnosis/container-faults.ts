@@ -52,8 +52,8 @@ interface History {
 }
 
 /**
- * Detects faults inside containers whose traffic never reaches the host's counters. A setting alone is not reported: the
- * container's kernel counters must show failures too. A healthy container costs two small reads from /proc.
+ * Detects faults inside containers whose traffic never reaches the host's counters. A setting is reported only if
+ * the container's kernel counters show failures too. A healthy container costs two small reads from /proc.
  */
 export class ContainerFaults {
   /** By the index of the container's bridge port. */

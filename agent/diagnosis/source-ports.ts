@@ -14,7 +14,7 @@ export function readPortRange(kernel: Kernel): PortRange | undefined {
   return low && high ? { low, high } : undefined;
 }
 
-/** Returns true if some TCP source port is unused. Otherwise, only connections to different destinations can share one. */
+/** Returns true if some TCP source port is unused. Connections to different destinations can share a used one. */
 export function hasUnusedPort(kernel: Kernel): boolean {
   try {
     kernel.enter(() => ClientSocket.open("tcp", 4)).close();
@@ -25,7 +25,7 @@ export function hasUnusedPort(kernel: Kernel): boolean {
   }
 }
 
-/** Finds a destination for which no source port is left. Lists all TCP sockets, so check {@link hasUnusedPort} first. */
+/** Finds a destination for which no source port is left. Lists all TCP sockets, which can be slow. */
 export function findPortExhaustion(kernel: Kernel): PortExhaustion | undefined {
   const range = readPortRange(kernel);
   if (range === undefined) return undefined;
