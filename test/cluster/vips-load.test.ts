@@ -8,7 +8,7 @@ import { skipBecause } from "../support/needs-root.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-assertions.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
-import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const PLANES = ["nftables", "socket"] as const;
 type Plane = (typeof PLANES)[number];
@@ -80,6 +80,7 @@ describeLab("virtual IPs under load", function () {
       expect(await held.exchange("restarted")).to.equal(`${a.address} restarted`);
       await lab.restart(HOST, {}, "SIGKILL");
       expect(await held.exchange("killed")).to.equal(`${a.address} killed`);
+      await awaitFirstPass();
       const repaired = resynced(plane);
 
       const deaths = [await die(plane, b, [c, d]), await die(plane, c, [d])];
@@ -142,6 +143,12 @@ describeLab("virtual IPs under load", function () {
     const live = weighed(backends, 1);
     await lab.has(HOST, TCP_SERVICE, Object.fromEntries([...live, ...weighed(drained, 0)]), on);
     await lab.has(HOST, UDP_SERVICE, Object.fromEntries(live), on);
+  }
+
+  /** The first pass would correct any damage without counting a repair. */
+  async function awaitFirstPass(): Promise<void> {
+    const scrape = () => lab.cluster.onHost(HOST, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    await retry(async () => expect(await scrape()).to.match(/^dcos_net_l4lb_up 1$/m));
   }
 
   /** Damages another virtual IP and waits for the agent to repair it with a full resync. */
