@@ -23,8 +23,8 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
  * if the connection fails, or `unsupported` if the server is not an agent.
  * Uses node:http because Bun's `fetch` applies proxy environment variables even to loopback addresses.
  */
-export async function requestApi(at: ApiAddress, path: string, body?: object): Promise<unknown> {
-  const { tried, headers, answer } = await requestAnyDaemon(at, path, body);
+export async function requestApi(at: ApiAddress, path: string, body?: object, timeoutMs?: number): Promise<unknown> {
+  const { tried, headers, answer } = await requestAnyDaemon(at, path, body, timeoutMs);
   if (isLegacyDaemon(headers)) throw legacyDaemonError(tried);
   // All agent releases send this header in every response.
   if (headers["x-content-type-options"] !== "nosniff") throw notAnAgentError(tried, "unexpected response headers");
@@ -37,10 +37,15 @@ export async function requestApi(at: ApiAddress, path: string, body?: object): P
  * Like `requestApi`, but also accepts the legacy DC/OS daemon, which shares the port and some paths but returns
  * different responses.
  */
-export async function requestAnyDaemon(at: ApiAddress, path: string, body?: object): Promise<ParsedResponse> {
+export async function requestAnyDaemon(
+  at: ApiAddress,
+  path: string,
+  body?: object,
+  timeoutMs?: number,
+): Promise<ParsedResponse> {
   const endpoint = `${at.address.includes(":") ? `[${at.address}]` : at.address}:${at.port}`;
   const tried = `query the agent at ${endpoint}`;
-  const { status, headers, text } = await exchange(at, path, body).catch((cause: unknown) => {
+  const { status, headers, text } = await exchange(at, path, body, timeoutMs).catch((cause: unknown) => {
     throw connectionError(tried, cause);
   });
   // The legacy daemon lacks most routes, and its errors are not JSON.

@@ -24,8 +24,14 @@ export function withApi(command: Command): Command {
 }
 
 /** Sends a request to the selected agent; see {@link requestApi}. A request rejected as invalid is a usage error. */
-export function queryAgent(app: App, options: ApiOptions, path: string, body?: object): Promise<unknown> {
-  return requestApi(resolveApiAddress(app, options), path, body).catch((error: unknown) => {
+export function queryAgent(
+  app: App,
+  options: ApiOptions,
+  path: string,
+  body?: object,
+  timeoutMs?: number,
+): Promise<unknown> {
+  return requestApi(resolveApiAddress(app, options), path, body, timeoutMs).catch((error: unknown) => {
     throw toCliError(error);
   });
 }

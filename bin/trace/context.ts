@@ -10,6 +10,9 @@ import { type ApiOptions, queryAgent } from "../commands/api-option.ts";
 import { Capturer, type QueryAgent } from "./capture.ts";
 import { createPolicyLookup, type PolicyLookup } from "./policy.ts";
 
+/** The agent may be suspended, or the fault under investigation may also affect the loopback interface. */
+const FIRST_RESPONSE_MS = 15_000;
+
 /** The cluster state and the services that are available to a trace. */
 export interface TraceContext {
   readonly kernel: Kernel;
@@ -29,10 +32,13 @@ export interface TraceContext {
 
 /** Fetches the nodes, networks and findings. If the local agent is unavailable, the trace continues without them. */
 export async function fetchTraceContext(app: App, options: ApiOptions): Promise<TraceContext> {
-  const query: QueryAgent = (path, body) => queryAgent(app, options, path, body);
+  let failure: NetError | undefined;
+  // If the agent hangs, every further request would wait for its own timeout.
+  const query: QueryAgent = (path, body) => (failure ? Promise.reject(failure) : queryAgent(app, options, path, body));
   const missing = new Set<string>();
-  const nodes = (await query("/v1/nodes").catch((error: unknown) => {
+  const nodes = (await queryAgent(app, options, "/v1/nodes", undefined, FIRST_RESPONSE_MS).catch((error: unknown) => {
     if (!(error instanceof NetError) || options.api !== undefined) throw error;
+    failure = error;
     missing.add(`no cluster state, findings or kernel evidence: cannot ${error.tried}: ${error.said ?? error.code}`);
     return undefined;
   })) as readonly NodeEntry[] | undefined;
@@ -49,7 +55,9 @@ export async function fetchTraceContext(app: App, options: ApiOptions): Promise<
     networks: networks as readonly NetworkSpec[],
     findings: findings as readonly Finding[],
     query,
-    findPolicyRefusal: createPolicyLookup(app, options, nodes?.find(({ self }) => self)?.id ?? ""),
+    findPolicyRefusal: hasAgent
+      ? createPolicyLookup(app, options, nodes.find(({ self }) => self)?.id ?? "")
+      : async () => undefined,
     capturer: new Capturer(hasAgent ? query : undefined, nodes ?? [], missing),
     missing,
   };

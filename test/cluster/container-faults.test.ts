@@ -190,6 +190,21 @@ s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
     }
   });
 
+  it("completes a trace although the host cannot reach its own agent", async () => {
+    // With a default route, the requests to the agent leave the host and are lost instead of rejected.
+    await lab.script(1, `ip route add default via ${OUTSIDE.v4} metric 999; ip rule delete pref 0`);
+    try {
+      const { hops, missing } = await trace(`${OUTSIDE.v4}:80`);
+      expect(missing[0]).to.match(/^no cluster state.*the request timed out$/);
+      // Forwarded traffic still works while the neighbor entries last, so either result is correct.
+      expect(hops.find(({ hop }) => hop === "connect")?.text).to.include(`${OUTSIDE.v4}:80`);
+    } finally {
+      await lab.script(1, "ip rule add pref 0 lookup local; ip route delete default metric 999");
+    }
+    await works(get(VIP_NAME));
+    await awaitNoFindings();
+  });
+
   it("names the route of a VPN client that takes a published backend's replies", async () => {
     await lab.serve("vpn", "--vip", "/vpn:80", "--publish", "8080:80");
     const request = get(VIP_NAME.replace("web", "vpn"));
