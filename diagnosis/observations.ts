@@ -23,6 +23,9 @@ export interface Observations {
   readonly host?: HostResources;
   /** The interface that holds or last held the node's address. `isRunning` is true if the interface has a carrier. */
   readonly uplink?: { readonly name: string; readonly isUp: boolean; readonly isRunning: boolean } | undefined;
+  /** Addresses of the uplink for which the policy routing rules do not reach the local table. */
+  readonly undeliveredAddresses?: readonly UndeliveredAddress[];
+  readonly uplinkProgram?: XdpProgram | undefined;
   /** Nodes that are unreachable by gossip and have not left the cluster. */
   readonly missing?: readonly UnreachableNode[];
   /** Other nodes whose underlay address is also assigned to this host. */
@@ -136,6 +139,23 @@ export interface UnwritableDirectory {
   readonly problem: "full" | "no inodes" | "read-only";
   /** The mount point of the directory's file system. */
   readonly mount: string;
+}
+
+export interface UndeliveredAddress {
+  readonly address: string;
+  readonly isNodeAddress: boolean;
+  /** The rule that decides before the rule `lookup local`. Absent if `lookup local` is missing. */
+  readonly earlierRule?: string | undefined;
+}
+
+export interface XdpProgram {
+  readonly link: string;
+  /** The keyword of `ip link set`, such as `xdpgeneric`. */
+  readonly mode: string;
+  readonly id: number;
+  readonly name?: string | undefined;
+  /** Unix time in milliseconds. Absent if the program was attached before the agent started. */
+  readonly attachedAt?: number | undefined;
 }
 
 export interface UnreachableNode {

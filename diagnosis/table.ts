@@ -7,6 +7,7 @@ import { HOST_RULES } from "./rules/host.ts";
 import { MASTER_RULES } from "./rules/masters.ts";
 import { NODE_RULES } from "./rules/node.ts";
 import { PATH_RULES } from "./rules/paths.ts";
+import { RECEPTION_RULES } from "./rules/reception.ts";
 import { REMOTE_RULES } from "./rules/remote.ts";
 import { SOURCE_RULES } from "./rules/sources.ts";
 
@@ -14,6 +15,7 @@ import { SOURCE_RULES } from "./rules/sources.ts";
 export const CORE_RULES: readonly DiagnosisRule[] = [
   ...AGENT_RULES,
   ...HOST_RULES,
+  ...RECEPTION_RULES,
   ...CAPACITY_RULES,
   ...NODE_RULES,
   ...MASTER_RULES,

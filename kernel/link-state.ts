@@ -13,11 +13,13 @@ import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 const NDA = { header: 12, dst: 1, mac: 2, master: 9 } as const;
 const NUD_UNRESOLVED = 0x01 | 0x20;
 const NUD_STATIC = 0x40 | 0x80;
-const IFLA = { header: 16, qdisc: 6, linkInfo: 18, portData: 5, xdp: 43, xdpMode: 2 } as const;
+const IFLA = { header: 16, qdisc: 6, linkInfo: 18, portData: 5, xdp: 43, xdpMode: 2, xdpProgram: 4 } as const;
 const BRPORT_UNICAST_FLOOD = 9;
 const BRPORT_MULTICAST_FLOOD = 27;
 const BRPORT_BROADCAST_FLOOD = 30;
 const IFF_NOARP = 0x80;
+/** The values of IFLA_XDP_ATTACHED from 1, as `ip link` names them. The last one stands for several programs. */
+const XDP_MODES = ["xdpdrv", "xdpgeneric", "xdpoffload", "xdp"];
 
 export interface NeighborState {
   /** Absent if the resolution is pending or has failed. */
@@ -53,7 +55,8 @@ export interface LinkFlags {
   readonly isArpOff: boolean;
   /** The flooding options that are off for a bridge port, as `ip link` names them. */
   readonly floodingOff: readonly string[];
-  readonly hasXdp: boolean;
+  /** The attached XDP program. `id` is 0 if there are several. */
+  readonly xdp: { readonly mode: string; readonly id: number } | undefined;
   /** The kind of the root queueing discipline. */
   readonly qdisc: string;
 }
@@ -64,6 +67,8 @@ export function readLinkFlags(index: number): LinkFlags | undefined {
   const decode = ({ payload }: Message): LinkFlags => {
     const attributes = readAttributes(payload, IFLA.header);
     const port = nested(nested(attributes, IFLA.linkInfo), IFLA.portData);
+    const xdp = nested(attributes, IFLA.xdp);
+    const [mode, id] = [XDP_MODES[(xdp.get(IFLA.xdpMode)?.[0] ?? 0) - 1], xdp.get(IFLA.xdpProgram)];
     const options = {
       flood: BRPORT_UNICAST_FLOOD,
       mcast_flood: BRPORT_MULTICAST_FLOOD,
@@ -72,7 +77,7 @@ export function readLinkFlags(index: number): LinkFlags | undefined {
     return {
       isArpOff: (readU32(payload, 8) & IFF_NOARP) !== 0,
       floodingOff: Object.entries(options).flatMap(([name, type]) => (port.get(type)?.[0] === 0 ? name : [])),
-      hasXdp: (nested(attributes, IFLA.xdp).get(IFLA.xdpMode)?.[0] ?? 0) !== 0,
+      xdp: mode === undefined ? undefined : { mode, id: id === undefined ? 0 : readU32(id) },
       qdisc: fromCString(attributes.get(IFLA.qdisc) ?? new Uint8Array()),
     };
   };

@@ -1,19 +1,22 @@
-import { type Case, ClientMonitor, type Outcome } from "../../diagnosis/canary/clients.ts";
+import { type Case, ClientMonitor, type CountedPath, type Outcome } from "../../diagnosis/canary/clients.ts";
 import { judgeCapture } from "../../diagnosis/canary/judge.ts";
 import type { ClientFailure } from "../../diagnosis/canary/report.ts";
+import type { CaptureResult, Explanation } from "../../diagnosis/evidence/model.ts";
 import type { DroppedPath, DropWatch } from "../../kernel/trace/drop-watch.ts";
-import { parseIp } from "../../lib/address.ts";
+import { contains, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { forEachSliced, runSliced } from "../../lib/time-slice.ts";
 import { splitWords } from "../../lib/words.ts";
+import { overlayRange } from "../../overlay/subnet.ts";
 import { evidenceFeature } from "../evidence/feature.ts";
 import type { AppliedOverlay, FeatureContext } from "../feature.ts";
 import { trafficFeature } from "../traffic/feature.ts";
 import { computeTableInput } from "../traffic/table-input.ts";
 import { isLocalContainer, type PathPlan, planCapture } from "./client-paths.ts";
+import { EgressLinks } from "./egress-links.ts";
 
 /** Covers the first retransmission of a SYN, and the 3 seconds until the kernel gives up on a neighbor. */
 const CAPTURE_MS = 3300;
@@ -41,6 +44,7 @@ export class ClientWatch {
   readonly #local = memoLast((overlay: AppliedOverlay) =>
     computeTableInput(this.#context.config, this.#context.kernel, overlay),
   );
+  readonly #egress: EgressLinks;
   #drops: DropWatch | undefined;
   #namespaces = { inodes: new Set<number>(), at: Number.NEGATIVE_INFINITY };
   #hasHadContainers = false;
@@ -52,10 +56,12 @@ export class ClientWatch {
     this.#context = context;
     this.#scope = scope;
     this.#monitor = new ClientMonitor(context.clock);
+    this.#egress = new EgressLinks(context.kernel);
     this.#unsubscribe = context.get(trafficFeature).subscribeSamples(async (edges) => {
       const clients = edges.filter(({ client }) => !scope.isCanary(client));
       if (clients.length > 0) await forEachSliced(clients, (edge) => this.#monitor.count(edge));
       this.#monitor.finishReading();
+      await this.#recordEgress(clients);
     });
   }
 
@@ -90,6 +96,26 @@ export class ClientWatch {
     this.#unsubscribe();
     this.#drops?.close();
     this.#drops = undefined;
+  }
+
+  /** Never rejects. */
+  async #recordEgress(paths: readonly CountedPath[]): Promise<void> {
+    const overlays = this.#scope.overlay()?.cluster.overlays;
+    if (overlays === undefined || paths.length === 0) return;
+    try {
+      const ranges = overlays.flatMap((overlay) =>
+        ([4, 6] as const).flatMap((family) => overlayRange(overlay, family)?.subnet ?? []),
+      );
+      const answered = new Set<string>();
+      await forEachSliced(paths, ({ accepted, destination, backend }) => {
+        if (accepted === 0 || backend !== destination) return;
+        const ip = parseIp(destination);
+        if (!ranges.some((range) => contains(range, ip))) answered.add(destination);
+      });
+      this.#egress.record(answered);
+    } catch (error) {
+      this.#context.log.debug("routes not recorded", { problem: messageOf(error) });
+    }
   }
 
   async #watchDropsIfNeeded(): Promise<void> {
@@ -148,17 +174,27 @@ export class ClientWatch {
     return () => this.#capture(path, plan);
   }
 
-  async #capture({ client }: Case, { request, traits, ...target }: PathPlan): Promise<Outcome> {
+  async #capture({ client, destination }: Case, { request, traits: planned, ...target }: PathPlan): Promise<Outcome> {
     const { clock, get } = this.#context;
     const wait = () => new Promise<void>((resolve) => clock.schedule(CAPTURE_MS, resolve));
     const result = await get(evidenceFeature).captureFlow(request, wait);
     if (result.explanation.kind === "unseen") return "unseen";
-    const severity = judgeCapture(result, traits);
+    // An outside address looks like a local container once a bridge has taken its subnet.
+    const mayBeOutside = planned.hasWorked && !planned.isVip && ["outside", "neighbor"].includes(planned.server);
+    const explanation = await applyRouteChange(result, mayBeOutside ? this.#egress.get(destination) : undefined);
+    const traits = explanation === result.explanation ? planned : ({ ...planned, server: "outside" } as const);
+    const severity = judgeCapture({ ...result, explanation }, traits);
     if (severity === undefined) return "harmless";
     // The path may have recovered during the capture.
     await get(trafficFeature).sample();
     // The findings are cached for a moment.
     clock.schedule(FINDINGS_CACHE_MS, () => this.#context.notifyStateChanged());
-    return { ...target, traits, client, severity, explanation: result.explanation };
+    return { ...target, traits, client, severity, explanation };
   }
+}
+
+async function applyRouteChange(result: CaptureResult, formerLink: string | undefined): Promise<Explanation> {
+  if (formerLink === undefined) return result.explanation;
+  const { explainRouteChange } = await import("../../diagnosis/evidence/other-routes.ts");
+  return explainRouteChange(result, formerLink);
 }

@@ -49,6 +49,7 @@ import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findLocalPeerAddresses } from "./peer-addresses.ts";
 import { findPortHolder } from "./port-holder.ts";
+import { ReceptionCheck } from "./reception.ts";
 import { ConfirmedProbes, ConnectionProbes, limitProbeSize, Probes } from "./tunnel-probes.ts";
 
 /** Interval between kernel and host checks. */
@@ -96,6 +97,7 @@ export class RunningDiagnosis {
   readonly #underlayPings: Probes;
   readonly #underlayTcpProbes: ConnectionProbes;
   readonly #foreignRules: ForeignRules;
+  readonly #reception: ReceptionCheck;
   readonly #pathMtus = new PathMtuTracker();
   readonly #kernelTables = new KernelTables((path) => readText(`/proc/${path}`, MAX_PROC_BYTES));
   readonly #addressPools: AddressPools;
@@ -133,6 +135,7 @@ export class RunningDiagnosis {
     this.#underlayPings = new Probes(kernel);
     this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#foreignRules = new ForeignRules(kernel);
+    this.#reception = new ReceptionCheck(kernel);
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
       systemClock,
@@ -202,6 +205,9 @@ export class RunningDiagnosis {
       this.#record({ uplink: readUplinkState(kernel, state.self.address, this.#checkResults.uplink?.name) });
       this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
     });
+    this.#runCheck("reception", () =>
+      this.#record(this.#reception.read(this.#checkResults.uplink?.name, state.self.address, systemClock.now())),
+    );
     if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
     if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
     if (cluster !== undefined) {

@@ -1,4 +1,4 @@
-import { matchAttempt, selectAttempt } from "../../diagnosis/evidence/attempt.ts";
+import { matchAttempt, matchCarriers, selectAttempt } from "../../diagnosis/evidence/attempt.ts";
 import type { CapturedFlow, ConditionEvent, NamespaceEvidence, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { type Drop, type DropLayout, DropTrace } from "../../kernel/trace/drop-trace.ts";
@@ -84,8 +84,9 @@ export class LocalCapture {
       const seen = this.#sites.flatMap(({ trace }) => this.#attempt("no nftables trace", () => trace?.read()) ?? []);
       const sourcePort = flow.sourcePort ?? attempt ?? selectAttempt(flow, seen);
       const isOfAttempt = flow.sourcePort === undefined ? matchAttempt(seen, sourcePort) : () => true;
-      // Only the sender can tell which attempt a tunnel packet carries.
-      const isSelected = (packet: Packet) => packet.isTunnel || isOfAttempt(packet);
+      // A tunnel packet that this node did not unpack may carry any attempt.
+      const mayCarry = matchCarriers(seen, sourcePort);
+      const isSelected = (packet: Packet) => mayCarry(packet) || isOfAttempt(packet);
       for (const site of this.#sites) {
         site.result = this.#attempt("no nftables trace", () => site.trace?.finish(isSelected));
         // The tracepoint reports the drops of all namespaces, including those that are not part of this node.
@@ -93,8 +94,7 @@ export class LocalCapture {
         site.isTraced = site.result !== undefined;
         site.watchesNat = site.result?.watchesNat ?? false;
       }
-      this.#inspect({ ...flow, sourcePort });
-      for (const site of this.#sites) if (site.trace === undefined) site.events = selectDrops(site, drops, isSelected);
+      this.#inspect({ ...flow, sourcePort }, (site) => selectDrops(site, drops, isSelected));
       return { sourcePort, namespaces: this.#sites.map((site) => this.#describe(site)), limits: this.#limits };
     } finally {
       this.close();
@@ -121,9 +121,13 @@ export class LocalCapture {
     return site;
   }
 
-  #inspect(flow: CapturedFlow): void {
+  #inspect(flow: CapturedFlow, listDrops: (site: OpenSite) => Site["events"]): void {
     const { containers, listTaskAddresses } = this.#options;
-    const open = (container: AttachedContainer) => this.#open(container);
+    const open = (container: AttachedContainer) => {
+      const site = this.#open(container);
+      if (site !== undefined && site.trace === undefined) site.events = listDrops(site);
+      return site;
+    };
     for (const inspect of listInspections({
       flow,
       host: this.#host,

@@ -2,7 +2,7 @@ import { readLinkFlags } from "../../kernel/link-state.ts";
 import { listForeignPriorities } from "../../kernel/range-filter/clsact.ts";
 import type { DropEvent, Packet } from "../../kernel/trace/events.ts";
 import { findXfrmPolicy } from "../../kernel/xfrm-policy.ts";
-import { toQuery } from "./routing.ts";
+import { inspectSent, toQuery } from "./routing.ts";
 import { findOwnAddress, type Observation, observe, type Scene, type Site } from "./scene.ts";
 
 // A drop reason names a subsystem. These functions find the responsible object in it.
@@ -20,7 +20,7 @@ export function inspectDrops(scene: Scene, site: Site): Observation[] {
   );
   return [
     filtered && findFilter(site, filtered),
-    queued && findQdisc(site, queued),
+    ...(queued === undefined ? [] : inspectQueue(scene, site, queued)),
     refused && findPolicy(scene, site, refused),
   ].filter((each) => each !== undefined);
 }
@@ -30,6 +30,14 @@ function findFilter(site: Site, { device = "lo", reason, packet }: DropEvent): O
   const link = site.kernel.link(device);
   const priorities = link && listForeignPriorities(site.kernel, link, reason === "TC_INGRESS" ? "ingress" : "egress");
   return priorities?.length === 1 ? observe(site, packet, "tc-filter", { device, value: `${priorities}` }) : undefined;
+}
+
+/** The kernel replaces the queueing discipline of a link without a carrier with one that drops all packets. */
+function inspectQueue(scene: Scene, site: Site, drop: DropEvent): (Observation | undefined)[] {
+  const { device = "lo", packet } = drop;
+  if (site.kernel.link(device)?.running !== false) return [findQdisc(site, drop)];
+  const routes = site.isTraced ? [] : inspectSent(scene, site, packet);
+  return [...routes, observe(site, packet, "no-carrier", { device })];
 }
 
 function findQdisc(site: Site, { device = "lo", packet }: DropEvent): Observation | undefined {
@@ -54,7 +62,7 @@ export function listIngressPrograms(host: Site, packet: Packet): Observation[] {
   const addressed = new Set(kernel.addresses().flatMap(({ dev, scope }) => (scope === "global" ? dev : [])));
   return kernel.links().flatMap((link) => {
     if (!addressed.has(link.name)) return [];
-    if (kernel.enter(() => readLinkFlags(link.index))?.hasXdp)
+    if (kernel.enter(() => readLinkFlags(link.index))?.xdp)
       return [observe(host, packet, "xdp", { device: link.name })];
     const isFiltered = listForeignPriorities(kernel, link, "ingress").length > 0;
     return isFiltered ? [observe(host, packet, "tc-ingress", { device: link.name })] : [];

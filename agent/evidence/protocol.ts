@@ -122,6 +122,7 @@ const event = v.variant("type", [
     gateway: v.optional(address),
     ports: words,
     route: words,
+    hiddenHop: words,
     policy: words,
     isPolicyAtFault: v.optional(v.boolean()),
     isReturn: v.optional(v.boolean()),

@@ -1,4 +1,4 @@
-import { CLUSTER_LINK } from "../../diagnosis/evidence/model.ts";
+import { CLUSTER_LINK, FAULTS } from "../../diagnosis/evidence/model.ts";
 import { decideRoute, type Fib, type FibDecision, type FibRoute, isRejection, readFib } from "../../kernel/fib.ts";
 import { readNeighborState } from "../../kernel/link-state.ts";
 import { lookUpRoutes, type RoutedPacket } from "../../kernel/route-lookup.ts";
@@ -80,6 +80,11 @@ export function inspectUnsent(scene: Scene, site: Site, packet: Packet): Observa
     : inspectLookup({ ...lookup, query }).filter(([, { condition }]) => condition === "route-rejects");
 }
 
+/** Examines the route of a packet that a namespace without a trace has sent. */
+export function inspectSent(scene: Scene, site: Site, packet: Packet): Observation[] {
+  return inspectLookup({ scene, site, packet, query: toQuery(scene, packet) });
+}
+
 /** Examines the route of the reply that the namespace has not sent. */
 export function inspectReturnRoute(scene: Scene, site: Site, packet: Packet): Observation[] {
   const found = inspectLookup({ scene, site, packet, query: reverse(toQuery(scene, packet)), isReturn: true });
@@ -140,8 +145,10 @@ function describe({ query, isReturn }: Lookup, { rule, route }: FibDecision): De
 function inspectLookup(lookup: Lookup, outcome = resolve(lookup)): Observation[] {
   const { site, packet } = lookup;
   const { rule, route, link } = outcome;
-  if (!isRefusal(outcome))
-    return link === undefined || route === undefined ? [] : inspectDetour(lookup, outcome, route, link);
+  if (!isRefusal(outcome)) {
+    if (link === undefined || route === undefined) return [];
+    return [...inspectDetour(lookup, outcome, route, link), ...inspectPortRoute(lookup, outcome, link)];
+  }
   if (link !== undefined) return [];
   if (rule === undefined) return [describeMissingRoute(lookup)];
   return [
@@ -187,11 +194,29 @@ function inspectDetour(lookup: Lookup, outcome: Outcome, route: FibRoute, link: 
     device: route.device,
     value: other.route.device,
     isPolicyAtFault: other.without !== route,
+    hiddenHop: describeHop(other.route),
   };
   if (isCertain) return [observe(site, packet, "detour", blamed)];
   if (details.policy !== undefined || (other.route.dst.length > 0 && other.route.dst.length < route.dst.length))
     return [observe(site, packet, "override", blamed)];
-  return route.dst.length === 0 ? [] : [observe(site, packet, "specific-route", { ...blamed, gateway: route.gateway })];
+  const condition = route.dst.length === 0 ? "preferred-default" : "specific-route";
+  return [observe(site, packet, condition, { ...blamed, gateway: route.gateway })];
+}
+
+function describeHop({ device, gateway }: FibRoute): string[] | undefined {
+  if (device === undefined) return undefined;
+  return [...(gateway === undefined ? [] : ["via", gateway]), "dev", device];
+}
+
+/** A bridge takes the ARP and NDP replies that its ports receive, so a route through a port resolves no next hop. */
+function inspectPortRoute(lookup: Lookup, outcome: Outcome, link: number): Observation[] {
+  const { site, packet } = lookup;
+  const port = findLink(site, link);
+  const bridge = findLink(site, port?.master);
+  if (bridge?.kind !== "bridge" || port?.name !== outcome.route?.device) return [];
+  return [
+    observe(site, packet, "port-route", { ...describe(lookup, outcome), device: port?.name, value: bridge.name }),
+  ];
 }
 
 function observeLocalDestination({ site, packet, query, isReturn }: Lookup): Observation[] {
@@ -246,7 +271,7 @@ function inspectSource(lookup: Lookup, { route }: Outcome, device: string): Obse
   // A lookup for the reverse packet would meet the same filter, so the kernel cannot confirm this decision.
   const link = isRefusal(decision) ? undefined : site.kernel.link(decision.route?.device ?? "lo")?.index;
   const found = inspectLookup(back, { fib, ...decision, link });
-  const faults = found.filter(([, { condition }]) => condition !== "override" && condition !== "specific-route");
+  const faults = found.filter(([, { condition }]) => FAULTS.some((fault) => fault === condition));
   return faults.length > 0 ? faults : [observe(site, packet, "reverse-path", { ...describe(back, decision), device })];
 }
 

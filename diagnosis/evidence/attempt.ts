@@ -28,13 +28,31 @@ function isAnswer(event: EvidenceEvent): boolean {
  * outer source port is a hash of the inner flow, and the sender's events show the two packets in succession.
  */
 export function matchAttempt(events: readonly EvidenceEvent[], port: number | undefined): (packet: Packet) => boolean {
-  const isInner = ({ isTunnel, direction, sourcePort, destinationPort }: Packet) =>
-    !isTunnel && (direction === "request" ? sourcePort : destinationPort) === (port ?? 0);
   const outerPorts = new Set<number>();
-  for (const [index, { packet }] of events.entries()) {
+  for (const [index, event] of events.entries()) {
     const previous = events[index - 1];
-    const hasLeft = previous?.type === "seen" && previous.hook === "postrouting" && isInner(previous.packet);
-    if (packet.isTunnel && hasLeft && packet.direction === previous.packet.direction) outerPorts.add(packet.sourcePort);
+    // On the receiver, the packet after one that has left is an incoming packet of another attempt.
+    const isSent = event.packet.isTunnel && "hook" in event && event.hook === "output";
+    const hasLeft = previous?.type === "seen" && previous.hook === "postrouting" && isInner(previous.packet, port);
+    if (isSent && hasLeft && event.packet.direction === previous.packet.direction)
+      outerPorts.add(event.packet.sourcePort);
   }
-  return (packet) => isInner(packet) || (packet.isTunnel && outerPorts.has(packet.sourcePort));
+  return (packet) => isInner(packet, port) || (packet.isTunnel && outerPorts.has(packet.sourcePort));
+}
+
+/** Returns a test for the tunnel packets that may carry one attempt, from the events of a single node. */
+export function matchCarriers(events: readonly EvidenceEvent[], port: number | undefined): (packet: Packet) => boolean {
+  const [own, others] = [new Set<number>(), new Set<number>()];
+  for (const [index, event] of events.entries()) {
+    if (event.type !== "seen" || !event.packet.isTunnel) continue;
+    const offset = { "output start": -1, "input end": 1 }[`${event.hook} ${event.position}` as string];
+    const inner = offset === undefined ? undefined : events[index + offset]?.packet;
+    if (inner?.isTunnel === false && inner.direction === event.packet.direction)
+      (isInner(inner, port) ? own : others).add(event.packet.sourcePort);
+  }
+  return ({ isTunnel, sourcePort }) => isTunnel && (own.has(sourcePort) || !others.has(sourcePort));
+}
+
+function isInner({ isTunnel, direction, sourcePort, destinationPort }: Packet, port = 0): boolean {
+  return !isTunnel && (direction === "request" ? sourcePort : destinationPort) === port;
 }

@@ -2,7 +2,8 @@ import { isOwnTable } from "../../kernel/trace/events.ts";
 import { toNeighborSubject } from "../../kernel/trace/neighbor-decoder.ts";
 import { type Case, type Found, listConditions, type Verdict } from "./case.ts";
 import { explainFault } from "./faults.ts";
-import { CLUSTER_LINK, type ConditionEvent } from "./model.ts";
+import type { ConditionEvent } from "./model.ts";
+import { findOtherRoute, findPortRoute } from "./other-routes.ts";
 import type { Located } from "./route.ts";
 import { explainNeighborDrop } from "./rules.ts";
 import { describePlace, quoteWord, suggest } from "./wording.ts";
@@ -13,6 +14,7 @@ export function addCircumstances(input: Case, symptom: Verdict): Verdict {
   return (
     findNeighborRule(input, symptom) ??
     findMisplacedAddress(input, symptom) ??
+    findPortRoute(input, symptom) ??
     findOtherRoute(input, symptom) ??
     findStaticNeighbor(input, symptom) ??
     findIngressProgram(input, symptom) ??
@@ -60,28 +62,6 @@ function findMisplacedAddress(input: Case, [at, { kind }]: Verdict): Found {
     return undefined;
   const conclusion = explainFault(input, copy, "destination-is-local");
   return conclusion && [copy, conclusion];
-}
-
-function findOtherRoute(input: Case, [at, symptom]: Verdict): Found {
-  const { direction, isTunnel } = at.event.packet;
-  const route = listConditions(input, "override", "specific-route").find(
-    ({ node, event }) => node === at.node && event.packet.direction === direction,
-  );
-  const detour = route && explainFault(input, route, "detour");
-  if (route === undefined || detour === undefined) return undefined;
-  const { condition, gateway, device = "" } = route.event;
-  const cause = `${detour.cause}; ${symptom.cause}`;
-  const isDeadEnd = ["no-owner", "no-neighbor", "no-carrier"].includes(symptom.reason ?? "");
-  if (condition === "override") {
-    if (isDeadEnd || symptom.reason === "lost-between-nodes") return [route, { ...detour, cause }];
-    return symptom.kind === "last-seen" ? [at, { ...symptom, cause: `${symptom.cause}; ${detour.cause}` }] : undefined;
-  }
-  if (isDeadEnd && gateway !== undefined) return [route, { ...detour, cause }];
-  if (symptom.reason !== "no-owner" || CLUSTER_LINK.test(device)) return undefined;
-  if (isTunnel || listConditions(input, "local-address").some(({ node }) => node !== at.node))
-    return [route, { ...detour, cause }];
-  const remedy = `${symptom.remedy}; if the address is outside the node, move bridge ${quoteWord(device)} to a subnet that does not overlap`;
-  return [at, { ...symptom, remedy }];
 }
 
 function findStaticNeighbor(input: Case, [at, symptom]: Verdict): Found {

@@ -127,9 +127,9 @@ function findFailure(input: Case): Found {
   // A node that saw no packet reports the routes of a client that is not there.
   const isOnPath = (node: string) => events.some((at) => at.node === node && at.event.type !== "condition");
   // Other packets of the flow got further than a drop at an earlier stage, so that drop is not the cause.
-  const rest = events.filter(({ stage, node, event }) =>
+  const rest = events.filter(({ stage, node }) =>
     last === undefined
-      ? event.type !== "condition" || node === client?.node
+      ? isOnPath(node) || node === client?.node
       : isOnPath(node) && (stage > last.stage || (stage === last.stage && node === last.node)),
   );
   return (

@@ -236,7 +236,7 @@ function quoteMac({ packet }: ConditionEvent): string {
   return quoteWord(packet.destinationMac ?? "");
 }
 
-function describeRoute({ route, policy }: ConditionEvent): string {
+export function describeRoute({ route, policy }: ConditionEvent): string {
   const rule = policy && `policy rule \`${join(policy)}\``;
   return route === undefined ? (rule ?? "a route") : `route \`${join(route)}\`${rule ? ` (selected by ${rule})` : ""}`;
 }

@@ -59,6 +59,8 @@ export const FAULTS = [
 const CIRCUMSTANCES = [
   "override",
   "specific-route",
+  "preferred-default",
+  "port-route",
   "local-address",
   "static-neighbor",
   "old-conntrack",
@@ -87,6 +89,8 @@ export interface ConditionEvent {
   readonly ports?: readonly string[] | undefined;
   /** The deciding route, as arguments of `ip route`. */
   readonly route?: readonly string[] | undefined;
+  /** The next hop of the route that the deciding route hides, as arguments of `ip route`. */
+  readonly hiddenHop?: readonly string[] | undefined;
   /** The deciding policy rule, as arguments of `ip rule`, if another program has added it. Or an IPsec policy. */
   readonly policy?: readonly string[] | undefined;
   /** Removing only the route would not change the path. */

@@ -93,7 +93,7 @@ export function explainLegacy(at: Located<SeenEvent>, protocol: TracedProtocol):
   const { hook, legacyTable = "filter", packet } = at.event;
   const program = packet.source.includes(":") ? "ip6tables-legacy" : "iptables-legacy";
   const chain = hook.toUpperCase();
-  const commands = buildIptablesCommands(program, legacyTable, chain, listMatches(at.event, protocol));
+  const commands = buildIptablesCommands(program, legacyTable, chain, listMatches(at, protocol));
   const dropped = describePacket(packet, protocol);
   return {
     kind: "drop",
@@ -135,7 +135,7 @@ function suggestRuleFix(at: Located<RuleEvent>, protocol: TracedProtocol): Pick<
   const { event } = at;
   const { family, table, chain, handle, text = "" } = event;
   if (!hasPlainNames(event)) return { remedy: `allow the traffic in that chain on node ${at.node}` };
-  const matches = listMatches(event, protocol);
+  const matches = listMatches(at, protocol);
   // firewalld owns its table, and its zones apply only to traffic that enters the host.
   const firewalld = table === "firewalld" ? buildFirewalldCommands(event, matches) : undefined;
   if (firewalld !== undefined) return suggest(at, "allow the traffic", firewalld);
@@ -151,14 +151,45 @@ function suggestRuleFix(at: Located<RuleEvent>, protocol: TracedProtocol): Pick<
 
 type Match =
   | { readonly side: "in" | "out"; readonly link: string }
-  | { readonly side: "sport" | "dport"; readonly protocol: "tcp" | "udp"; readonly port: number }
+  | {
+      readonly side: "sport" | "dport";
+      readonly protocol: "tcp" | "udp";
+      readonly port: number;
+      readonly server?: string;
+    }
+  | { readonly side: "published"; readonly protocol: "tcp" | "udp"; readonly port: number }
   | { readonly side: "icmp"; readonly protocol: "icmp" | "ipv6-icmp" };
 
 /**
  * Describes the class of traffic that the packet belongs to. Allowing only the probe would hide the fault from the
  * canary and leave the containers cut off.
  */
-function listMatches(
+function listMatches(at: Located<RuleEvent | SeenEvent>, flow: TracedProtocol): Match[] {
+  return listOutsiderMatches(at, flow) ?? listClassMatches(at.event, flow);
+}
+
+/** A client outside the cluster gets only its port, because allowing the bridge would expose all containers. */
+function listOutsiderMatches(
+  { event, namespace }: Located<RuleEvent | SeenEvent>,
+  protocol: TracedProtocol,
+): Match[] | undefined {
+  const { hook, family, incoming, outgoing, packet } = event;
+  const [clientLink, serverLink = "", server, port] =
+    packet.direction === "request"
+      ? [incoming, outgoing, packet.destination, packet.destinationPort]
+      : [outgoing, incoming, packet.source, packet.sourcePort];
+  const isOutsider = clientLink !== undefined && !CLUSTER_LINK.test(clientLink) && CLUSTER_LINK.test(serverLink);
+  if (!isOutsider || hook !== "forward" || family === "bridge" || protocol === "icmp" || packet.isTunnel)
+    return undefined;
+  const original = namespace.events.find(
+    (each) => each.type === "seen" && each.packet.direction === "request" && !each.packet.isTunnel,
+  )?.packet;
+  if (original !== undefined && (original.destination !== server || original.destinationPort !== port))
+    return [{ side: "published", protocol, port: original.destinationPort }];
+  return (["dport", "sport"] as const).map((side) => ({ side, protocol, port, server }));
+}
+
+function listClassMatches(
   { hook, incoming, outgoing, packet, family }: RuleEvent | SeenEvent,
   flow: TracedProtocol,
 ): Match[] {
@@ -181,13 +212,22 @@ function listMatches(
 
 function formatNftMatch(match: Match): string {
   if ("link" in match) return `${match.side === "in" ? "iifname" : "oifname"} ${quoteWord(`"${match.link}"`)}`;
-  return "port" in match ? `${match.protocol} ${match.side} ${match.port}` : `meta l4proto ${match.protocol}`;
+  if (!("port" in match)) return `meta l4proto ${match.protocol}`;
+  if (match.side === "published")
+    return `meta l4proto ${match.protocol} ct status dnat ct original proto-dst ${match.port}`;
+  const { side, protocol, port, server } = match;
+  const address = server && `${server.includes(":") ? "ip6" : "ip"} ${side[0]}addr ${server} `;
+  return `${address ?? ""}${protocol} ${side} ${port}`;
 }
 
 function buildIptablesCommands(program: string, table: string, chain: string, matches: readonly Match[]): string[] {
   const format = (match: Match): string => {
     if ("link" in match) return `${match.side === "in" ? "-i" : "-o"} ${match.link.replace("*", "+")}`;
-    return `-p ${match.protocol}${"port" in match ? ` --${match.side} ${match.port}` : ""}`;
+    if (!("port" in match)) return `-p ${match.protocol}`;
+    if (match.side === "published")
+      return `-p ${match.protocol} -m conntrack --ctstate DNAT --ctorigdstport ${match.port}`;
+    const { side, protocol, port, server } = match;
+    return `${server === undefined ? "" : `-${side[0]} ${server} `}-p ${protocol} --${side} ${port}`;
   };
   const option = table === "filter" ? "" : ` -t ${table}`;
   return matches.map((match) => `${program}${option} -I ${chain} ${format(match)} -j ACCEPT`);

@@ -1,9 +1,10 @@
 import type { Explanation } from "../evidence/model.ts";
 import { subjectsOf } from "../finding.ts";
-import type { BoundProcess } from "../observations.ts";
+import type { BoundProcess, Observations } from "../observations.ts";
 import type { DiagnosisRule } from "../rule.ts";
+import { isCutOff } from "./paths.ts";
 
-export interface DnsObservations {
+export interface DnsObservations extends Pick<Observations, "cluster" | "missing"> {
   readonly dns?: ObservedDns;
   /** The faults of this host that stop queries, by upstream. The canary captures them. */
   readonly upstreamCauses?: Readonly<Record<string, Explanation>>;
@@ -89,15 +90,20 @@ export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
     kind: "upstreams-dead",
     severity: "failing",
     suppresses: ["upstream"],
-    *find({ dns, upstreamCauses }) {
+    *find(observations) {
+      const { dns, upstreamCauses } = observations;
       for (const { zone, upstreams } of dns?.zones ?? []) {
         if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
         const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
+        const isHostSuspect = isCutOff(observations) && upstreams.every(({ health }) => health === "down");
+        const first = isHostSuspect
+          ? "no other node responds either, so check this host's network first; if it works, "
+          : "";
         yield {
           object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
           subjects: subjectsOf("upstream", ...upstreams.map(({ upstream }) => upstream)),
           cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
-          remedy: suggestUpstreamFix(zone),
+          remedy: first + suggestUpstreamFix(zone),
           impact: `${names} do not resolve`,
           scope: zone,
           ...upstreams.map((upstream) => blameHost(upstream, upstreamCauses)).find(Boolean),

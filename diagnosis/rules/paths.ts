@@ -36,9 +36,9 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     kind: "cut-off",
     severity: "failing",
     suppresses: ["node-missing", "tunnel-silent"],
-    *find({ cluster, missing = [] }) {
-      const others = cluster?.others ?? 0;
-      if (others < 2 || missing.length < others || missing.some(isHostUp)) return;
+    *find(observations) {
+      const others = observations.cluster?.others ?? 0;
+      if (others < 2 || !isCutOff(observations)) return;
       yield {
         object: "this node",
         cause: `${others === 2 ? "both" : `all ${others}`} other nodes are unreachable`,
@@ -176,6 +176,11 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     },
   },
 ];
+
+/** Returns true if the cluster has other nodes, and none of their hosts responds. */
+export function isCutOff({ cluster, missing = [] }: Pick<Observations, "cluster" | "missing">): boolean {
+  return missing.length > 0 && missing.length >= (cluster?.others ?? 0) && !missing.some(isHostUp);
+}
 
 /** Returns undefined until the host has been probed. A host that filters pings can still answer on the gossip port. */
 export function isHostUp({ answersPings, port, successor }: UnreachableNode): boolean | undefined {

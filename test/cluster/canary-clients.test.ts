@@ -6,6 +6,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { ATTACH_XDP } from "../support/xdp.ts";
 
 interface ClientFault {
   readonly name: string;
@@ -194,6 +195,41 @@ describeLab("failures of real clients", () => {
     });
   }
 
+  for (const [name, address, breaks, cause] of [
+    [
+      "a default route through a container's port",
+      "203.0.113.10",
+      "ip route add default dev $PORT",
+      /`default dev veth.* port of bridge/,
+    ],
+    [
+      "a new bridge that overlaps an outside network",
+      "203.0.113.11",
+      "ip link add br-new up type bridge; ip address add 203.0.113.1/24 dev br-new",
+      /through br-new instead of eth0, through which the destination answered before/,
+    ],
+  ] as const) {
+    it(`reports ${name}`, async () => {
+      const request = `get ${address}`;
+      await lab.script(1, `$WIRE ip address add ${address} dev lo; ip route add default via ${OUTSIDE.v4} metric 9`);
+      try {
+        await works(request);
+        lab.repeat(request);
+        for (let round = 0; round < 2; round++) await lab.verifies(1, ["peer"]);
+        await lab.script(1, `PORT=$(ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*' | head -n 1); ${breaks}`);
+        await retry(() => expect(lab.findings(1)[0]?.cause).to.match(cause));
+        const [finding] = lab.findings(1);
+        expect(finding).to.include(DEGRADED);
+        await lab.script(1, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? "false");
+        await works(request);
+        await retry(() => expect(listFindings()).to.deep.equal([]));
+      } finally {
+        lab.stopLoops();
+        await lab.script(1, "ip route flush exact 0/0; ip link delete br-new || true");
+      }
+    });
+  }
+
   /** Breaks a path that worked, and waits until the agent has examined it. */
   async function expectSilence(request: string, change: () => Promise<unknown>): Promise<void> {
     await works(request);
@@ -245,4 +281,22 @@ describeLab("failures of real clients", () => {
     writeFileSync(path, JSON.stringify({ name: "deny", tasks: {}, ingress: [] }));
     await expectSilence("get $WEB:87", () => lab.command(1, "policy", "apply", path));
   });
+
+  for (const [kind, breaks] of [
+    ["local-rule-missing", "ip rule add pref 9 lookup 9; ip rule delete pref 0"],
+    ["uplink-xdp", ATTACH_XDP],
+  ] as const) {
+    it(`reports ${kind} on a node that its own kernel cuts off`, async () => {
+      await lab.verifies(2, ["peer"]);
+      await lab.shell(2, breaks);
+      await retry(() => expect(lab.findings(1).map((each) => each.kind)).to.include("node-missing"));
+      const finding = await retry(() => {
+        const found = lab.findings(2).filter(({ area }) => area === "network");
+        expect(found.map((each) => `${each.kind} ${each.severity}`)).to.deep.equal([`${kind} failing`]);
+        return found[0];
+      });
+      await lab.shell(2, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? "false");
+      await retry(() => expect(listFindings()).to.deep.equal([]));
+    });
+  }
 });

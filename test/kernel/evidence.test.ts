@@ -1,11 +1,13 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
+import { EgressLinks } from "../../agent/canary/egress-links.ts";
 import type { CaptureCoordinator } from "../../agent/evidence/coordinator.ts";
 import { inspectNat } from "../../agent/evidence/nat-state.ts";
 import type { Scene } from "../../agent/evidence/scene.ts";
 import { listTraceTables } from "../../agent/evidence/tables.ts";
 import { explain } from "../../diagnosis/evidence/explain.ts";
 import type { CaptureResult, NodeCapture } from "../../diagnosis/evidence/model.ts";
+import { explainRouteChange } from "../../diagnosis/evidence/other-routes.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -14,7 +16,14 @@ import { parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { chain, FILTER_FAULTS, type Probe } from "../support/evidence-faults.ts";
 import { CLIENT, EvidenceNetwork, type Place, VIP, WEB } from "../support/evidence-network.ts";
-import { PATH_FAULTS } from "../support/evidence-path-faults.ts";
+import {
+  DEFAULT_ROUTE,
+  EXTERNAL,
+  OVERLAPPING_BRIDGE,
+  PATH_FAULTS,
+  SERVE_EXTERNAL,
+  VPN,
+} from "../support/evidence-path-faults.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
@@ -94,6 +103,71 @@ describe("kernel evidence", () => {
       await until(works, `the connection to work after ${explanation.command}`);
     });
   }
+
+  for (const [name, script, command] of [
+    ["a new bridge", OVERLAPPING_BRIDGE, `ip route add ${EXTERNAL} via 10.0.0.2 dev eth0`],
+    [
+      "a VPN",
+      `${VPN}; ip neigh add ${EXTERNAL} lladdr 02:00:00:00:09:09 dev tun0; ip route add 128.0.0.0/1 dev tun0`,
+      "ip route del 128.0.0.0/1 dev tun0",
+    ],
+  ] as const) {
+    it(`blames the route of ${name} only if the destination last answered through another link`, async () => {
+      network.run("n1", DEFAULT_ROUTE);
+      network.run("n2", SERVE_EXTERNAL);
+      const links = new EgressLinks(network.places.n1.kernel);
+      const recordAnswer = () => links.record(new Set([EXTERNAL]));
+      recordAnswer();
+      network.run("n1", script);
+      // The first reading after the change still contains earlier answers.
+      recordAnswer();
+      const result = await capture({ to: EXTERNAL });
+      const explanation = explainRouteChange(result, links.get(EXTERNAL) ?? "");
+      expect(explanation, explanation.cause).to.include({ reason: "detour", node: "n1", command });
+      expect(explanation.cause).to.include("instead of eth0, through which the destination answered before");
+      recordAnswer();
+      expect(links.get(EXTERNAL)).to.be.oneOf(["br-new", "tun0"]);
+      expect(explainRouteChange(result, links.get(EXTERNAL) ?? "")).to.equal(result.explanation);
+      network.run("n1", command);
+      await until(async () => (await connect(EXTERNAL, 200)) === "connected", "the connection to work");
+    });
+  }
+
+  for (const [name, script] of [
+    ["nftables", chain("inet", "forward", "reject")],
+    ["iptables", "iptables-nft -P FORWARD DROP"],
+    ["iptables-legacy", "iptables-legacy -P FORWARD DROP"],
+  ] as const) {
+    it(`opens only the server's port for a client outside the cluster, with ${name}`, async () => {
+      network.run("n1", "ip route replace 9.0.2.0/24 via 10.0.0.2");
+      network.run(
+        "n2",
+        `${script}; nft 'table ip dcos_ports { chain c { type nat hook prerouting priority 0
+          ip daddr 10.0.0.2 tcp dport { 8080, 8081 } dnat to ${WEB[4]}:80; }; }'`,
+      );
+      const probe = async (to: string, port: number) =>
+        (await capture({ from: ["n1", "10.0.0.1"], to, port })).explanation;
+      for (const [to, port] of [
+        ["10.0.0.2", 8080],
+        [WEB[4], 80],
+      ] as const) {
+        network.run("n2", (await probe(to, port)).command ?? "false");
+        expect((await probe(to, port)).kind).to.equal("answered");
+        const other = await probe(to, port + 1);
+        expect(other.cause).to.match(/ on node n2 (?:drops|rejects) the request/);
+      }
+    });
+  }
+
+  it("does not take a later attempt's tunnel packet for the last point", async () => {
+    network.run("n2", `ip neigh del ${WEB[4]} dev m-dcos`);
+    network.run("web", "ip link set eth0 arp off");
+    const flow = { protocol: "tcp", source: CLIENT[4], destination: WEB[4], destinationPort: 80 };
+    const started = await coordinator.start({ flow, peers: ["n2"] });
+    for (let attempt = 0; attempt < 3; attempt++) await connect(WEB[4], 20);
+    const { explanation } = await coordinator.finish(started);
+    expect(explanation, explanation.cause).to.include({ reason: "arp-off", container: WEB[4] });
+  });
 
   it("follows healthy flows to the reply, and leaves no table", async () => {
     const before = listTables();

@@ -174,6 +174,16 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
     { uplink: { name: "eth0", isUp: false, isRunning: false } },
   ],
+  "local-rule-missing": [
+    { undeliveredAddresses: [{ address: "192.168.7.11", isNodeAddress: true }], missing: [UNREACHABLE_NODE] },
+  ],
+  "uplink-xdp": [
+    {
+      uplinkProgram: { link: "eth0", mode: "xdpdrv", id: 41, name: "xdp_filter", attachedAt: UNREACHABLE_NODE.since },
+      cluster: { ...CLUSTER, others: 1 },
+      missing: [{ ...UNREACHABLE_NODE, answersPings: false }],
+    },
+  ],
   "node-untrusted": [{ cluster: { ...CLUSTER, isSettled: false, rejection: REMOVAL_NOTICE } }],
   starting: [{ cluster: { ...CLUSTER, isSettled: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
   "cluster-problem": [{ cluster: { ...CLUSTER, problem: "the overlay leader has not responded" } }],

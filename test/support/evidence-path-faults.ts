@@ -16,9 +16,19 @@ const SIBLING = `ip link add veth1 master m-dcos up type veth peer name eth0 net
 const FROM_SIBLING = ["outside", "9.0.2.3"] as const;
 const inSibling = (command: string) => `nsenter --net=./outside ${command}`;
 /** Adds an interface that leads nowhere. */
-const VPN = `ip link add tun0 up type veth peer name void netns ./outside; nsenter --net=./outside ip link set void up
+export const VPN = `ip link add tun0 up type veth peer name void netns ./outside
+  nsenter --net=./outside ip link set void up
   ip address add 100.64.0.1/24 dev tun0`;
 const FORGET_WEB = `ip neigh del ${WEB[4]} dev m-dcos; ip neigh del ${WEB[6]} dev m-dcos`;
+
+/** An address outside the cluster, which n1 reaches through its default route. */
+export const EXTERNAL = "203.0.113.10";
+export const SERVE_EXTERNAL = nat("prerouting", `ip daddr ${EXTERNAL} dnat to ${WEB[4]}`).replace(
+  "other",
+  "dcos_ports",
+);
+export const DEFAULT_ROUTE = "ip route add default via 10.0.0.2 metric 100";
+export const OVERLAPPING_BRIDGE = "ip link add br-new up type bridge; ip address add 203.0.113.1/24 dev br-new";
 
 const fault = (name: string, scripts: Fault["scripts"], cause: RegExp, more: Partial<Fault> = {}): Fault => ({
   name,
@@ -171,6 +181,45 @@ const ROUTING_FAULTS = [
     { n1: "ip address add 10.0.0.2/32 dev lo", n2: nat("prerouting", `tcp dport 80 dnat to ${WEB[4]}`) },
     /^10.0.0.2 belongs to another host/,
     { to: "10.0.0.2" },
+  ),
+  fault(
+    "a default route through a container's port",
+    { n1: `${DEFAULT_ROUTE}; ip route add default dev veth0`, n2: SERVE_EXTERNAL },
+    /^route `default dev veth0` on node n1 sends .* through veth0, which is a port of bridge m-dcos/,
+    { to: EXTERNAL, expected: { reason: "detour", command: "ip route del default dev veth0" } },
+  ),
+  fault(
+    "the only default route, through a container's port",
+    { n1: "ip route add default dev veth0" },
+    /is a port of/,
+    {
+      to: EXTERNAL,
+      isFixed: false,
+    },
+  ),
+  fault(
+    "a default route without a gateway",
+    { n1: `${VPN}; ${DEFAULT_ROUTE}; ip route add default dev tun0`, n2: SERVE_EXTERNAL },
+    /^route `default dev tun0` on node n1 sends .* through tun0 instead of eth0; /,
+    { to: EXTERNAL },
+  ),
+  fault(
+    "a dead gateway, and keeps its default route",
+    { n1: `${DEFAULT_ROUTE}; ip route add default via 10.0.0.9` },
+    /^the request .* next hop 10.0.0.9 on eth0 does not answer/,
+    { to: EXTERNAL, isFixed: false },
+  ),
+  fault(
+    "a bridge that may overlap an outside network",
+    { n1: `${DEFAULT_ROUTE}; ${OVERLAPPING_BRIDGE}`, n2: SERVE_EXTERNAL },
+    /^no container on bridge br-new on node n1 has the address 203.0.113.10/,
+    { to: EXTERNAL, expected: { reason: "no-owner", command: `ip route add ${EXTERNAL} via 10.0.0.2 dev eth0` } },
+  ),
+  fault(
+    "a VPN without a carrier in a server that is not traced",
+    { web: "ip tuntap add tun0 mode tun; ip link set tun0 up; ip route add 0.0.0.0/1 via 10.8.0.1 dev tun0 onlink" },
+    /^route `0.0.0.0\/1 via 10.8.0.1 dev tun0` in container 9.0.2.2 .*; tun0 has no carrier/,
+    { to: VIP, needs: "drop reasons" },
   ),
   fault("a host without a default route", {}, /^there is no route to 2001:db8::10 on node n1/, {
     to: "2001:db8::10",

@@ -103,7 +103,9 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
+  ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
   ["traffic-fails", "nft delete rule", "test/cluster/canary-faults.test.ts"],
+  ["uplink-xdp", "ip link set", "test/kernel/reception.test.ts"],
 ];
 
 /** The commands that no test takes from the finding. Do not add to this list: write a fault instead. */
