@@ -1,6 +1,5 @@
 import type { ContainerFault } from "../../diagnosis/observations.ts";
 import { MAX_SERVERS, parseResolvConf, RESOLVER_PORT } from "../../dns/resolv-conf.ts";
-import { readContainerResolvConf } from "../../host/resolver-files.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip, isLoopback, tryParseIp } from "../../lib/address.ts";
@@ -8,6 +7,7 @@ import { NetError } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";
 import { mapSliced } from "../../lib/time-slice.ts";
 import type { ContainerInspection } from "./containers.ts";
+import { ResolvConfReader } from "./resolv-conf-reader.ts";
 import { EXHAUSTED_FRACTION, findPortExhaustion, hasUnusedPort, readPortRange } from "./source-ports.ts";
 
 /** A finding ends after this many inspections without a new failure, even if its cause remains. */
@@ -58,36 +58,52 @@ interface History {
 export class ContainerFaults {
   /** By the index of the container's bridge port. */
   #histories = new Map<number, History>();
+  readonly #resolvConfs = new ResolvConfReader();
 
   async update(kernel: Kernel, inspections: readonly ContainerInspection[]): Promise<ContainerFault[]> {
     const previous = this.#histories;
     this.#histories = new Map();
-    const found = await mapSliced(inspections, (inspection) => {
-      const { id: container, pid, port, addresses } = inspection;
+    const samples = await mapSliced(inspections, (inspection) => {
+      const { pid, port } = inspection;
       const history = previous.get(port.index) ?? { refusedDatagrams: new FailureCounter(), samplesUntilSocketList: 0 };
       this.#histories.set(port.index, history);
-      return [findDeadResolver, findMtuMismatch, findExhaustedPorts].flatMap((find) => {
-        try {
-          const problem = find(inspection, history, kernel);
-          return problem === undefined ? [] : { container, pid, address: addresses[0]?.ip, problem };
-        } catch (error) {
-          // The process has exited, or the container's resolv.conf is not a readable file.
-          if (error instanceof NetError) return [];
-          throw error;
-        }
-      });
+      const rises = unlessExited(() => history.refusedDatagrams.update(countRefusedDatagrams(pid))) ?? 0;
+      return { inspection, history, rises, resolvConf: "" };
+    });
+    for (const sample of samples)
+      if (sample.rises > 0) sample.resolvConf = await this.#resolvConfs.read(sample.inspection.pid);
+    const found = await mapSliced(samples, ({ inspection, history, ...lookups }) => {
+      const { id: container, pid, addresses } = inspection;
+      return [
+        unlessExited(() => findDeadResolver(inspection, history, kernel, lookups)),
+        unlessExited(() => findMtuMismatch(inspection, history)),
+        unlessExited(() => findExhaustedPorts(inspection, history, kernel)),
+      ].flatMap((problem) => (problem === undefined ? [] : { container, pid, address: addresses[0]?.ip, problem }));
     });
     return found.flat();
   }
 }
 
+function unlessExited<T>(action: () => T): T | undefined {
+  try {
+    return action();
+  } catch (error) {
+    if (error instanceof NetError) return undefined;
+    throw error;
+  }
+}
+
 type Problem = ContainerFault["problem"] | undefined;
 
-function findDeadResolver({ pid, sockets }: ContainerInspection, history: History, kernel: Kernel): Problem {
+function findDeadResolver(
+  { pid, sockets }: ContainerInspection,
+  history: History,
+  kernel: Kernel,
+  { rises, resolvConf }: { readonly rises: number; readonly resolvConf: string },
+): Problem {
   const counter = history.refusedDatagrams;
-  const rises = counter.update(countRefusedDatagrams(pid));
   if (rises === 0) return undefined;
-  const listed = parseResolvConf(readContainerResolvConf(pid) ?? "").servers;
+  const listed = parseResolvConf(resolvConf).servers;
   const servers = listed.flatMap((text) => tryParseIp(text) ?? []).slice(0, MAX_SERVERS);
   // Docker's embedded resolver listens on another port of its address.
   const isServed = (server: Ip) =>

@@ -23,7 +23,6 @@ import type { Observed } from "./observe.ts";
 /** Grace period for a new task to start listening. */
 const LISTEN_GRACE_MS = 10_000;
 const RECHECK_MS = 1000;
-const MAX_NETSTAT_BYTES = 65_536;
 
 /** The checks that keep state between inspections. */
 interface ContainerMonitors {
@@ -86,13 +85,9 @@ export function toListenerObservations({ sockets }: ContainerInspection): Listen
 /** Lists the sockets of running tasks that have overflowed at some time. */
 function listOverflowedSockets(inspections: readonly ContainerInspection[], { facts }: Observed): TaskSocket[] {
   const byAddress = new Map(
-    inspections.flatMap(({ addresses, sockets, pid }) => {
-      if (sockets.every(({ overflow }) => overflow === undefined)) return [];
-      // With TCP_DEFER_ACCEPT, a listener also counts a drop for each healthy connection.
-      const limit = readListenOverflows(pid);
-      const overflowed = sockets.flatMap(({ port, overflow }) =>
-        overflow === undefined ? [] : { port, overflow: { ...overflow, drops: Math.min(overflow.drops, limit) } },
-      );
+    inspections.flatMap(({ addresses, sockets }) => {
+      const overflowed = sockets.flatMap(({ port, overflow }) => (overflow === undefined ? [] : { port, overflow }));
+      if (overflowed.length === 0) return [];
       return addresses.map(({ ip }) => [ip, overflowed] as const);
     }),
   );
@@ -102,18 +97,6 @@ function listOverflowedSockets(inspections: readonly ContainerInspection[], { fa
     if (address === undefined || state !== "running") return [];
     return byAddress.get(address)?.map((socket) => ({ task, address, socket })) ?? [];
   });
-}
-
-/** Returns the number of connections that full accept queues have dropped in a process's namespace. */
-function readListenOverflows(pid: number): number {
-  try {
-    const lines = readText(`/proc/${pid}/net/netstat`, MAX_NETSTAT_BYTES)?.split("\n") ?? [];
-    const [names = [], values = []] = lines.filter((line) => line.startsWith("TcpExt:")).map((line) => line.split(" "));
-    return Number(values[names.indexOf("ListenOverflows")] ?? 0);
-  } catch {
-    // The process has exited.
-    return 0;
-  }
 }
 
 /** Finds virtual IP backends on which no process listens. */

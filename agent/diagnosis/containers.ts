@@ -130,8 +130,8 @@ export function listListeningSockets(): ListeningSocket[] {
 }
 
 /**
- * A listener's drop counter includes handshakes that the client resets, as probes and health checks do. The namespace's
- * overflow counter does not, so it is the upper limit.
+ * A listener's drop counter includes handshakes that the client resets, as probes and health checks do, and
+ * each connection that TCP_DEFER_ACCEPT delays. The namespace's overflow counter does not, so it is the upper limit.
  */
 function discountResets(sockets: ListeningSocket[]): ListeningSocket[] {
   if (sockets.every(({ overflow }) => overflow === undefined)) return sockets;

@@ -1,11 +1,11 @@
 import { findContainerNetns, openContainerKernel } from "../../agent/l4lb/container-netns.ts";
 import { netnsIdentity } from "../../host/process.ts";
-import { type ResolverFiles, readContainerFiles, readHostFiles } from "../../host/resolver-files.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { type Family, formatIp, type Ip } from "../../lib/address.ts";
 import type { App } from "../app.ts";
 import { resolveDockerName } from "../container-name.ts";
+import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
 
 /** The starting point of a trace: this node or one of its containers. */
 export interface TraceOrigin {

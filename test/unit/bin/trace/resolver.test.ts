@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { DnsResult } from "../../../../bin/trace/dns-query.ts";
 import { lookUp, parseResolverConfig } from "../../../../bin/trace/resolver.ts";
+import { resolveInRoot } from "../../../../bin/trace/resolver-files.ts";
 import { RCODE } from "../../../../dns/codes.ts";
-import { resolveInRoot } from "../../../../host/resolver-files.ts";
 import { formatIp, parseIp } from "../../../../lib/address.ts";
 
 const FOUND: DnsResult = { result: "answered", rcode: RCODE.NOERROR, addresses: [parseIp("9.0.0.2")] };

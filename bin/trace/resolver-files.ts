@@ -1,7 +1,7 @@
 import { readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
-import { readText } from "../lib/text-file.ts";
-import { listActiveNetns, netnsIdentity } from "./process.ts";
+import { listActiveNetns, netnsIdentity } from "../../host/process.ts";
+import { readText } from "../../lib/text-file.ts";
 
 const MAX_FILE_BYTES = 4 << 20;
 const MAX_RESOLV_CONF_BYTES = 65_536;
@@ -33,8 +33,8 @@ export function readContainerFiles(path: string): ResolverFiles {
   return { resolvConf: read("resolv.conf"), hosts: read("hosts") ?? readHostFiles().hosts };
 }
 
-/** Returns undefined if the process uses the host's file. Throws like {@link readContainerFiles}. */
-export function readContainerResolvConf(pid: number): string | undefined {
+/** Returns undefined if the process uses the host's file. */
+function readContainerResolvConf(pid: number): string | undefined {
   const root = `/proc/${pid}/root`;
   // A container in a lab has the host's file system. The device and inode identify any file, not only a namespace.
   const differs = (file: string): boolean => netnsIdentity(resolveInRoot(root, file)) !== netnsIdentity(file);
