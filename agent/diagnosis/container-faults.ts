@@ -1,6 +1,7 @@
 import type { ContainerFault } from "../../diagnosis/observations.ts";
 import { MAX_SERVERS, parseResolvConf, RESOLVER_PORT } from "../../dns/resolv-conf.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
+import { inNamespace } from "../../kernel/in-namespace.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip, isLoopback, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -112,7 +113,9 @@ function findDeadResolver(
     );
   if (servers.length > 0 && servers.every((server) => isLoopback(server) && !isServed(server))) {
     // A NAT rule can lead to a sidecar on any port.
-    const isDead = inNamespace(kernel, pid, (inside) => servers.every((server) => refusesQueries(inside, server)));
+    const isDead = inNamespace(kernel, `/proc/${pid}/ns/net`, (inside) =>
+      servers.every((server) => refusesQueries(inside, server)),
+    );
     counter.skipTo(countRefusedDatagrams(pid));
     // A sidecar can start shortly after the first lookup.
     if (isDead) return rises > 1 ? { type: "resolver", servers: servers.map(formatIp) } : undefined;
@@ -153,7 +156,7 @@ function findExhaustedPorts({ pid }: ContainerInspection, history: History, kern
   const [, open = 0, closed = 0] = /^TCP: inuse (\d+) .* tw (\d+)/m.exec(readProc(pid, "sockstat")) ?? [];
   const count = Number(open) + Number(closed);
   if (count < MIN_SOCKETS || history.samplesUntilSocketList > 0) return undefined;
-  const exhaustion = inNamespace(kernel, pid, (inside) => {
+  const exhaustion = inNamespace(kernel, `/proc/${pid}/ns/net`, (inside) => {
     const range = readPortRange(inside);
     if (range === undefined || count < (range.high - range.low) * EXHAUSTED_FRACTION || hasUnusedPort(inside))
       return undefined;
@@ -172,16 +175,4 @@ function countRefusedDatagrams(pid: number): number {
 
 function readProc(pid: number, name: string): string {
   return readText(`/proc/${pid}/net/${name}`, MAX_PROC_BYTES) ?? "";
-}
-
-function inNamespace<T>(kernel: Kernel, pid: number, action: (inside: Kernel) => T): T | undefined {
-  const netns = kernel.openNetns(`/proc/${pid}/ns/net`);
-  if (netns === undefined) return undefined;
-  const inside = kernel.within(netns);
-  try {
-    return action(inside);
-  } finally {
-    inside.close();
-    netns.close();
-  }
 }

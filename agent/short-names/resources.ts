@@ -4,6 +4,7 @@ import { SANDBOX_TABLES } from "../../dns/sandbox/resolver.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { inNamespace } from "../../kernel/in-namespace.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
@@ -35,18 +36,5 @@ function removeTable({ nftables }: Kernel, table: string): void {
   } catch (error) {
     // An exiting standby responder removes its own table. On a kernel with a backport, no other process may do so.
     if (!hasErrno(error, "ENOENT") && !hasErrno(error, "EPERM")) throw error;
-  }
-}
-
-/** Returns undefined if the namespace is gone. */
-function inNamespace<T>(kernel: Kernel, path: string, action: (inner: Kernel) => T): T | undefined {
-  const netns = kernel.openNetns(path);
-  if (netns === undefined) return undefined;
-  const inner = kernel.within(netns);
-  try {
-    return action(inner);
-  } finally {
-    inner.close();
-    netns.close();
   }
 }

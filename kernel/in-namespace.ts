@@ -1,0 +1,14 @@
+import type { Kernel } from "./kernel.ts";
+
+/** Runs `action` with the kernel of the network namespace at `path`. Returns undefined if the namespace is gone. */
+export function inNamespace<T>(kernel: Kernel, path: string, action: (inner: Kernel) => T): T | undefined {
+  const netns = kernel.openNetns(path);
+  if (netns === undefined) return undefined;
+  const inner = kernel.within(netns);
+  try {
+    return action(inner);
+  } finally {
+    inner.close();
+    netns.close();
+  }
+}
