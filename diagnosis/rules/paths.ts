@@ -261,7 +261,7 @@ function buildClockFinding({ name, node, clockMs = 0 }: PathObservation, isLocal
   return {
     object: isLocalSkew ? "this node's clock" : `clock of ${name}`,
     cause: `the clock is ${skewText} ${isAhead ? "ahead of" : "behind"} ${isLocalSkew ? "the other nodes" : "this node"}`,
-    remedy: `${isLocalSkew ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` or set the time manually${isLocalSkew ? "" : "; if that clock is correct, correct the clock of the reporting node"}`,
+    remedy: `${isLocalSkew ? "" : `on ${name}: `}run \`timedatectl set-ntp true\` (this needs chrony or systemd-timesyncd) or set the time manually${isLocalSkew ? "" : "; if that clock is correct, correct the clock of the reporting node"}`,
     ...(!isLocalSkew && { owner: node }),
     scope: node,
   };

@@ -91,6 +91,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["neighbors-full", "sysctl -w"],
     ["policy-failed", "modprobe"],
   ],
+  "test/qemu/clock.test.ts": [["clock", "timedatectl"]],
   "test/peers/firewalls.test.ts": [["dropped", "firewall-cmd"]],
   "test/support/faults.ts": [["changed-by-others", "grep -rs"]],
 };
@@ -104,16 +105,7 @@ export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
   ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
   ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
   ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
+  ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
   ["traffic-fails", "nft delete rule", "test/cluster/canary-faults.test.ts"],
   ["uplink-xdp", "ip link set", "test/kernel/reception.test.ts"],
-];
-
-/** The commands that no test takes from the finding. Do not add to this list: write a fault instead. */
-export const NOT_RUN: readonly (readonly [...Printed, reason: string])[] = [
-  ["clock", "timedatectl", "containers share the test machine's clock, and no virtual machine has an NTP client"],
-  [
-    "overlay-missing",
-    "journalctl",
-    "the state ends with the first pass; the test of dns-problem runs the same command",
-  ],
 ];

@@ -6,6 +6,7 @@ import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
 import { IS_FULL } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { Remedies } from "../support/remedies.ts";
+import { listPrintedCommands } from "../support/remedy-coverage.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import { AGENT_UNIT, RUNNING, readAgentPid, readUnitState, usePair } from "./cluster.ts";
 
@@ -61,6 +62,14 @@ describePeer("the commands that findings print, on hosts with systemd", NEEDS, f
     await worker.must(`systemctl disable --now ${AGENT_UNIT}; dcos-net cleanup`);
     await onWorker.apply("agent-absent", "systemctl enable");
     expect(await readUnitState(worker, AGENT_UNIT)).to.deep.equal(RUNNING);
+  });
+
+  it("show the log of the overlay's first pass", async () => {
+    // The finding ends with that pass, before `status` can be sure to see it, so the command comes from the rule.
+    const printed = listPrintedCommands().find(({ kind }) => kind === "overlay-missing");
+    await worker.must(`systemctl stop ${AGENT_UNIT}; ip link delete vtep1024`);
+    await worker.must(`journalctl --rotate --vacuum-time=1ms; systemctl start ${AGENT_UNIT}`);
+    await worker.retry(`${printed?.command} | grep 'overlay changed.*vtep1024'`);
   });
 
   it("show the log of a stopped agent, and restart it", async () => {

@@ -7,7 +7,6 @@ import { FAULTS } from "../../support/faults.ts";
 import {
   INSPECTIONS,
   listPrintedCommands,
-  NOT_RUN,
   RUN_BY_FAULT,
   RUN_BY_FILE,
   RUN_DIRECTLY,
@@ -30,7 +29,7 @@ function parse(line: string): void {
 
 describe("the commands that findings print", () => {
   const printed = listPrintedCommands();
-  const listed = [...RUN_BY_FAULT, ...Object.values(RUN_BY_FILE).flat(), ...RUN_DIRECTLY, ...NOT_RUN];
+  const listed = [...RUN_BY_FAULT, ...Object.values(RUN_BY_FILE).flat(), ...RUN_DIRECTLY];
   const matches = ({ kind, command }: (typeof printed)[number], entry: (typeof listed)[number]): boolean =>
     entry[0] === kind && command.startsWith(entry[1]);
 
@@ -46,7 +45,7 @@ describe("the commands that findings print", () => {
     expect(Bun.spawnSync(["sh", "-n", "-c", script]).stderr.toString()).to.equal("");
   });
 
-  it("are each run by a test, or listed as a gap in test/support/remedy-coverage.ts", () => {
+  it("are each run by a test that test/support/remedy-coverage.ts names", () => {
     const unknown = printed.filter(
       (each) => !INSPECTIONS.test(each.command) && !listed.some((entry) => matches(each, entry)),
     );
