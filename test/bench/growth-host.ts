@@ -1,46 +1,84 @@
-import type { AgentStatus } from "../../host/status-file.ts";
+import { Resolver } from "node:dns/promises";
+import { type AgentStatus, readStatus } from "../../host/status-file.ts";
+import { linuxFiles } from "../../kernel/file.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
-import { EXECUTABLE, eventually } from "../support/lab.ts";
-import { hostSpec, serve } from "./host.ts";
-import { ADDRESS, addressOf, agentStatus, DIRECTORY, discovery, memoryOf, startSingleAgent } from "./single-agent.ts";
+import { eventually } from "../support/lab.ts";
+import { readCpuNs } from "./cpu-time.ts";
+import { hostSpec, runTool, serve } from "./host.ts";
+import { ADDRESS, addressOf, addUplink, DIRECTORY, discovery, memoryOf, startAgent } from "./single-agent.ts";
 
 // The host process for growth.ts. Starts an agent with an input of the requested size.
 
 export interface Spec {
   readonly way: keyof typeof SCENARIOS;
   readonly count: number;
+  readonly executable: string;
 }
 
 export interface Reply {
-  /** Milliseconds from startup until the kernel is fully programmed. */
+  /** Milliseconds from startup until the status file lists every service or peer, and DNS has the last task. */
   readonly elapsed: number;
+  /** Milliseconds until the last virtual IP has a name, and CPU milliseconds until then. */
+  readonly named: number;
+  readonly processor: number;
   /** Peak RSS during startup, in bytes. */
   readonly peak: number;
+}
+
+interface Scenario {
+  readonly settings: object;
+  readonly isDone: (status: AgentStatus) => boolean;
+  /** The framework of the tasks, if there are tasks. */
+  readonly framework?: string;
 }
 
 const BACKENDS = 4;
 const TASKS_PER_FILE = 2000;
 const LIMIT_MS = 300_000;
+const PEER = { address: "192.168.77.2", directory: `${DIRECTORY}/peer` };
 
-const { way, count } = hostSpec<Spec>();
+const { way, count, executable } = hostSpec<Spec>();
 const numbers = Array.from({ length: count }, (_, number) => number);
 const nameOf = (number: number) => `app${Math.floor(number / BACKENDS)}`;
 const hasServices = ({ vips }: AgentStatus) => vips?.services === count / BACKENDS;
 const startMesos = () => new FakeMesos({ id: "S1", hostname: ADDRESS, pidAddress: ADDRESS });
 
+async function writeTaskFiles(): Promise<Scenario> {
+  const tasks = numbers.map((number) => ({
+    id: `task.${number}`,
+    name: nameOf(number),
+    addresses: [addressOf(number)],
+    ports: [{ container: 8080, vips: [`${nameOf(number)}:80`] }],
+  }));
+  for (let at = 0; at < count; at += TASKS_PER_FILE) {
+    await Bun.write(`${DIRECTORY}/tasks/${at}.json`, JSON.stringify({ tasks: tasks.slice(at, at + TASKS_PER_FILE) }));
+  }
+  return { settings: { task_dir: `${DIRECTORY}/tasks` }, isDone: hasServices, framework: "file" };
+}
+
 /** Each scenario prepares its input and returns the agent's settings and a completion check. */
 const SCENARIOS = {
-  async "tasks in files"() {
-    const tasks = numbers.map((number) => ({
-      id: `task.${number}`,
-      name: nameOf(number),
-      addresses: [addressOf(number)],
-      ports: [{ container: 8080, vips: [`${nameOf(number)}:80`] }],
-    }));
-    for (let at = 0; at < count; at += TASKS_PER_FILE) {
-      await Bun.write(`${DIRECTORY}/tasks/${at}.json`, JSON.stringify({ tasks: tasks.slice(at, at + TASKS_PER_FILE) }));
-    }
-    return { settings: { task_dir: `${DIRECTORY}/tasks` }, isDone: hasServices };
+  "tasks in files": writeTaskFiles,
+  async "tasks in files and a snapshot"() {
+    const scenario = await writeTaskFiles();
+    const agent = startAgent([executable], { ...scenario.settings, dns: "off" });
+    await waitForStatus(agent, (status) => hasServices(status) && status.cluster?.isSettled === true);
+    agent.kill();
+    await agent.exited;
+    return scenario;
+  },
+  async "tasks from a peer"() {
+    const scenario = await writeTaskFiles();
+    runTool(["ip", "netns", "add", "peer"]);
+    runTool(["ip", "link", "set", "wire", "netns", "peer", "up"]);
+    runTool(["ip", "-n", "peer", "address", "add", `${PEER.address}/24`, "dev", "wire"]);
+    runTool(["ip", "-n", "peer", "link", "set", "lo", "up"]);
+    const run_dir = `${PEER.directory}/run`;
+    const settings = { ...scenario.settings, advertise_address: PEER.address, run_dir, dns: "off", l4lb: "off" };
+    const peer = startAgent(["ip", "netns", "exec", "peer", executable], settings, PEER.directory);
+    await waitForStatus(peer, ({ cluster }) => cluster?.isSettled === true, run_dir);
+    await waitUntilIdle(peer);
+    return { ...scenario, settings: { join: PEER.address } };
   },
   "tasks from a Mesos master"() {
     const mesos = startMesos();
@@ -49,12 +87,12 @@ const SCENARIOS = {
       address: addressOf(number),
       more: discovery(nameOf(number)),
     }));
-    return { settings: { mesos_master: mesos.master.url }, isDone: hasServices };
+    return { settings: { mesos_master: mesos.master.url }, isDone: hasServices, framework: "marathon" };
   },
   "tasks from a Mesos agent"() {
     const mesos = startMesos();
     for (const number of numbers) mesos.launch(`task.${number}`, addressOf(number), discovery(nameOf(number)));
-    return { settings: { mesos_agent: mesos.agent.url }, isDone: hasServices };
+    return { settings: { mesos_agent: mesos.agent.url }, isDone: hasServices, framework: "marathon" };
   },
   async "peers in a nodes file"() {
     const peers = numbers.map((number) => ({
@@ -68,15 +106,41 @@ const SCENARIOS = {
   },
 };
 
-await serve<null, Reply>(async () => {
-  const { settings, isDone } = await SCENARIOS[way]();
-  const start = performance.now();
-  const agent = startSingleAgent([EXECUTABLE], settings);
+async function waitForStatus(agent: Bun.Subprocess, isDone: Scenario["isDone"], runDir = "/run/dcos-net") {
   const request = async () => {
     if (agent.exitCode !== null) throw new Error("the agent exited; see its output above");
-    return agentStatus();
+    return readStatus(linuxFiles, runDir);
   };
-  await eventually(LIMIT_MS, request, (status) => status !== undefined && isDone(status));
-  return { elapsed: performance.now() - start, peak: memoryOf(agent.pid, "VmHWM") };
+  await eventually(LIMIT_MS, request, (status) => status?.process.pid === agent.pid && isDone(status));
+}
+
+async function waitUntilIdle({ pid }: Bun.Subprocess): Promise<void> {
+  const measureMs = async () => {
+    const before = readCpuNs(pid);
+    await Bun.sleep(1000);
+    return (readCpuNs(pid) - before) / 1e6;
+  };
+  await eventually(LIMIT_MS, measureMs, (usedMs) => usedMs < 50);
+}
+
+async function waitForName(name: string): Promise<void> {
+  const resolver = new Resolver({ timeout: 100, tries: 1 });
+  resolver.setServers(["198.51.100.1"]);
+  const resolve = () => resolver.resolve4(`${name}.thisdcos.directory`).catch(() => []);
+  await eventually(LIMIT_MS, resolve, (addresses) => addresses.length > 0);
+}
+
+await serve<null, Reply>(async () => {
+  addUplink();
+  const { settings, isDone, framework }: Scenario = await SCENARIOS[way]();
+  const start = performance.now();
+  const agent = startAgent([executable], settings);
+  await waitForStatus(agent, isDone);
+  const last = `${nameOf(count - 1)}.${framework}`;
+  if (framework !== undefined) await waitForName(`${last}.autoip.dcos`);
+  const elapsed = performance.now() - start;
+  if (framework !== undefined) await waitForName(`${last}.l4lb`);
+  const named = performance.now() - start;
+  return { elapsed, named, processor: readCpuNs(agent.pid) / 1e6, peak: memoryOf(agent.pid, "VmHWM") };
 });
 process.exit(0);

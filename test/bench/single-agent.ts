@@ -20,19 +20,24 @@ export function addUplink(): void {
 /** Creates the uplink and starts an agent with these extra settings. The agent is killed when this process exits. */
 export function startSingleAgent(command: readonly string[], settings: object): Bun.Subprocess {
   addUplink();
-  mkdirSync(`${DIRECTORY}/state`, { mode: 0o700, recursive: true });
-  writeFileSync(`${DIRECTORY}/secret`, SECRET, { mode: 0o600 });
+  return startAgent(command, settings);
+}
+
+/** Starts an agent that keeps its files in `directory`. The agent is killed when this process exits. */
+export function startAgent(command: readonly string[], settings: object, directory = DIRECTORY): Bun.Subprocess {
+  mkdirSync(`${directory}/state`, { mode: 0o700, recursive: true });
+  writeFileSync(`${directory}/secret`, SECRET, { mode: 0o600 });
   const usual = {
-    cluster_secret_file: `${DIRECTORY}/secret`,
-    state_dir: `${DIRECTORY}/state`,
-    cni_dir: `${DIRECTORY}/cni`,
-    data_dir: `${DIRECTORY}/leases`,
+    cluster_secret_file: `${directory}/secret`,
+    state_dir: `${directory}/state`,
+    cni_dir: `${directory}/cni`,
+    data_dir: `${directory}/leases`,
     advertise_address: ADDRESS,
     l4lb: "nftables",
     log_level: "error",
   };
-  writeFileSync(`${DIRECTORY}/config.json`, JSON.stringify({ ...usual, ...settings }));
-  const agent = Bun.spawn([...command, "--config", `${DIRECTORY}/config.json`, "agent"], {
+  writeFileSync(`${directory}/config.json`, JSON.stringify({ ...usual, ...settings }));
+  const agent = Bun.spawn([...command, "--config", `${directory}/config.json`, "agent"], {
     env: { PATH: process.env["PATH"] ?? "" },
     stdio: ["ignore", 2, 2],
   });

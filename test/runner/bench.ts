@@ -7,7 +7,7 @@ import { DNS_FORWARD } from "../bench/dns-forward.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
-import { GROWTH } from "../bench/growth.ts";
+import { GROWTH, LOAD } from "../bench/growth.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
 import { LABELS } from "../bench/labels.ts";
@@ -53,6 +53,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   AGENT,
   SCALE,
   GROWTH,
+  LOAD,
   DNS_LOCAL,
   VIP_EVENT,
   L7,
