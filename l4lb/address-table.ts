@@ -34,9 +34,9 @@ export class VipAddressTable {
     this.#probing = new ProbingAllocator(pool);
   }
 
-  claim(claim: PublishedClaim): void {
-    if (poolHas(this.#pool, claim.address)) this.#claims.put({ ...claim, address: claim.address.value });
-    else this.#claims.drop(claim.owner, claim.name);
+  claim({ owner, name, address, since, reachable }: PublishedClaim): void {
+    if (poolHas(this.#pool, address)) this.#claims.put({ owner, name, address: address.value, since, reachable });
+    else this.#claims.drop(owner, name);
   }
 
   withdraw(owner: string, name: string): void {
@@ -95,9 +95,10 @@ export class VipAddressTable {
     for (const name of changes.keys()) {
       if (this.#requestedNames.has(name) && this.#claims.held(name) === undefined) this.#probing.add(name);
     }
-    const names = [...changes.keys()].filter((name) => !name.startsWith(NODE_PREFIX));
-    const changed = new Set([...this.#changed, ...names, ...this.#probing.settle()]);
+    const changed = this.#changed;
     this.#changed = new Set();
+    for (const name of changes.keys()) if (!name.startsWith(NODE_PREFIX)) changed.add(name);
+    for (const name of this.#probing.settle()) changed.add(name);
     return changed;
   }
 

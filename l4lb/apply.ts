@@ -33,7 +33,7 @@ export interface PassResult {
 export class VipReconciler {
   readonly #options: VipReconcilerOptions;
   /** The last known kernel state. */
-  readonly #kernelServices = new Map<string, Service>();
+  #kernelServices = new Map<string, Service>();
   /** The error for each service that the kernel rejected. */
   readonly #rejections = new Map<string, Error>();
   #hasReconciled = false;
@@ -102,9 +102,9 @@ export class VipReconciler {
     metrics.passes += 1;
     try {
       const { created } = dataplane.prepare();
-      const before = new Map(this.#kernelServices);
+      const before = this.#kernelServices;
       const previouslyRejected = new Set(this.#rejections.keys());
-      this.#resetKnown(dataplane.read());
+      this.#resetKnown(dataplane.read(wanted.values()));
       const targetServices = allowRemoval ? wanted.values() : this.#mergeServices(wanted);
       const changes = planServices(this.#kernelServices.values(), targetServices).filter(
         ({ before }) => allowCreation || before !== undefined,
@@ -127,7 +127,7 @@ export class VipReconciler {
   }
 
   #resetKnown(services: readonly Service[]): void {
-    this.#kernelServices.clear();
+    this.#kernelServices = new Map();
     this.#rejections.clear();
     this.#options.metrics.pending = 0;
     for (const service of services) this.#kernelServices.set(serviceName(service), service);

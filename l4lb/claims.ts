@@ -1,3 +1,5 @@
+import { IndexedKeys } from "../lib/indexed-keys.ts";
+
 /** A node's claim to an address for a name. All addresses are integers of the same family. */
 export interface Claim {
   /** The ID of the claiming node. */
@@ -27,18 +29,18 @@ export interface ClaimedAddress {
  */
 export class Claims {
   /** Claims by name, at most one per node. */
-  readonly #claims = new Map<string, readonly Claim[]>();
+  readonly #claims = new IndexedKeys<Claim>();
   /** The names with an eligible claim to each address. */
-  readonly #namesByAddress = new Map<bigint, readonly string[]>();
+  readonly #namesByAddress = new IndexedKeys<string, bigint>();
   readonly #winners = new Map<string, ClaimedAddress>();
   readonly #dirty = new Set<string>();
 
   put(claim: Claim): void {
-    this.#replaceClaim(claim.name, claim.owner, [claim]);
+    this.#replaceClaim(claim.name, claim.owner, claim);
   }
 
   drop(owner: string, name: string): void {
-    this.#replaceClaim(name, owner, []);
+    this.#replaceClaim(name, owner, undefined);
   }
 
   held(name: string): ClaimedAddress | undefined {
@@ -47,10 +49,11 @@ export class Claims {
 
   /** Resolves pending updates and returns the old and new assignment of each changed name. */
   settle(): Map<string, { readonly before: ClaimedAddress | undefined; readonly after: ClaimedAddress | undefined }> {
+    const changes = new Map<string, { before: ClaimedAddress | undefined; after: ClaimedAddress | undefined }>();
+    if (this.#dirty.size === 0) return changes;
     const names = this.#findAffectedNames();
     const decided = this.#selectWinners(names);
     this.#dirty.clear();
-    const changes = new Map<string, { before: ClaimedAddress | undefined; after: ClaimedAddress | undefined }>();
     for (const name of names) {
       const [before, after] = [this.#winners.get(name), decided.get(name)];
       if (before?.address === after?.address && before?.since === after?.since) continue;
@@ -61,31 +64,24 @@ export class Claims {
     return changes;
   }
 
-  #replaceClaim(name: string, owner: string, replacements: readonly Claim[]): void {
+  #replaceClaim(name: string, owner: string, replacement: Claim | undefined): void {
     for (const { address } of this.#eligibleClaims(name)) this.#removeClaimant(address, name);
-    const others = (this.#claims.get(name) ?? []).filter((claim) => claim.owner !== owner);
-    const claims = [...others, ...replacements];
-    if (claims.length === 0) this.#claims.delete(name);
-    else this.#claims.set(name, claims);
-    for (const { address } of this.#eligibleClaims(name)) this.#addClaimant(address, name);
+    const previous = this.#claims.list(name).find((claim) => claim.owner === owner);
+    if (previous !== undefined) this.#claims.delete(name, previous);
+    if (replacement !== undefined) this.#claims.add(name, replacement);
+    for (const { address } of this.#eligibleClaims(name)) this.#namesByAddress.add(address, name);
     this.#dirty.add(name);
   }
 
   #removeClaimant(address: bigint, name: string): void {
-    const others = (this.#namesByAddress.get(address) ?? []).filter((other) => other !== name);
-    if (others.length === 0) this.#namesByAddress.delete(address);
-    else this.#namesByAddress.set(address, others);
+    this.#namesByAddress.delete(address, name);
     // A competing claim may now win this address.
-    for (const other of others) this.#dirty.add(other);
-  }
-
-  #addClaimant(address: bigint, name: string): void {
-    const names = this.#namesByAddress.get(address) ?? [];
-    if (!names.includes(name)) this.#namesByAddress.set(address, [...names, name]);
+    for (const other of this.#namesByAddress.list(address)) this.#dirty.add(other);
   }
 
   #eligibleClaims(name: string): readonly Claim[] {
-    const all = this.#claims.get(name) ?? [];
+    const all = this.#claims.list(name);
+    if (all.length < 2) return all;
     const reachable = all.filter((claim) => claim.reachable);
     return reachable.length > 0 ? reachable : all;
   }
@@ -95,7 +91,7 @@ export class Claims {
     const names = new Set(this.#dirty);
     for (const name of names) {
       for (const { address } of this.#eligibleClaims(name)) {
-        for (const other of this.#namesByAddress.get(address) ?? []) names.add(other);
+        for (const other of this.#namesByAddress.list(address)) names.add(other);
       }
     }
     return names;
@@ -104,12 +100,12 @@ export class Claims {
   #selectWinners(names: ReadonlySet<string>): Map<string, ClaimedAddress> {
     const held = new Map<string, ClaimedAddress>();
     const taken = new Set<bigint>();
-    for (const { name, address, since } of [...names]
-      .flatMap((each) => this.#eligibleClaims(each))
-      .sort(compareClaims)) {
-      if (held.has(name) || taken.has(address)) continue;
-      held.set(name, { address, since });
-      taken.add(address);
+    const claims: Claim[] = [];
+    for (const name of names) for (const claim of this.#eligibleClaims(name)) claims.push(claim);
+    for (const claim of claims.sort(compareClaims)) {
+      if (held.has(claim.name) || taken.has(claim.address)) continue;
+      held.set(claim.name, claim);
+      taken.add(claim.address);
     }
     return held;
   }

@@ -56,9 +56,9 @@ export interface Dataplane {
   /**
    * Reads the current services from the kernel, including any drift. If a service lacks a backend, rule or address, it
    * is either returned in that incomplete state or omitted. In both cases, the next reconciliation pass rewrites the
-   * service.
+   * service. Where the kernel matches one of the `expected` services, the data plane may keep that object and not a copy.
    */
-  read(): Service[];
+  read(expected?: Iterable<Service>): Service[];
   /**
    * Returns true if the kernel state is unchanged and no work is pending, so reconciliation can be skipped. Must be
    * cheap for any number of services. A data plane omits this method if it can detect drift only by reading all

@@ -64,6 +64,19 @@ export function parseTaskVips(
   return { memberships: [...memberships.values()], problems };
 }
 
+/** Returns every virtual IP that a task's labels name, even if the task may not join it. */
+export function listDeclaredVips({ ports, framework }: Task): Vip[] {
+  const declared: Vip[] = [];
+  for (const { protocol, vips } of ports) {
+    if (protocol === "sctp") continue;
+    for (const label of vips) {
+      const parsed = parseVip(label, protocol, framework.name, undefined);
+      if (!("problem" in parsed)) declared.push(parsed);
+    }
+  }
+  return declared;
+}
+
 function parseVip(
   label: string,
   protocol: VipProtocol,
@@ -73,7 +86,9 @@ function parseVip(
   const parsed = readVipLabel(label, framework);
   if ("problem" in parsed) return parsed;
   const refusal = check?.(parsed.host);
-  return refusal === undefined ? { protocol, ...parsed } : { problem: `is refused: ${refusal}` };
+  return refusal === undefined
+    ? { protocol, host: parsed.host, port: parsed.port }
+    : { problem: `is refused: ${refusal}` };
 }
 
 /** As in DC/OS, a malformed address is a valid name, so the label stays in effect. */

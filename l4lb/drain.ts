@@ -1,8 +1,8 @@
 /** The reason for a drain: the framework is stopping the task, the task is unhealthy, or an operator drained it. */
 export type DrainCause = "killing" | "unhealthy" | "drained";
 
-export interface Drain {
-  readonly cause: DrainCause;
+export interface Drain<Cause = DrainCause> {
+  readonly cause: Cause;
   /** Unix time in milliseconds. */
   readonly since: number;
   /** The drain has timed out, so remaining connections are terminated. */
@@ -10,9 +10,9 @@ export interface Drain {
 }
 
 /** Tracks draining tasks by key. The timeout runs from the start of the drain, even if the cause changes. */
-export class Drains {
+export class Drains<Cause = DrainCause> {
   readonly #limitMs: number;
-  readonly #drains = new Map<string, Drain>();
+  readonly #drains = new Map<string, Drain<Cause>>();
 
   constructor(limitMs: number) {
     this.#limitMs = limitMs;
@@ -22,7 +22,7 @@ export class Drains {
     return this.#drains.size;
   }
 
-  of(task: string): Drain | undefined {
+  of(task: string): Drain<Cause> | undefined {
     return this.#drains.get(task);
   }
 
@@ -30,7 +30,7 @@ export class Drains {
    * Starts or updates a drain, or cancels it if `cause` is undefined. `since` is capped at `now` because another node's
    * clock may be ahead.
    */
-  update(task: string, cause: DrainCause | undefined, since: number, now: number): void {
+  update(task: string, cause: Cause | undefined, since: number, now: number): void {
     if (cause === undefined) {
       this.#drains.delete(task);
       return;

@@ -10,15 +10,13 @@ export interface NameKey {
   readonly family: Family;
 }
 
-const FAMILIES: readonly Family[] = [4, 6];
+export const FAMILIES: readonly Family[] = [4, 6];
 
 /** Assigns IPv4 and IPv6 addresses to named virtual IPs, based on the claims of all nodes. */
 export class VipNames {
   /** The address families that have a pool. */
   readonly families: ReadonlySet<Family>;
   readonly #addressTables: ReadonlyMap<Family, VipAddressTable>;
-  /** The number of virtual IPs that use each name, for each address table. */
-  readonly #referenceCounts = new Map<VipAddressTable, Map<string, number>>();
   /** Claim facts, indexed by owner and then by fact key. */
   readonly #claims = new Map<string, Map<string, VipFact>>();
   readonly #unreachable = new Set<string>();
@@ -32,7 +30,6 @@ export class VipNames {
     });
     this.#addressTables = new Map(tables);
     this.families = new Set(this.#addressTables.keys());
-    for (const table of this.#addressTables.values()) this.#referenceCounts.set(table, new Map());
   }
 
   /** Applies the claim and node changes from a view delta. */
@@ -48,21 +45,11 @@ export class VipNames {
     for (const { key, after } of nodes.changed) this.#reserve(key, after.fact.body.addresses);
   }
 
-  addName({ name, family }: NameKey): void {
+  /** Requests an address for a name, or cancels the request. */
+  setRequested(name: string, family: Family, isRequested: boolean): void {
     const table = this.#addressTables.get(family);
-    const counts = table && this.#referenceCounts.get(table);
-    if (table === undefined || counts === undefined) return;
-    const count = counts.get(name) ?? 0;
-    counts.set(name, count + 1);
-    if (count === 0) table.addName(name);
-  }
-
-  removeName({ name, family }: NameKey): void {
-    const table = this.#addressTables.get(family);
-    const counts = table && this.#referenceCounts.get(table);
-    const count = counts?.get(name) ?? 0;
-    if (count > 1) counts?.set(name, count - 1);
-    else if (counts?.delete(name)) table?.removeName(name);
+    if (isRequested) table?.addName(name);
+    else table?.removeName(name);
   }
 
   /** Reserves the address of a literal virtual IP. */

@@ -1,4 +1,4 @@
-import { equalIp, type Ip } from "../lib/address.ts";
+import { equalIp, type Family, type Ip } from "../lib/address.ts";
 import type { NameAssignment } from "./address-table.ts";
 import type { NameKey } from "./names.ts";
 
@@ -33,10 +33,10 @@ const REPLACE_DELAY_MS = 5000;
  */
 const WITHDRAW_DELAY_MS = 60_000;
 
-interface HeldClaim {
-  readonly claim: OwnClaim;
-  /** When (in monotonic time) and why the claim became stale. */
-  readonly stale: { readonly since: number; readonly reason: "address" | "gone" } | undefined;
+/** When (in monotonic time) and why a claim became stale. */
+interface Staleness {
+  readonly since: number;
+  readonly reason: "address" | "gone";
 }
 
 /**
@@ -44,42 +44,42 @@ interface HeldClaim {
  * publish the same claim, so the name keeps its address if one of these nodes fails.
  */
 export class OwnClaims {
-  readonly #claims = new Map<string, HeldClaim>();
+  readonly #claims: Record<Family, Map<string, OwnClaim>> = { 4: new Map(), 6: new Map() };
+  readonly #stale = new Map<OwnClaim, Staleness>();
 
   /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
-    for (const claim of claims) this.#claims.set(formatNameKey(claim), { claim, stale: undefined });
+    for (const claim of claims) this.#replace(claim, claim);
   }
 
   /** Returns the claim updates for one name. `now` is Unix time and `at` is monotonic time, both in milliseconds. */
   evaluate(key: NameKey, view: ClaimView, now: number, at: number): ClaimUpdate[] {
-    const mapKey = formatNameKey(key);
-    const current = this.#claims.get(mapKey);
-    const wanted = view.hosts ? buildDesiredClaim(key, view.currentAssignment, current?.claim, now) : undefined;
-    if (current === undefined) return wanted === undefined ? [] : this.#setClaim(mapKey, wanted);
-    if (wanted !== undefined && equalIp(wanted.address, current.claim.address)) {
-      this.#claims.set(mapKey, { claim: current.claim, stale: undefined });
-      return wanted.since === current.claim.since ? [] : this.#setClaim(mapKey, wanted);
+    const current = this.#claims[key.family].get(key.name);
+    const wanted = view.hosts ? buildDesiredClaim(key, view.currentAssignment, current, now) : undefined;
+    if (current === undefined) return wanted === undefined ? [] : [this.#replace(key, wanted)];
+    if (wanted !== undefined && equalIp(wanted.address, current.address)) {
+      this.#stale.delete(current);
+      return wanted.since === current.since ? [] : [this.#replace(key, wanted)];
     }
-    const reason = wanted === undefined ? ("gone" as const) : ("address" as const);
-    const stale = current.stale?.reason === reason ? current.stale : { since: at, reason };
-    this.#claims.set(mapKey, { claim: current.claim, stale });
-    if (at - stale.since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS)) return [];
-    if (wanted !== undefined) return this.#setClaim(mapKey, wanted);
-    this.#claims.delete(mapKey);
-    return [{ key: { name: key.name, family: key.family }, claim: undefined }];
+    const reason = wanted === undefined ? "gone" : "address";
+    const previous = this.#stale.get(current);
+    const since = previous?.reason === reason ? previous.since : at;
+    this.#stale.set(current, { since, reason });
+    return at - since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS) ? [] : [this.#replace(key, wanted)];
   }
 
   /** Returns the names with stale claims, which the caller must reevaluate periodically. */
   stale(): NameKey[] {
-    const keys: NameKey[] = [];
-    for (const { claim, stale } of this.#claims.values()) if (stale !== undefined) keys.push(claim);
-    return keys;
+    return [...this.#stale.keys()];
   }
 
-  #setClaim(mapKey: string, claim: OwnClaim): ClaimUpdate[] {
-    this.#claims.set(mapKey, { claim, stale: undefined });
-    return [{ key: { name: claim.name, family: claim.family }, claim }];
+  #replace({ name, family }: NameKey, claim: OwnClaim | undefined): ClaimUpdate {
+    const claims = this.#claims[family];
+    const previous = claims.get(name);
+    if (previous !== undefined) this.#stale.delete(previous);
+    if (claim === undefined) claims.delete(name);
+    else claims.set(name, claim);
+    return { key: { name, family }, claim };
   }
 }
 
@@ -94,8 +94,4 @@ function buildDesiredClaim(
   // A claim that this node just published may not be in the view yet.
   const ownSince = own !== undefined && equalIp(own.address, address) ? own.since : now;
   return { name, family, address, since: since ?? ownSince };
-}
-
-function formatNameKey({ name, family }: NameKey): string {
-  return `${family}/${name}`;
 }

@@ -32,7 +32,9 @@ export function mergeWithExisting(have: Service | undefined, want: Service | und
 export function equalServices(a: Service, b: Service): boolean {
   if (a === b) return true;
   return (
-    serviceName(a) === serviceName(b) &&
+    a.protocol === b.protocol &&
+    a.port === b.port &&
+    equalIp(a.ip, b.ip) &&
     a.scheduler === b.scheduler &&
     a.affinity === b.affinity &&
     a.backends.length === b.backends.length &&

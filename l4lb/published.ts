@@ -1,5 +1,5 @@
-import type { Family, Ip } from "../lib/address.ts";
-import { equalIp, formatIp } from "../lib/address.ts";
+import { equalIp, type Family, formatIp, type Ip } from "../lib/address.ts";
+import { IndexedKeys } from "../lib/indexed-keys.ts";
 
 export interface NameSource {
   /** Returns a name's addresses that have desired services, at most one per family. */
@@ -21,7 +21,7 @@ export interface PublishedName {
  */
 export class PublishedNames {
   readonly #source: NameSource;
-  readonly #published = new Map<string, readonly Ip[]>();
+  readonly #published = new IndexedKeys<Ip>();
 
   constructor(source: NameSource) {
     this.#source = source;
@@ -30,6 +30,7 @@ export class PublishedNames {
   /** Returns the withdrawals to publish before updating the kernel. */
   before(names: Iterable<string>): PublishedName[] {
     return this.#publish(names, (name, published) => {
+      if (published.length === 0) return published;
       const wanted = this.#source.addresses(name);
       return published.filter((ip) => wanted.some((each) => equalIp(each, ip)));
     });
@@ -41,12 +42,12 @@ export class PublishedNames {
   }
 
   names(): Iterable<string> {
-    return this.#published.keys();
+    return this.#published.buckets();
   }
 
   /** Returns true if the name has a published address in this family. */
   has(name: string, family: Family): boolean {
-    return this.#published.get(name)?.some((ip) => ip.family === family) ?? false;
+    return this.#published.list(name).some((ip) => ip.family === family);
   }
 
   #publish(
@@ -55,12 +56,12 @@ export class PublishedNames {
   ): PublishedName[] {
     const changed: PublishedName[] = [];
     for (const name of new Set(names)) {
-      const published = this.#published.get(name) ?? [];
+      const published = this.#published.list(name);
       const addresses = addressesOf(name, published);
       if (addresses.length === published.length && addresses.every((ip, at) => equalIp(ip, published[at] ?? ip)))
         continue;
-      if (addresses.length === 0) this.#published.delete(name);
-      else this.#published.set(name, addresses);
+      for (const ip of published) this.#published.delete(name, ip);
+      for (const ip of addresses) this.#published.add(name, ip);
       changed.push({ name, addresses: addresses.map(formatIp) });
     }
     return changed;

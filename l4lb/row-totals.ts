@@ -28,8 +28,9 @@ export class RowTotals {
   #count(row: VipRow, sign: 1 | -1): void {
     const { service, members, lost } = row;
     const isIdle = !service.backends.some(({ weight }) => weight > 0);
-    this.backends += sign * service.backends.length;
-    this.localBackends += sign * this.#countLocalBackends(row);
+    const count = (members.some((member) => member.keepsConnections) ? collectBackends(row) : service.backends).length;
+    this.backends += sign * count;
+    this.localBackends += sign * this.#countLocalBackends(row, count);
     if (lost) this.lost += sign;
     if (isIdle) this.idle += sign;
     for (const { drain } of members) if (drain !== undefined) this.drained[drain.cause] += sign;
@@ -38,9 +39,9 @@ export class RowTotals {
   }
 
   /** Collecting the backends is slow, and only rows with both local and remote tasks need it. */
-  #countLocalBackends(row: VipRow): number {
+  #countLocalBackends(row: VipRow, total: number): number {
     if (!row.members.some(this.#isLocal)) return 0;
-    if (row.members.every(this.#isLocal)) return row.service.backends.length;
+    if (row.members.every(this.#isLocal)) return total;
     return collectBackends(row).filter(({ members }) => members.some(this.#isLocal)).length;
   }
 }

@@ -1,17 +1,27 @@
 import type { TaskFact } from "../facts/fact.ts";
-import type { Ip } from "../lib/address.ts";
-import type { Membership } from "./declare.ts";
+import type { Family, Ip } from "../lib/address.ts";
+import type { BalanceOptions } from "./balance.ts";
 import type { Drain } from "./drain.ts";
 import type { Vip } from "./label.ts";
-import { type Backend, backendName, compareBackends, type Scheduler, type Service } from "./service.ts";
+import {
+  type Backend,
+  backendName,
+  compareBackends,
+  type Scheduler,
+  type Service,
+  type VipProtocol,
+} from "./service.ts";
 
 /** A task that belongs to a virtual IP. */
-export interface Member extends Membership {
-  /** The task key. */
-  readonly task: string;
+export interface Member {
   readonly fact: TaskFact;
+  /** The task's endpoints with the weight from its label. The service shares these objects. */
+  readonly endpoints: readonly Backend[];
+  readonly balance: BalanceOptions;
   /** The task's node is unreachable. */
   readonly lost: boolean;
+  /** The node became unreachable only recently, so the task's TCP connections stay open. */
+  readonly keepsConnections: boolean;
   readonly drain: Drain | undefined;
 }
 
@@ -38,12 +48,12 @@ const NO_PROBLEMS: readonly string[] = [];
 
 /**
  * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. Tasks on
- * unreachable nodes are used only if no task is on a reachable node.
+ * unreachable nodes get new connections only if no task is on a reachable node. `all` must be sorted by task key, and
+ * must not change afterward.
  */
-export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | undefined {
-  const members = [...all]
-    .filter(({ endpoints }) => endpoints.some((endpoint) => endpoint.ip.family === ip.family))
-    .sort((a, b) => (a.task < b.task ? -1 : 1));
+export function buildRow(vip: Vip, ip: Ip, all: readonly Member[]): VipRow | undefined {
+  const isInFamily = (member: Member): boolean => hasEndpoint(member, ip.family);
+  const members = all.every(isInFamily) ? all : all.filter(isInFamily);
   if (members.length === 0) return undefined;
   const lost = members.every((member) => member.lost);
   const problems: string[] = [];
@@ -51,39 +61,56 @@ export function buildRow(vip: Vip, ip: Ip, all: Iterable<Member>): VipRow | unde
     resolveOption<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
   const affinity = resolveOption<number>("L4LB_AFFINITY", members, ({ affinity }) => affinity, problems) ?? NO_AFFINITY;
   const { protocol, port } = vip;
-  const serviceBackends = collectBackends({ members, lost, service: { protocol, ip } }).map(({ ip, port, weight }) => ({
-    ip,
-    port,
-    weight,
-  }));
   return {
     vip,
-    service: { protocol, ip, port, scheduler, affinity, backends: serviceBackends },
+    service: { protocol, ip, port, scheduler, affinity, backends: buildBackends(members, lost, protocol, ip.family) },
     members,
     lost,
     problems: problems.length === 0 ? NO_PROBLEMS : problems,
   };
 }
 
-/** Returns a row's sorted backends with their tasks. */
-export function collectBackends({
-  members,
-  lost,
-  service,
-}: Pick<VipRow, "members" | "lost"> & { readonly service: Pick<Service, "protocol" | "ip"> }): VipBackend[] {
+export function hasEndpoint({ endpoints }: Member, family: Family): boolean {
+  return endpoints.some(({ ip }) => ip.family === family);
+}
+
+/** Returns the weight of a member's backends, or undefined if the service omits them. */
+function findWeight(member: Member, isRowLost: boolean, protocol: VipProtocol): number | undefined {
+  const { drain, balance } = member;
+  const isBypassed = member.lost && !isRowLost;
+  if (drain === undefined && !isBypassed) return balance.weight;
+  // UDP has no connections to wait for, so its flows move immediately.
+  return protocol === "udp" || drain?.isOver || (isBypassed && !member.keepsConnections) ? undefined : 0;
+}
+
+function buildBackends(members: readonly Member[], lost: boolean, protocol: VipProtocol, family: Family): Backend[] {
+  const backends: Backend[] = [];
+  for (const member of members) {
+    const weight = findWeight(member, lost, protocol);
+    if (weight === undefined) continue;
+    for (const endpoint of member.endpoints) {
+      const { ip, port } = endpoint;
+      if (ip.family === family) backends.push(endpoint.weight === weight ? endpoint : { ip, port, weight });
+    }
+  }
+  // If several tasks have the same endpoint, the highest weight applies.
+  backends.sort((a, b) => compareBackends(a, b) || b.weight - a.weight);
+  return backends.filter((backend, index) => index === 0 || compareBackends(backends[index - 1] ?? backend, backend));
+}
+
+/** Returns a row's sorted backends with their tasks. Omits the backends of unreachable nodes that the row bypasses. */
+export function collectBackends({ members, lost, service }: VipRow): VipBackend[] {
   const backends = new Map<string, VipBackend>();
   for (const member of members) {
-    const { drain, balance } = member;
-    if (member.lost && !lost) continue;
-    // UDP has no connections to wait for, so remove draining backends immediately.
-    if (drain !== undefined && (service.protocol === "udp" || drain.isOver)) continue;
-    const weight = drain === undefined ? balance.weight : 0;
-    for (const endpoint of member.endpoints) {
-      if (endpoint.ip.family !== service.ip.family) continue;
-      const name = backendName(endpoint);
+    const weight = findWeight(member, lost, service.protocol);
+    if (weight === undefined || (member.lost && !lost)) continue;
+    for (const { ip, port } of member.endpoints) {
+      if (ip.family !== service.ip.family) continue;
+      const name = backendName({ ip, port });
       const existing = backends.get(name);
       backends.set(name, {
-        ...endpoint,
+        ip,
+        port,
         weight: Math.max(weight, existing?.weight ?? 0),
         members: [...(existing?.members ?? []), member],
       });
@@ -96,9 +123,10 @@ export function collectBackends({
 function resolveOption<T extends string | number>(
   label: string,
   members: readonly Member[],
-  select: (balance: Membership["balance"]) => T | undefined,
+  select: (balance: BalanceOptions) => T | undefined,
   problems: string[],
 ): T | undefined {
+  if (members.every(({ balance }) => select(balance) === undefined)) return undefined;
   const distinct = [...new Set(members.flatMap(({ balance }) => select(balance) ?? []))];
   const [first] = distinct;
   if (distinct.length > 1)

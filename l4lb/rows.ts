@@ -14,9 +14,10 @@ export interface ServiceChange {
  * virtual IP with a literal address, because literal addresses bypass allocation. Other ties are broken alphabetically.
  */
 export class Rows {
-  /** Rows by service name, with the winner first. */
-  readonly #rows = new Map<string, readonly VipRow[]>();
-  readonly #contested = new Set<string>();
+  /** The winning row of each service, by service name. */
+  readonly #rows = new Map<string, VipRow>();
+  /** All rows of the services that have several, with the winner first. */
+  readonly #contested = new Map<string, readonly VipRow[]>();
   /** Services with conflicting labels. */
   readonly #withProblems = new Set<string>();
   #changes = new Map<string, ServiceChange>();
@@ -29,11 +30,16 @@ export class Rows {
 
   /** Returns the winning row for a service. */
   get(service: string): VipRow | undefined {
-    return this.#rows.get(service)?.[0];
+    return this.#rows.get(service);
   }
 
-  *[Symbol.iterator](): Generator<VipRow> {
-    for (const [winner] of this.#rows.values()) if (winner !== undefined) yield winner;
+  [Symbol.iterator](): Iterator<VipRow> {
+    return this.#rows.values();
+  }
+
+  /** Returns the winning rows with their service names. */
+  entries(): Iterable<readonly [string, VipRow]> {
+    return this.#rows.entries();
   }
 
   get size(): number {
@@ -71,8 +77,8 @@ export class Rows {
 
   /** Virtual IPs that are not served because another virtual IP has the same address, protocol and port. */
   *conflicts(): Generator<{ readonly vip: string; readonly service: string; readonly message: string }> {
-    for (const service of this.#contested) {
-      const [winner = "", ...others] = (this.#rows.get(service) ?? []).map(({ vip }) => formatVip(vip));
+    for (const [service, rows] of this.#contested) {
+      const [winner = "", ...others] = rows.map(({ vip }) => formatVip(vip));
       for (const vip of others) {
         const message = `${vip} is not served: ${winner} has the same address, protocol and port (${service}); choose another address or port`;
         yield { vip, service, message };
@@ -82,13 +88,14 @@ export class Rows {
 
   #change(row: VipRow, change: (rows: readonly VipRow[]) => readonly VipRow[]): void {
     const service = serviceName(row.service);
-    const before = this.#rows.get(service) ?? [];
-    if (!this.#changes.has(service)) this.#changes.set(service, { before: before[0]?.service, after: undefined });
-    const rows = change(before);
-    this.totals.replace(before[0], rows[0]);
-    if (rows.length === 0) this.#rows.delete(service);
-    else this.#rows.set(service, rows);
-    if (rows.length > 1) this.#contested.add(service);
+    const before = this.#rows.get(service);
+    if (!this.#changes.has(service)) this.#changes.set(service, { before: before?.service, after: undefined });
+    const rows = change(this.#contested.get(service) ?? (before === undefined ? [] : [before]));
+    const [winner] = rows;
+    this.totals.replace(before, winner);
+    if (winner === undefined) this.#rows.delete(service);
+    else this.#rows.set(service, winner);
+    if (rows.length > 1) this.#contested.set(service, rows);
     else this.#contested.delete(service);
     if (rows.some(({ problems }) => problems.length > 0)) this.#withProblems.add(service);
     else this.#withProblems.delete(service);

@@ -3,18 +3,18 @@ import { DrainIndex } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
-import { equalIp, type Family, type Ip } from "../lib/address.ts";
+import type { Family, Ip } from "../lib/address.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../lib/bindings.ts";
-import { IndexedKeys } from "../lib/indexed-keys.ts";
 import type { VipPools } from "./address.ts";
 import type { NameAssignment } from "./address-table.ts";
 import { parseTaskVips } from "./declare.ts";
-import { type Drain, type DrainCause, Drains } from "./drain.ts";
-import type { Vip, VipHost } from "./label.ts";
+import { type DrainCause, Drains } from "./drain.ts";
+import { collectRows, type KnownVip, KnownVips } from "./known-vips.ts";
+import { formatVip, type Vip, type VipHost } from "./label.ts";
 import type { LabelRules } from "./label-rules.ts";
-import { type NameKey, VipNames } from "./names.ts";
+import { FAMILIES, type NameKey, VipNames } from "./names.ts";
 import { equalServices } from "./plan.ts";
-import { buildRow, type Member, type VipRow } from "./row.ts";
+import { buildRow, hasEndpoint, type Member, type VipRow } from "./row.ts";
 import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
 import { findSharedVips } from "./sharing.ts";
@@ -42,18 +42,11 @@ export interface VipChanges {
   readonly names: readonly NameKey[];
 }
 
-/** One virtual IP that tasks declare. */
-interface KnownVip {
-  /** The virtual IP, formatted by `formatVip`. */
-  readonly id: string;
-  readonly vip: Vip;
-  /** The current rows, one per address family. */
-  rows: readonly VipRow[];
-  /** The families in which this virtual IP has requested an address. */
-  families: readonly Family[];
-}
-
-const FAMILIES: readonly Family[] = [4, 6];
+/**
+ * How long TCP connections to the tasks of an unreachable node stay open, unless the drain timeout is shorter. The
+ * tasks keep running while their node's agent restarts. If the host has failed, its clients get a reset only afterward.
+ */
+const LOST_GRACE_MS = 60_000;
 
 /**
  * The cluster's virtual IPs and their tasks. Every node computes the table from the same facts. Applying a view delta
@@ -63,22 +56,19 @@ export class VipTable {
   readonly #options: VipTableOptions;
   readonly #names: VipNames;
   readonly #drains: Drains;
+  /** The grace periods of the tasks on unreachable nodes. */
+  readonly #losses: Drains<"lost">;
+  /** The tasks that have an entry in `#drains` or `#losses`. */
+  readonly #timedTasks = new Map<string, TaskFact>();
   readonly #drainRequests = new DrainIndex();
   readonly #localAddresses: readonly string[];
-  /** Members, indexed by task and by virtual IP. */
-  readonly #tasks = new Map<string, readonly Member[]>();
-  readonly #members = new IndexedKeys<Member>();
   /** Tasks with invalid labels. */
   readonly #labelProblems = new Map<
     string,
     { readonly fact: TaskFact; readonly lost: boolean; readonly problems: readonly string[] }
   >();
-  readonly #vips = new Map<string, KnownVip>();
-  /** Virtual IPs by name, in both families. */
-  readonly #vipIdsByName = new Map<string, readonly string[]>();
+  readonly #vips = new KnownVips();
   readonly rows: Rows;
-  /** Virtual IPs whose rows need rebuilding. */
-  readonly #dirty = new Set<string>();
   /** The state of the rules with which the labels were checked. */
   #checkedWith: { readonly bindings: Bindings; readonly revision: number } | undefined;
   #sharedClaims: readonly SharedClaim[] | undefined;
@@ -89,6 +79,7 @@ export class VipTable {
     this.#localAddresses = options.addresses;
     this.#names = new VipNames(options.pools);
     this.#drains = new Drains(options.drainMs);
+    this.#losses = new Drains(Math.min(options.drainMs, LOST_GRACE_MS));
   }
 
   /**
@@ -100,8 +91,8 @@ export class VipTable {
     const nodes = { ...none, added: entries(snapshot.nodes) };
     this.#names.change({ ...none, added: entries(snapshot.vips) }, nodes);
     this.#drainRequests.change({ ...none, added: entries(snapshot.drains) }, nodes);
-    for (const [key, fact] of snapshot.lostTasks) this.#putTask(key, fact, true, fact.observedAt);
-    for (const [key, fact] of snapshot.tasks) this.#putTask(key, fact, false, fact.observedAt);
+    for (const fact of snapshot.lostTasks.values()) this.#putTask(fact, true, fact.observedAt);
+    for (const fact of snapshot.tasks.values()) this.#putTask(fact, false, fact.observedAt);
     return this.#applyPendingChanges();
   }
 
@@ -110,42 +101,50 @@ export class VipTable {
     const now = this.#options.now();
     this.#names.change(vips, nodes);
     const haveDrainsChanged = this.#drainRequests.change(drains, nodes);
-    const addedKeys = new Set([...tasks.added, ...lostTasks.added].map(({ key }) => key));
-    for (const { key } of [...tasks.removed, ...lostTasks.removed]) if (!addedKeys.has(key)) this.#removeTask(key);
-    for (const { key, value } of lostTasks.added) this.#putTask(key, value, true, now);
-    for (const { key, after } of lostTasks.changed) this.#putTask(key, after, true, now);
-    for (const { key, value } of tasks.added) this.#putTask(key, value, false, now);
-    for (const { key, after } of tasks.changed) this.#putTask(key, after, false, now);
+    const previous = [tasks, lostTasks].flatMap(({ removed, changed }) => [
+      ...removed.map(({ value }) => value),
+      ...changed.map(({ before }) => before),
+    ]);
+    const forgotten = new Set(previous.map(({ key }) => key));
+    for (const fact of previous) this.#removeMembers(fact);
+    const put = (fact: TaskFact, lost: boolean): void => {
+      forgotten.delete(fact.key);
+      this.#putTask(fact, lost, now);
+    };
+    for (const { value } of lostTasks.added) put(value, true);
+    for (const { after } of lostTasks.changed) put(after, true);
+    for (const { value } of tasks.added) put(value, false);
+    for (const { after } of tasks.changed) put(after, false);
+    for (const key of forgotten) this.#forgetTask(key);
     if (haveDrainsChanged) this.#updateAllDrains(now);
     return this.#applyPendingChanges();
   }
 
   /** Removes backends whose drain has timed out, and applies changed rules. */
   tick(): VipChanges {
-    for (const key of this.#drains.expire(this.#options.now())) this.#applyDrain(key, this.#drains.of(key));
+    const now = this.#options.now();
+    for (const key of [...this.#drains.expire(now), ...this.#losses.expire(now)]) {
+      const fact = this.#timedTasks.get(key);
+      if (fact !== undefined) this.#applyTimers(fact);
+    }
     return this.#applyPendingChanges();
   }
 
-  /** The number of draining tasks. Call `tick` periodically while it is nonzero. */
+  /** The number of tasks that are draining or lost. Call `tick` periodically while it is nonzero. */
   get draining(): number {
-    return this.#drains.size;
+    return this.#drains.size + this.#losses.size;
   }
 
-  /** Returns the IDs (`formatVip`) of the virtual IPs with this name. */
-  vipsOf(name: string): readonly string[] {
-    return this.#vipIdsByName.get(name) ?? [];
-  }
-
-  /** Returns the rows for a virtual IP ID, including rows that lost a conflict. */
-  rowsOf(vip: string): readonly VipRow[] {
-    return this.#vips.get(vip)?.rows ?? [];
+  /** Returns the rows of all virtual IPs with this name, including rows that lost a conflict. */
+  rowsNamed(name: string): VipRow[] {
+    return collectRows(this.#vips.named(name));
   }
 
   /** Yields virtual IPs that have running tasks but no service, due to a conflict or a missing backend or address. */
   *unserved(): Generator<{ readonly id: string; readonly vip: Vip; readonly members: readonly Member[] }> {
-    for (const known of this.#vips.values()) {
-      const isServed = known.rows.some((row) => this.rows.get(serviceName(row.service)) === row);
-      if (!isServed) yield { id: known.id, vip: known.vip, members: [...this.#members.at(known.id)] };
+    for (const known of this.#vips) {
+      const isServed = collectRows([known]).some((row) => this.rows.get(serviceName(row.service)) === row);
+      if (!isServed) yield { id: formatVip(known.vip), vip: known.vip, members: known.members };
     }
   }
 
@@ -157,9 +156,9 @@ export class VipTable {
   /** Returns true if this node published a task that is a backend of the named virtual IP in this address family. */
   hasLocalBackend({ name, family }: NameKey): boolean {
     const { node } = this.#options;
-    const isHosted = ({ lost, fact, endpoints }: Member): boolean =>
-      !lost && fact.owner === node && endpoints.some(({ ip }) => ip.family === family);
-    return this.vipsOf(name).some((vip) => this.#members.at(vip).some(isHosted));
+    const isHosted = (member: Member): boolean =>
+      !member.lost && member.fact.owner === node && hasEndpoint(member, family);
+    return this.#vips.named(name).some(({ members }) => members.some(isHosted));
   }
 
   /** Yields messages about invalid labels and conflicts. */
@@ -174,10 +173,7 @@ export class VipTable {
   /** Returns the names and addresses that several frameworks use without a binding. */
   sharedClaims(): readonly SharedClaim[] {
     const bindings = this.#options.rules?.bindings ?? NO_BINDINGS;
-    this.#sharedClaims ??= findSharedVips(
-      [...this.#vips.values()].flatMap(({ rows }) => rows),
-      bindings,
-    );
+    this.#sharedClaims ??= findSharedVips(() => this.#vips.groups().map(collectRows), bindings);
     return this.#sharedClaims;
   }
 
@@ -186,11 +182,15 @@ export class VipTable {
     return this.#labelProblems.get(task)?.problems ?? [];
   }
 
-  #putTask(key: string, fact: TaskFact, lost: boolean, now: number): void {
-    const { state, ports } = fact.body;
+  /** Call `#removeMembers` with the task's previous fact first. */
+  #putTask(fact: TaskFact, lost: boolean, since: number): void {
+    const {
+      key,
+      body: { state, ports },
+    } = fact;
     const isBackend = (state === "running" || state === "killing") && ports.some(({ vips }) => vips.length > 0);
     if (!isBackend) {
-      this.#removeTask(key);
+      this.#forgetTask(key);
       return;
     }
     const isOwn = fact.body.agent.addresses.some((address) => this.#localAddresses.includes(address));
@@ -199,76 +199,59 @@ export class VipTable {
     const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, bypassesDocker, check);
     if (problems.length > 0) this.#labelProblems.set(key, { fact, lost, problems });
     else this.#labelProblems.delete(key);
-    const drain = this.#updateDrain(key, fact, now);
-    const members = memberships.map(({ endpoints, balance, ...declared }) => {
-      // All members of a virtual IP share one `vip` object to save memory.
-      const { id, vip } = this.#vips.get(declared.id) ?? this.#createVip(declared.id, declared.vip);
-      return { id, vip, endpoints, balance, task: key, fact, lost, drain };
-    });
-    this.#replaceMembers(key, members);
+    this.#updateTimers(fact, lost, since);
+    const drain = this.#drains.of(key);
+    const keepsConnections = this.#losses.of(key)?.isOver === false;
+    for (const { vip, endpoints: targets, balance } of memberships) {
+      const endpoints = targets.map(({ ip, port }) => ({ ip, port, weight: balance.weight }));
+      const known = this.#vips.find(vip) ?? this.#createVip(vip);
+      this.#vips.addMember(known, { fact, endpoints, balance, lost, keepsConnections, drain });
+    }
   }
 
-  #removeTask(key: string): void {
+  #removeMembers(fact: TaskFact): void {
+    this.#vips.updateMembers(fact, () => undefined);
+  }
+
+  #forgetTask(key: string): void {
     this.#drains.update(key, undefined, 0, 0);
-    this.#replaceMembers(key, []);
+    this.#losses.update(key, undefined, 0, 0);
+    this.#timedTasks.delete(key);
     this.#labelProblems.delete(key);
   }
 
-  #replaceMembers(task: string, members: readonly Member[]): void {
-    for (const member of this.#tasks.get(task) ?? []) {
-      this.#members.delete(member.id, member);
-      this.#dirty.add(member.id);
-    }
-    for (const member of members) {
-      this.#members.add(member.id, member);
-      this.#dirty.add(member.id);
-    }
-    if (members.length === 0) this.#tasks.delete(task);
-    else this.#tasks.set(task, members);
-  }
-
-  #createVip(id: string, vip: Vip): KnownVip {
-    const known: KnownVip = { id, vip, rows: [], families: [] };
-    this.#vips.set(id, known);
-    const { host } = vip;
-    if (host.kind === "ip") this.#names.take(host.ip);
-    else this.#vipIdsByName.set(host.name, [...this.vipsOf(host.name), id]);
-    return known;
-  }
-
-  #removeVip({ id, vip: { host } }: KnownVip): void {
-    this.#vips.delete(id);
-    if (host.kind === "ip") return;
-    const others = this.vipsOf(host.name).filter((each) => each !== id);
-    if (others.length === 0) this.#vipIdsByName.delete(host.name);
-    else this.#vipIdsByName.set(host.name, others);
+  #createVip(vip: Vip): KnownVip {
+    if (vip.host.kind === "ip") this.#names.take(vip.host.ip);
+    return this.#vips.create(vip);
   }
 
   #updateAllDrains(now: number): void {
-    for (const [key, [member]] of this.#tasks) {
-      if (member !== undefined) this.#applyDrain(key, this.#updateDrain(key, member.fact, now));
+    const changed: TaskFact[] = [];
+    for (const { members } of this.#vips) {
+      for (const { fact, lost, drain } of members) {
+        this.#updateTimers(fact, lost, now);
+        if (!Bun.deepEquals(drain, this.#drains.of(fact.key))) changed.push(fact);
+      }
     }
+    for (const fact of new Set(changed)) this.#applyTimers(fact);
   }
 
-  #applyDrain(task: string, drain: Drain | undefined): void {
-    const members = this.#tasks.get(task) ?? [];
-    if (members.every((member) => Bun.deepEquals(member.drain, drain))) return;
-    this.#replaceMembers(
-      task,
-      members.map((member) => ({ ...member, drain })),
-    );
+  #applyTimers(fact: TaskFact): void {
+    const drain = this.#drains.of(fact.key);
+    const keepsConnections = this.#losses.of(fact.key)?.isOver === false;
+    this.#vips.updateMembers(fact, (member) => ({ ...member, keepsConnections, drain }));
   }
 
-  /** Updates a task's drain, which starts at `since` or at the operator's request, whichever is earlier. */
-  #updateDrain(key: string, fact: TaskFact, since: number): Drain | undefined {
+  /** A drain starts at `since` or at the operator's request, whichever is earlier. A grace period starts now. */
+  #updateTimers(fact: TaskFact, lost: boolean, since: number): void {
+    const { key } = fact;
     const requestedAt = this.#drainRequests.since(key, fact);
-    this.#drains.update(
-      key,
-      findDrainCause(fact, requestedAt),
-      Math.min(since, requestedAt ?? since),
-      this.#options.now(),
-    );
-    return this.#drains.of(key);
+    const cause = findDrainCause(fact, requestedAt);
+    if (cause !== undefined || lost) this.#timedTasks.set(key, fact);
+    else if (!this.#timedTasks.delete(key)) return;
+    const now = this.#options.now();
+    this.#drains.update(key, cause, Math.min(since, requestedAt ?? since), now);
+    this.#losses.update(key, lost ? "lost" : undefined, now, now);
   }
 
   /** Checks the labels again if the rules have changed. Only a binding can affect a name. */
@@ -279,78 +262,76 @@ export class VipTable {
     this.#checkedWith = { bindings, revision };
     if (before === undefined || (before.bindings === bindings && before.revision === revision)) return;
     const affected = new Map<string, Pick<Member, "fact" | "lost">>(this.#labelProblems);
-    for (const [key, members] of this.#tasks) {
-      const member = members.find(({ vip }) => vip.host.kind === "ip" || before.bindings !== bindings);
-      if (member !== undefined) affected.set(key, member);
+    for (const { vip, members } of this.#vips) {
+      if (vip.host.kind === "name" && before.bindings === bindings) continue;
+      for (const member of members) affected.set(member.fact.key, member);
     }
-    for (const [key, { fact, lost }] of affected) this.#putTask(key, fact, lost, now());
+    for (const { fact, lost } of affected.values()) {
+      this.#removeMembers(fact);
+      this.#putTask(fact, lost, now());
+    }
   }
 
   #applyPendingChanges(): VipChanges {
     this.#recheckLabels();
+    const { dirty } = this.#vips;
     const dirtyNames = new Set<string>();
-    for (const id of this.#dirty) {
-      const known = this.#vips.get(id);
-      if (known === undefined) continue;
-      if (known.vip.host.kind === "name") dirtyNames.add(known.vip.host.name);
-      this.#updateAddressRequests(known);
+    for (const {
+      vip: { host },
+      members,
+    } of dirty) {
+      if (host.kind === "name") dirtyNames.add(host.name);
+      else if (members.length === 0) this.#names.free(host.ip);
     }
+    for (const name of dirtyNames) this.#updateAddressRequests(name);
     const names = this.#names.settle();
-    for (const { name } of names) for (const id of this.vipsOf(name)) this.#dirty.add(id);
-    for (const id of this.#dirty) this.#rebuild(id);
-    if (this.#dirty.size > 0) this.#sharedClaims = undefined;
-    this.#dirty.clear();
-    const touched = [...dirtyNames].flatMap((name) => [...this.#names.families].map((family) => ({ name, family })));
-    return { services: this.rows.settle(), names: [...names, ...touched] };
+    for (const key of names) this.#markMoved(key);
+    for (const known of dirty) this.#rebuild(known);
+    if (dirty.size > 0) this.#sharedClaims = undefined;
+    dirty.clear();
+    for (const name of dirtyNames) for (const family of this.#names.families) names.push({ name, family });
+    return { services: this.rows.settle(), names };
   }
 
-  #updateAddressRequests(known: KnownVip): void {
-    const { host } = known.vip;
-    if (host.kind === "ip") {
-      if (!this.#members.has(known.id)) this.#names.free(host.ip);
-      return;
-    }
-    const wanted = this.#familiesOf(known);
+  /** A name needs an address in each family in which it has a backend. */
+  #updateAddressRequests(name: string): void {
+    const vips = this.#vips.named(name);
     for (const family of FAMILIES) {
-      const [before, after] = [known.families.includes(family), wanted.includes(family)];
-      if (after && !before) this.#names.addName({ name: host.name, family });
-      else if (before && !after) this.#names.removeName({ name: host.name, family });
+      const isRequested = vips.some(({ members }) => members.some((member) => hasEndpoint(member, family)));
+      this.#names.setRequested(name, family, isRequested);
     }
-    known.families = wanted;
   }
 
-  /** Returns the address families of the virtual IP's backends. */
-  #familiesOf({ id }: KnownVip): readonly Family[] {
-    return FAMILIES.filter((family) =>
-      this.#members.at(id).some(({ endpoints }) => endpoints.some(({ ip }) => ip.family === family)),
-    );
+  /** Most changes of an assignment are claims to the name's current address, which leave its rows unchanged. */
+  #markMoved(key: NameKey): void {
+    const address = this.#names.assignment(key)?.address;
+    for (const known of this.#vips.named(key.name)) {
+      const row = key.family === 4 ? known.ipv4 : known.ipv6;
+      if (row?.service.ip.value !== address?.value) this.#vips.markDirty(known);
+    }
   }
 
-  #rebuild(id: string): void {
-    const known = this.#vips.get(id);
-    if (known === undefined) return;
-    const members = [...this.#members.at(id)];
-    for (const row of known.rows) this.rows.drop(row);
-    known.rows = FAMILIES.flatMap((family) => {
-      const ip = this.#addressOf(known.vip, family);
-      const row = ip && buildRow(known.vip, ip, members);
-      return row === undefined ? [] : reuseService(row, known.rows);
-    });
-    for (const row of known.rows) this.rows.put(row);
-    if (members.length === 0) this.#removeVip(known);
+  #rebuild(known: KnownVip): void {
+    for (const row of collectRows([known])) this.rows.drop(row);
+    known.ipv4 = this.#putRow(known, 4, known.ipv4);
+    known.ipv6 = this.#putRow(known, 6, known.ipv6);
+    if (known.members.length === 0) this.#vips.delete(known);
+  }
+
+  #putRow({ vip, members }: KnownVip, family: Family, before: VipRow | undefined): VipRow | undefined {
+    const ip = this.#addressOf(vip, family);
+    const built = ip && buildRow(vip, ip, members);
+    if (built === undefined) return undefined;
+    // The data plane already holds an unchanged service, so a new copy would waste memory.
+    const row = before && equalServices(before.service, built.service) ? { ...built, service: before.service } : built;
+    this.rows.put(row);
+    return row;
   }
 
   #addressOf({ host }: Vip, family: Family): Ip | undefined {
     if (host.kind === "ip") return host.ip.family === family ? host.ip : undefined;
     return this.#names.assignment({ name: host.name, family })?.address;
   }
-}
-
-/** Reuses an unchanged service object, because the data plane already holds a reference to it. */
-function reuseService(row: VipRow, before: readonly VipRow[]): VipRow {
-  const { service } = row;
-  const same = before.find((each) => equalIp(each.service.ip, service.ip) && equalServices(each.service, service));
-  return same === undefined ? row : { ...row, service: same.service };
 }
 
 /** Returns the most severe reason to drain a task, if any. */

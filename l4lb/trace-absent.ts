@@ -46,8 +46,8 @@ function explainUnservedVip(name: string, { table }: VipTraceInput): TraceHop | 
 }
 
 function formatReasons(members: readonly Member[], table: VipTable): string {
-  const reasons = members.flatMap(({ task, fact: { body } }) => {
-    return table.problemsOf(task).map((problem) => `${body.id}: ${problem}`);
+  const reasons = members.flatMap(({ fact: { key, body } }) => {
+    return table.problemsOf(key).map((problem) => `${body.id}: ${problem}`);
   });
   return reasons.join("; ") || "its tasks have no address";
 }

@@ -8,6 +8,7 @@ import { every } from "../lib/every.ts";
 import { type Log, truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
+import { runSliced } from "../lib/time-slice.ts";
 import type { VipPools } from "./address.ts";
 import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
@@ -15,7 +16,7 @@ import { CounterCache } from "./counter-cache.ts";
 import type { ServiceCounters } from "./dataplane.ts";
 import type { LabelRules } from "./label-rules.ts";
 import { newVipMetrics, type VipMetrics } from "./metric.ts";
-import type { NameKey } from "./names.ts";
+import { FAMILIES, type NameKey } from "./names.ts";
 import { type ClaimUpdate, OwnClaims } from "./own-claims.ts";
 import { equalServices } from "./plan.ts";
 import { type PublishedName, PublishedNames } from "./published.ts";
@@ -31,6 +32,8 @@ import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace
 
 /** How long to collect changes into one batch. */
 const BATCH_DELAY_MS = 5;
+/** How many services the initial load creates before it may yield to the event loop. */
+const SERVICES_PER_STEP = 256;
 /** The interval for checking drains, claims and completion of the initial sync. */
 const TICK_MS = 250;
 /**
@@ -90,11 +93,12 @@ export class Vips implements VipReport {
   readonly #cancels: Cancel[];
   /** Changes waiting for the next batch. */
   readonly #pendingChanges = new Map<string, ServiceChange>();
-  readonly #changedNames = new Map<string, NameKey>();
+  readonly #changedNames = new Set<string>();
   #cancelBatch: Cancel | undefined;
   #firstUpdateAt = 0;
   #wasComplete = false;
   #isSettled = false;
+  #isStopped = false;
   /** True if services may be waiting for `allowsCreation`. */
   #hasDeferredCreation = false;
   #failure: string | undefined;
@@ -270,6 +274,7 @@ export class Vips implements VipReport {
 
   /** Stops without changing kernel state. */
   async stop(): Promise<void> {
+    this.#isStopped = true;
     for (const cancel of this.#cancels) cancel();
     this.#retired.clear();
     this.#cancelBatch?.();
@@ -302,7 +307,7 @@ export class Vips implements VipReport {
     const { clock } = this.#options;
     if (this.#pendingChanges.size === 0) this.#firstUpdateAt = clock.monotonic();
     for (const [name, change] of services) this.#pendingChanges.set(name, change);
-    for (const key of names) this.#changedNames.set(`${key.family}/${key.name}`, key);
+    for (const { name } of names) this.#changedNames.add(name);
     this.#cancelBatch ??= clock.schedule(BATCH_DELAY_MS, () => {
       this.#cancelBatch = undefined;
       this.#applyBatch();
@@ -312,9 +317,9 @@ export class Vips implements VipReport {
   /** Applies a batch incrementally, in order: claims, DNS withdrawals, kernel changes, DNS additions. */
   #applyBatch(): void {
     const { name, clock, isComplete } = this.#options;
-    if (isComplete()) this.#updateClaims(this.#changedNames.values());
+    if (isComplete()) this.#updateClaims(listNameKeys(this.#changedNames));
     if (!this.#reconciler.isTakenOver) return;
-    const names = [...this.#changedNames.values()].map((key) => key.name);
+    const names = [...this.#changedNames];
     this.#changedNames.clear();
     this.#withdrawNames(names);
     const complete = isComplete();
@@ -341,11 +346,46 @@ export class Vips implements VipReport {
   }
 
   /** Periodic passes skip the full comparison unless the kernel may have drifted. */
-  #runPass(): void {
+  #runPass(): void | Promise<void> {
     const { clock } = this.#options;
+    if (!this.#isSettled && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
+      return runSliced(this.#loadInSteps(), clock);
     const startedAt = clock.monotonic();
     if (this.#isPassRequested || this.#failure !== undefined || !this.#reconciler.isQuiet()) this.#reconcile();
     else this.#scheduleNextPass(clock.monotonic() - startedAt);
+  }
+
+  /** Creates missing services and their names in steps before the pass, which would otherwise delay heartbeats. */
+  *#loadInSteps(): Generator<void> {
+    const table = this.#table;
+    if (!this.#reconciler.isTakenOver) {
+      // Before the first pass, a batch only publishes claims.
+      this.#applyBatch();
+      this.#reconciler.reconcile(this.#collectServices(), false, false);
+      // So far, every service and name has been queued. The final pass covers those that the steps omit.
+      this.#pendingChanges.clear();
+      this.#changedNames.clear();
+    }
+    this.#firstUpdateAt = this.#options.clock.monotonic();
+    for (const [service, row] of table.rows.entries()) {
+      if (this.#reconciler.has(service)) continue;
+      this.#pendingChanges.set(service, { before: undefined, after: row.service });
+      if (row.vip.host.kind === "name") this.#changedNames.add(row.vip.host.name);
+      if (this.#pendingChanges.size < SERVICES_PER_STEP) continue;
+      this.#applyBatch();
+      yield;
+      if (this.#isStopped) return;
+      if (table !== this.#table) break;
+    }
+    this.#reconcile();
+  }
+
+  #collectServices(): Map<string, Service> {
+    const wanted = new Map<string, Service>();
+    if (this.#localService !== undefined) wanted.set(serviceName(this.#localService), this.#localService);
+    for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
+    for (const [name, { service }] of this.#table.rows.entries()) wanted.set(name, service);
+    return wanted;
   }
 
   #reconcile(): void {
@@ -353,13 +393,10 @@ export class Vips implements VipReport {
     const { changes } = this.metrics;
     this.#cancelNextPass?.();
     const complete = isComplete();
-    const names = new Set([...this.#names.names(), ...[...this.#changedNames.values()].map((key) => key.name)]);
+    const names = new Set([...this.#names.names(), ...this.#changedNames]);
     for (const { vip } of this.#table.rows) if (vip.host.kind === "name") names.add(vip.host.name);
     this.#withdrawNames(names);
-    const wanted = new Map<string, Service>();
-    if (this.#localService !== undefined) wanted.set(serviceName(this.#localService), this.#localService);
-    for (const service of this.#retired.services()) wanted.set(serviceName(service), service);
-    for (const { service } of this.#table.rows) wanted.set(serviceName(service), service);
+    const wanted = this.#collectServices();
     const { repaired, refused } = this.#reconciler.reconcile(wanted, complete, this.#checkCreation());
     this.#pendingChanges.clear();
     name(this.#names.after(names));
@@ -435,28 +472,30 @@ export class Vips implements VipReport {
 
   #updateClaims(names: Iterable<NameKey>): void {
     const { clock, publish } = this.#options;
-    const updates = [...names].flatMap((key) => {
+    const [now, at] = [clock.now(), clock.monotonic()];
+    const updates: ClaimUpdate[] = [];
+    for (const key of names) {
       const view = { hosts: this.#table.hasLocalBackend(key), currentAssignment: this.#table.assignment(key) };
-      return this.#claims.evaluate(key, view, clock.now(), clock.monotonic());
-    });
+      updates.push(...this.#claims.evaluate(key, view, now, at));
+    }
     if (updates.length > 0) publish(updates);
   }
 
+  /** All rows of a name in one family have the same address. */
   #addressesOf(name: string): Ip[] {
-    const assignments = ([4, 6] as const).flatMap((family) => this.#table.assignment({ name, family }) ?? []);
-    return assignments.map(({ address }) => address).filter((ip) => this.#servicesAt(name, ip).length > 0);
+    const addresses = this.#table.rowsNamed(name).map(({ service }) => service.ip);
+    return FAMILIES.map((family) => addresses.find((ip) => ip.family === family)).filter((ip) => ip !== undefined);
   }
 
   /** One installed service is enough. A rejected service on another port must not remove the name from DNS. */
   #isServed(name: string, ip: Ip): boolean {
-    return this.#servicesAt(name, ip).some((service) => this.#reconciler.has(service));
+    const isInstalled = ({ service }: VipRow) => equalIp(service.ip, ip) && this.#reconciler.has(serviceName(service));
+    return this.#table.rowsNamed(name).some(isInstalled);
   }
+}
 
-  /** Services of a name at one of its addresses. */
-  #servicesAt(name: string, ip: Ip): string[] {
-    const rows = this.#table.vipsOf(name).flatMap((vip) => this.#table.rowsOf(vip));
-    return rows.filter((row) => equalIp(row.service.ip, ip)).map((row) => serviceName(row.service));
-  }
+function* listNameKeys(names: Iterable<string>): Generator<NameKey> {
+  for (const name of names) for (const family of FAMILIES) yield { name, family };
 }
 
 function toOwnClaim({ body: { name, address, since } }: VipFact) {

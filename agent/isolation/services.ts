@@ -44,9 +44,9 @@ export class IsolationServices {
     return {
       kind: dataplane.kind,
       prepare: () => dataplane.prepare(),
-      read: () => {
+      read: (expected) => {
         this.#needsPass = false;
-        return this.#readServices(dataplane);
+        return this.#readServices(dataplane, expected);
       },
       ...(isQuiet && { isQuiet: () => !this.#needsPass && isQuiet.call(dataplane) }),
       apply: (changes) => (this.#needsServices() ? this.#apply(dataplane, changes) : dataplane.apply(changes)),
@@ -105,8 +105,8 @@ export class IsolationServices {
     }
   }
 
-  #readServices(dataplane: Dataplane): Service[] {
-    const services = dataplane.read();
+  #readServices(dataplane: Dataplane, expected?: Iterable<Service>): Service[] {
+    const services = dataplane.read(expected);
     if (this.#needsServices()) this.#putServices(services);
     return services;
   }

@@ -92,7 +92,7 @@ function listServingMembers({ rows }: Group): Member[] {
   const members = rows.flatMap((row) =>
     row.lost ? [] : collectBackends(row).flatMap(({ weight, members }) => (weight > 0 ? members : [])),
   );
-  return [...new Map(members.map((member) => [member.task, member])).values()];
+  return [...new Map(members.map((member) => [member.fact.key, member])).values()];
 }
 
 export function groupAddresses({ rows }: Group): string[] {
@@ -204,7 +204,7 @@ function toVipRow(vip: ListedVip, counters: CounterMap): VipRowView {
     ...toVerdict(vip),
     addresses: rows.map(({ service }) => formatIp(service.ip)),
     ready: serving.filter(({ condition }) => condition !== "failing").length,
-    backends: new Set(rows.flatMap(({ members }) => members.map(({ task }) => task))).size,
+    backends: new Set(rows.flatMap(({ members }) => members.map(({ fact }) => fact.key))).size,
     ...(connections.length > 0 && { connections: connections.reduce((sum, each) => sum + each, 0) }),
   };
 }
@@ -224,7 +224,7 @@ function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Conditio
   const unnamed = rows.some(({ vip, service }) => vip.host.kind === "name" && !vips.isNamed(vip.host.name, service.ip));
   if (unnamed) return ["degraded", "not in DNS"];
   if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "conflicting labels"];
-  const unhealthy = new Set(members.filter(isUnhealthy).map(({ task }) => task)).size;
+  const unhealthy = new Set(members.filter(isUnhealthy).map(({ fact }) => fact.key)).size;
   if (unhealthy > 0) return ["degraded", `${formatCount(unhealthy, "backend")} unhealthy`];
   if (kernel.includes("unknown")) return ["unknown", "not reconciled yet"];
   return ["ok", "ok"];

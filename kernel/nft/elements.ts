@@ -100,16 +100,7 @@ function writeElement(writer: Writer, element: NftRawElement): void {
   writer.open(LIST_ELEMENT | NESTED, elementLength(element) - ATTRIBUTE_HEADER);
   writer.value(ELEMENT_KEY, key);
   if (data !== undefined) writer.value(ELEMENT_DATA, data);
-  if (comment !== undefined) writer.attribute(ELEMENT_USERDATA, encodeComment(comment));
-}
-
-/** Encodes a comment as user data (libnftnl udata.h): type 0, length and a NUL-terminated string. */
-function encodeComment(comment: string): Uint8Array {
-  const text = cString(comment);
-  const bytes = new Uint8Array(text.length + 2);
-  bytes[1] = text.length;
-  bytes.set(text, 2);
-  return bytes;
+  if (comment !== undefined) writer.comment(comment);
 }
 
 function paddedLength(length: number): number {
@@ -118,13 +109,13 @@ function paddedLength(length: number): number {
 
 /** Writes a message of known length. */
 class Writer {
-  readonly bytes: Uint8Array;
+  readonly bytes: Buffer;
   private readonly view: DataView;
   private offset = 0;
 
   constructor(length: number) {
-    this.bytes = new Uint8Array(length);
-    this.view = new DataView(this.bytes.buffer);
+    this.bytes = Buffer.alloc(length);
+    this.view = new DataView(this.bytes.buffer, this.bytes.byteOffset, length);
   }
 
   header(type: number, flags: number, family: number): void {
@@ -148,12 +139,20 @@ class Writer {
     this.offset += paddedLength(payload.length);
   }
 
+  /** Writes an ASCII comment as user data (libnftnl udata.h): type 0, length and a NUL-terminated string. */
+  comment(text: string): void {
+    this.open(ELEMENT_USERDATA, text.length + 3);
+    this.bytes[this.offset + 1] = text.length + 1;
+    this.bytes.write(text, this.offset + 2, "latin1");
+    this.offset += paddedLength(text.length + 3);
+  }
+
   /** Writes a hex-encoded value inside two nested attributes. */
   value(type: number, digits: string): void {
     const length = digits.length / 2;
     this.open(type | NESTED, ATTRIBUTE_HEADER + paddedLength(length));
     this.open(DATA_VALUE, length);
-    this.bytes.subarray(this.offset, this.offset + length).setFromHex(digits);
+    this.bytes.write(digits, this.offset, length, "hex");
     this.offset += paddedLength(length);
   }
 }

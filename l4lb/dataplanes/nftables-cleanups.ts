@@ -1,7 +1,15 @@
 import type { Kernel } from "../../kernel/kernel.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
 import { joinBackends } from "../service.ts";
 import { deleteStaleAffinities, type ServiceTransition } from "./nftables-sticky.ts";
 import { FlowCleanup } from "./vip-flows.ts";
+
+/**
+ * A batch with this many new services is probably part of a large load. Its conntrack scan waits for `BULK_DELAY_MS`,
+ * so that one scan covers many batches.
+ */
+const BULK_SERVICES = 16;
+const BULK_DELAY_MS = 1000;
 
 /**
  * Deletes affinity and conntrack entries for removed backends. Work stays queued until it succeeds, because reading the
@@ -11,6 +19,9 @@ export class PendingCleanups {
   /** Indexed by service key. */
   readonly #changes = new Map<string, ServiceTransition>();
   readonly #flows = new FlowCleanup();
+  #cancelScan: Cancel | undefined;
+
+  constructor(private readonly clock: Pick<Clock, "schedule">) {}
 
   /** True if pending work needs a retry. */
   get isStuck(): boolean {
@@ -30,8 +41,24 @@ export class PendingCleanups {
     if (this.#changes.size === 0) return;
     const changes = [...this.#changes.values()];
     deleteStaleAffinities(kernel, changes);
-    for (const change of changes) this.#flows.add(change.key, change.after?.backends ?? [], needsFlowCleanup(change));
+    const scanned = changes.filter((change) => {
+      const needsScan = needsFlowCleanup(change);
+      this.#flows.add(change.key, change.after?.backends ?? [], needsScan);
+      return needsScan;
+    });
     this.#changes.clear();
+    if (scanned.length >= BULK_SERVICES && scanned.every(isCreation)) {
+      this.#cancelScan ??= this.clock.schedule(BULK_DELAY_MS, () => this.#scan(kernel));
+    } else if (scanned.length > 0) this.#scan(kernel);
+  }
+
+  close(): void {
+    this.#cancelScan?.();
+    this.#cancelScan = undefined;
+  }
+
+  #scan(kernel: Kernel): void {
+    this.close();
     void this.#flows.run(kernel.conntrack);
   }
 
@@ -42,6 +69,10 @@ export class PendingCleanups {
     this.run(kernel);
     if (problem !== undefined) throw problem;
   }
+}
+
+function isCreation({ before, after, damaged }: ServiceTransition): boolean {
+  return before === undefined && after !== undefined && !damaged;
 }
 
 /**

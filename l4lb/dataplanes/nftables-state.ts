@@ -2,14 +2,15 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import type { Family, Ip } from "../../lib/address.ts";
 import type { Service, ServiceKey } from "../service.ts";
+import { AddressStates } from "./nftables-addresses.ts";
 import {
   addressDigits,
   addressKey,
   buildElements,
   buildSlotMap,
-  decodeAddress,
   decodeService,
   decodeServiceKey,
+  encodeServiceKey,
   extractServiceKey,
   type ServiceEntry,
   type SetElement,
@@ -29,12 +30,7 @@ export class NftablesState {
   readonly #slotMaps = new Map<string, SlotMap>();
   /** The elements of incomplete or inconsistent services. */
   readonly damaged = new Map<string, SetElement[]>();
-  /** The service keys that use each address. */
-  readonly #servicesByAddress = new Map<string, readonly string[]>();
-  /** Addresses in `vips4` and `vips6`. */
-  readonly addresses = new Set<string>();
-  /** Addresses with a route. */
-  readonly routes = new Set<string>();
+  readonly addresses = new AddressStates();
   /** Names of the table's sets and maps. */
   readonly sets = new Set<string>();
 
@@ -60,25 +56,22 @@ export class NftablesState {
   }
 
   put(serviceKey: string, held: ServiceEntry): void {
-    const { ip } = held.service;
+    const address = addressKey(held.service.ip);
+    if (!this.#has(serviceKey)) this.addresses.countService(address, 1);
     this.damaged.delete(serviceKey);
     this.#storeEntry(serviceKey, held);
-    this.#indexByAddress(serviceKey, ip);
-    this.addresses.add(addressKey(ip));
+    this.addresses.set(address, "element", true);
   }
 
   delete(serviceKey: string, ip: Ip): void {
+    if (this.#has(serviceKey)) this.addresses.countService(addressKey(ip), -1);
     this.damaged.delete(serviceKey);
     this.intactServices.delete(serviceKey);
     this.#slotMaps.delete(serviceKey);
-    const key = addressKey(ip);
-    const others = (this.#servicesByAddress.get(key) ?? []).filter((each) => each !== serviceKey);
-    if (others.length === 0) this.#servicesByAddress.delete(key);
-    else this.#servicesByAddress.set(key, others);
   }
 
-  isOwned(ip: Ip): boolean {
-    return this.#servicesByAddress.has(addressKey(ip));
+  #has(serviceKey: string): boolean {
+    return this.intactServices.has(serviceKey) || this.damaged.has(serviceKey);
   }
 
   /** Records the elements read for one service. Reuses the cached entry `expected` if it still matches. */
@@ -90,7 +83,7 @@ export class NftablesState {
       this.#storeEntry(serviceKey, held);
     else this.damaged.set(serviceKey, setElements);
     const key = service ?? identifyService(setElements);
-    if (key !== undefined) this.#indexByAddress(serviceKey, key.ip);
+    if (key !== undefined) this.addresses.countService(addressKey(key.ip), 1);
   }
 
   #storeEntry(serviceKey: string, { service, lead }: ServiceEntry): void {
@@ -99,32 +92,42 @@ export class NftablesState {
     else this.#slotMaps.delete(serviceKey);
   }
 
-  #indexByAddress(serviceKey: string, ip: Ip): void {
-    const key = addressKey(ip);
-    const owners = this.#servicesByAddress.get(key) ?? [];
-    if (!owners.includes(serviceKey)) this.#servicesByAddress.set(key, [...owners, serviceKey]);
-  }
-
   /** A service's key begins with its address. */
   #hasAddressAndRoute(serviceKey: string, staysUnrouted: (address: string) => boolean): boolean {
     const address = serviceKey.slice(0, addressDigits(serviceKey.length < IPV6_KEY_DIGITS ? 4 : 6));
-    return this.addresses.has(address) && (this.routes.has(address) || staysUnrouted(address));
+    return this.addresses.has(address, "element") && (this.addresses.has(address, "route") || staysUnrouted(address));
   }
 }
 
-/** Reads all sets and routes, treating a missing table as empty. `before` is the previous cached state. */
-export function readState(kernel: Kernel, before: NftablesState | undefined): NftablesState {
+/**
+ * Reads all sets and routes, treating a missing table as empty. Reuses the services of the previous cached state
+ * `before`, or else the `expected` ones, where they match.
+ */
+export function readState(
+  kernel: Kernel,
+  before: NftablesState | undefined,
+  expected: Iterable<Service>,
+): NftablesState {
   const state = new NftablesState();
-  for (const ip of readVipRoutes(kernel)) state.routes.add(addressKey(ip));
+  const candidates = new Map<string, Service>();
+  for (const service of before === undefined ? expected : []) candidates.set(encodeServiceKey(service), service);
+  const findExpected = (serviceKey: string): ServiceEntry | undefined => {
+    const service = candidates.get(serviceKey);
+    // The slots of a large service depend on its history.
+    return service === undefined || isLarge(service)
+      ? before?.held(serviceKey)
+      : { service, lead: buildSlotMap(service) };
+  };
+  for (const ip of readVipRoutes(kernel)) state.addresses.set(addressKey(ip), "route", true);
   const outline = kernel.nftables.outline("inet", L4LB_TABLE);
   for (const set of outline?.sets ?? []) state.sets.add(set);
   const elements = (set: string) => kernel.nftables.rawElements("inet", L4LB_TABLE, set) ?? [];
   for (const family of [4, 6] as const) {
-    for (const { key } of elements(`vips${family}`)) state.addresses.add(key);
+    for (const { key } of elements(`vips${family}`)) state.addresses.set(key, "element", true);
     const sets = [...state.sets].filter((set) => parseMapName(set)?.family === family);
     const found = groupByService(family, [`services${family}`, `backends${family}`, ...sets], elements);
     for (const [serviceKey, setElements] of found)
-      state.found(serviceKey, family, setElements, before?.held(serviceKey));
+      state.found(serviceKey, family, setElements, findExpected(serviceKey));
   }
   return state;
 }
@@ -167,15 +170,4 @@ function identifyService([first]: readonly SetElement[]): ServiceKey | undefined
 
 function toInvalidService({ protocol, ip, port }: ServiceKey): Service {
   return { protocol, ip, port, scheduler: "wlc", affinity: 0, backends: [{ ip, port, weight: 0 }] };
-}
-
-/** Returns the addresses that have a set element or a route. */
-export function listAddresses(state: NftablesState): Ip[] {
-  const known = new Set([...state.addresses, ...state.routes]);
-  return [...known].map((key) => decodeAddress(key.length === addressDigits(4) ? 4 : 6, key));
-}
-
-/** Returns the addresses in the kernel that no service uses. */
-export function findUnusedAddresses(state: NftablesState): Ip[] {
-  return listAddresses(state).filter((ip) => !state.isOwned(ip));
 }

@@ -21,7 +21,7 @@ import {
 } from "./nftables-elements.ts";
 import { assignSlots } from "./nftables-large.ts";
 import { SharedAddresses } from "./nftables-shared.ts";
-import { findUnusedAddresses, listAddresses, type NftablesState, readState } from "./nftables-state.ts";
+import { type NftablesState, readState } from "./nftables-state.ts";
 import {
   findForeignChains,
   L4LB_TABLE,
@@ -34,8 +34,11 @@ import {
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { deleteFlows } from "./vip-flows.ts";
 
-/** Maximum elements per transaction: about 2 MB of messages, which the kernel accepts in one batch. */
-const TRANSACTION_ELEMENTS = 30_000;
+/**
+ * Maximum elements per transaction, unless one service needs more. Larger transactions are no faster, and their
+ * temporary objects enlarge the heap.
+ */
+const TRANSACTION_ELEMENTS = 4000;
 /**
  * Grace period before an address without services is removed. During this period, clients are rejected immediately
  * instead of timing out.
@@ -59,22 +62,28 @@ const PROBE_MAP: MapSpec = { kind: "random", family: 4, number: 1 };
  */
 export function openNftablesDataplane(
   kernel: Kernel,
-  clock: Pick<Clock, "monotonic">,
+  clock: Pick<Clock, "monotonic" | "schedule">,
   isExclusive: IsExclusive = () => true,
 ): Dataplane {
   return new NftablesDataplane(kernel, clock, new SharedAddresses(kernel, isExclusive));
 }
 
-/** A change, its index in the batch, and the elements that it removes and adds. */
-interface Step extends Difference {
+/** A change and its index in the batch. */
+interface Step {
   readonly index: number;
   readonly change: Change;
   /** The current state of the service, if intact. */
   readonly before: Service | undefined;
-  /** The desired state. */
-  readonly after: ServiceEntry | undefined;
   /** The service exists in the kernel but is incomplete or inconsistent. */
   readonly damaged: boolean;
+}
+
+/** A step and the elements that it removes and adds. */
+interface PlannedStep extends Difference {
+  readonly step: Step;
+  readonly serviceKey: string;
+  /** The desired state. */
+  readonly after: ServiceEntry | undefined;
 }
 
 interface RejectedChange {
@@ -96,14 +105,15 @@ class NftablesDataplane implements Dataplane {
   #routeWatch: Watch | undefined;
   /** The routes in `#state` may be stale. */
   #mayRoutesBeStale = true;
-  readonly #cleanups = new PendingCleanups();
+  readonly #cleanups: PendingCleanups;
   readonly #tableWatcher: TableWatcher;
 
   constructor(
     private readonly kernel: Kernel,
-    private readonly clock: Pick<Clock, "monotonic">,
+    private readonly clock: Pick<Clock, "monotonic" | "schedule">,
     private readonly shared: SharedAddresses,
   ) {
+    this.#cleanups = new PendingCleanups(clock);
     this.#tableWatcher = new TableWatcher(kernel.nftables, L4LB_TABLE);
   }
 
@@ -118,11 +128,11 @@ class NftablesDataplane implements Dataplane {
     return { created: [...table, ...device] };
   }
 
-  read(): Service[] {
+  read(expected?: Iterable<Service>): Service[] {
     const isKnown = this.#state !== undefined && this.#stateEpoch === this.#tableWatcher.epoch();
     this.#pollRouteWatch();
     const state = isKnown && this.#verifyRoutes() ? this.#state : undefined;
-    const current = state ?? this.#readAll();
+    const current = state ?? this.#readAll(expected);
     this.#releaseSharedRoutes(current);
     return current.services((key) => this.shared.staysUnrouted(key));
   }
@@ -179,6 +189,7 @@ class NftablesDataplane implements Dataplane {
 
   /** Leaves `kernel` open, because the caller owns it. */
   close(): void {
+    this.#cleanups.close();
     this.#tableWatcher.close();
     this.#routeWatch?.close();
     this.#routeWatch = undefined;
@@ -186,15 +197,15 @@ class NftablesDataplane implements Dataplane {
     this.#state = undefined;
   }
 
-  #readAll(): NftablesState {
+  #readAll(expected: Iterable<Service> = []): NftablesState {
     const epoch = this.#tableWatcher.epoch();
     this.#pollRouteWatch();
-    const state = readState(this.kernel, this.#state);
+    const state = readState(this.kernel, this.#state, expected);
     this.#state = state;
     this.#stateEpoch = epoch;
     this.#mayRoutesBeStale = false;
     const since = this.clock.monotonic();
-    const idle = new Map(findUnusedAddresses(state).map((ip) => [addressKey(ip), ip]));
+    const idle = new Map(state.addresses.listUnused().map((ip) => [addressKey(ip), ip]));
     for (const key of this.#unusedAddresses.keys()) if (!idle.has(key)) this.#unusedAddresses.delete(key);
     for (const [key, ip] of idle) if (!this.#unusedAddresses.has(key)) this.#unusedAddresses.set(key, { ip, since });
     return state;
@@ -202,7 +213,7 @@ class NftablesDataplane implements Dataplane {
 
   /** Deletes the routes that would capture the other traffic of a shared address. */
   #releaseSharedRoutes(state: NftablesState): void {
-    const addresses = listAddresses(state);
+    const addresses = state.addresses.list();
     this.shared.reset(addresses);
     this.#dropRoutes(
       state,
@@ -230,8 +241,8 @@ class NftablesDataplane implements Dataplane {
     const state = this.#state ?? this.#readAll();
     const retryIndexes: number[] = [];
     for (const batch of splitIntoBatches(this.#planSteps(state, changes, indexes))) {
-      if (attempt(() => this.#transact(batch)) === undefined) done.push(...batch);
-      else retryIndexes.push(...batch.map(({ index }) => index));
+      if (attempt(() => this.#transact(batch)) === undefined) done.push(...batch.map(({ step }) => step));
+      else retryIndexes.push(...batch.map(({ step }) => step.index));
     }
     if (retryIndexes.length === 0) return [];
     // Another program may have changed the table, so read it again and replan.
@@ -242,11 +253,11 @@ class NftablesDataplane implements Dataplane {
   }
 
   /** Splits a failing batch recursively to isolate the rejected steps. */
-  #bisect(steps: readonly Step[], done: Step[], refused: RejectedChange[]): void {
+  #bisect(steps: readonly PlannedStep[], done: Step[], refused: RejectedChange[]): void {
     const error = attempt(() => this.#transact(steps));
-    if (error === undefined) done.push(...steps);
+    if (error === undefined) done.push(...steps.map(({ step }) => step));
     else if (steps.length === 1 || refused.length >= MAX_REJECTIONS) {
-      refused.push(...steps.map(({ index }) => ({ index, error })));
+      refused.push(...steps.map(({ step }) => ({ index: step.index, error })));
     } else {
       const middle = steps.length >> 1;
       this.#bisect(steps.slice(0, middle), done, refused);
@@ -254,51 +265,48 @@ class NftablesDataplane implements Dataplane {
     }
   }
 
-  #planSteps(state: NftablesState, changes: readonly Change[], indexes: readonly number[]): Step[] {
-    return indexes.flatMap((index) => {
+  /** Plans on demand, so that only one transaction's elements exist at a time. */
+  *#planSteps(state: NftablesState, changes: readonly Change[], indexes: readonly number[]): Generator<PlannedStep> {
+    for (const index of indexes) {
       const change = changes[index];
-      if (change === undefined) return [];
+      if (change === undefined) continue;
       const serviceKey = encodeServiceKey(changedServiceKey(change));
       const before = state.held(serviceKey);
       const after = change.do === "put" ? assignSlots(change.service, before) : undefined;
-      const damaged = state.damaged.has(serviceKey);
-      return [
-        {
-          index,
-          change,
-          before: before?.service,
-          after,
-          damaged,
-          ...planElements(state.damaged.get(serviceKey), before, after),
-        },
-      ];
-    });
+      const step = { index, change, before: before?.service, damaged: state.damaged.has(serviceKey) };
+      const { remove, add } = planElements(state.damaged.get(serviceKey), before, after);
+      yield { step, serviceKey, after, remove, add };
+    }
   }
 
   /** Applies the steps in one transaction and updates the cached state. */
-  #transact(steps: readonly Step[]): void {
+  #transact(steps: readonly PlannedStep[]): void {
     const state = this.#state ?? this.#readAll();
     const newAddresses = new Map<string, SetElement>();
-    for (const { change } of steps) {
-      if (change.do === "delete" || state.addresses.has(addressKey(change.service.ip))) continue;
-      newAddresses.set(addressKey(change.service.ip), buildAddressElement(change.service.ip));
+    for (const { after } of steps) {
+      const address = after && buildAddressElement(after.service.ip);
+      if (address && !state.addresses.has(address.element.key, "element"))
+        newAddresses.set(address.element.key, address);
     }
-    const add = [...newAddresses.values(), ...steps.flatMap((step) => step.add)];
+    const add = groupBySet("create", [[...newAddresses.values()], ...steps.map((step) => step.add)]);
     this.#ensureMaps(state, add);
-    this.#changeElements(
-      steps.flatMap((step) => step.remove),
-      add,
-    );
-    for (const { change, after } of steps) {
-      const key = changedServiceKey(change);
-      if (after !== undefined) state.put(encodeServiceKey(key), after);
-      else state.delete(encodeServiceKey(key), key.ip);
-      this.#trackUnused(state, key.ip);
+    this.#changeElements([
+      ...groupBySet(
+        "delete",
+        steps.map((step) => step.remove),
+      ),
+      ...add,
+    ]);
+    for (const { step, serviceKey, after } of steps) {
+      const { ip } = changedServiceKey(step.change);
+      if (after !== undefined) state.put(serviceKey, after);
+      else state.delete(serviceKey, ip);
+      this.#trackUnused(state, ip);
     }
   }
 
   /** Creates any missing maps that the elements need. */
-  #ensureMaps(state: NftablesState, add: readonly SetElement[]): void {
+  #ensureMaps(state: NftablesState, add: readonly NftElementsChange[]): void {
     const missing = new Set(add.map(({ set }) => set).filter((set) => !state.sets.has(set)));
     if (missing.size === 0) return;
     this.#ensureTable([...missing].flatMap((set) => parseMapName(set) ?? []));
@@ -340,11 +348,11 @@ class NftablesDataplane implements Dataplane {
     return names.map((name) => `foreign chain ${name}`);
   }
 
-  #changeElements(remove: readonly SetElement[], add: readonly SetElement[]): void {
-    const changes = [...groupBySet("delete", remove), ...groupBySet("create", add)];
+  #changeElements(changes: readonly NftElementsChange[]): void {
     if (changes.length === 0) return;
     const { nftables } = this.kernel;
-    this.#tableWatcher.change(remove.length + add.length, () => nftables.changeElements("inet", L4LB_TABLE, changes));
+    const count = changes.reduce((sum, { elements }) => sum + elements.length, 0);
+    this.#tableWatcher.change(count, () => nftables.changeElements("inet", L4LB_TABLE, changes));
   }
 
   /** Adds routes for new services, and deletes the affinity and conntrack entries of removed backends. */
@@ -369,42 +377,45 @@ class NftablesDataplane implements Dataplane {
   #addMissingRoutes(done: readonly Step[], fail: (indexes: readonly number[], error: Error | undefined) => void): void {
     const state = this.#state;
     if (state === undefined) return;
-    const touched = Map.groupBy(done, ({ change }) => addressKey(changedServiceKey(change).ip));
     this.shared.add(done.map(({ change }) => changedServiceKey(change).ip));
-    for (const key of touched.keys()) if (this.shared.staysUnrouted(key)) touched.delete(key);
-    const unrouted = [...touched].flatMap(([key, [first, ...others]]) =>
-      first === undefined || state.routes.has(key) || !state.isOwned(changedServiceKey(first.change).ip)
-        ? []
-        : [{ key, ip: changedServiceKey(first.change).ip, indexes: [first, ...others].map(({ index }) => index) }],
-    );
+    const byAddress = new Map<string, { readonly key: string; readonly ip: Ip; readonly indexes: number[] }>();
+    for (const { change, index } of done) {
+      const { ip } = changedServiceKey(change);
+      const key = addressKey(ip);
+      if (state.addresses.has(key, "route") || !state.addresses.isUsed(key) || this.shared.staysUnrouted(key)) continue;
+      const known = byAddress.get(key);
+      if (known === undefined) byAddress.set(key, { key, ip, indexes: [index] });
+      else known.indexes.push(index);
+    }
+    const unrouted = [...byAddress.values()];
     const outcome = changeVipRoutes(
       this.kernel,
       "add",
       unrouted.map(({ ip }) => ip),
     );
     for (const [number, { key, indexes }] of unrouted.entries()) {
-      if (outcome[number] === undefined) state.routes.add(key);
+      if (outcome[number] === undefined) state.addresses.set(key, "route", true);
       fail(indexes, outcome[number]);
     }
   }
 
   #dropRoutes(state: NftablesState, addresses: readonly Ip[]): void {
-    const routed = addresses.filter((ip) => state.routes.has(addressKey(ip)));
+    const routed = addresses.filter((ip) => state.addresses.has(addressKey(ip), "route"));
     if (routed.length === 0) return;
     for (const error of changeVipRoutes(this.kernel, "delete", routed)) if (error !== undefined) throw error;
-    for (const ip of routed) state.routes.delete(addressKey(ip));
+    for (const ip of routed) state.addresses.set(addressKey(ip), "route", false);
   }
 
   #dropAddresses(state: NftablesState, addresses: readonly Ip[]): void {
     this.#dropRoutes(state, addresses);
-    const known = addresses.filter((ip) => state.addresses.has(addressKey(ip)));
-    this.#changeElements(known.map(buildAddressElement), []);
-    for (const ip of known) state.addresses.delete(addressKey(ip));
+    const known = addresses.filter((ip) => state.addresses.has(addressKey(ip), "element"));
+    this.#changeElements(groupBySet("delete", [known.map(buildAddressElement)]));
+    for (const ip of known) state.addresses.set(addressKey(ip), "element", false);
   }
 
   #trackUnused(state: NftablesState, ip: Ip): void {
     const key = addressKey(ip);
-    if (state.isOwned(ip)) this.#unusedAddresses.delete(key);
+    if (state.addresses.isUsed(key)) this.#unusedAddresses.delete(key);
     else if (!this.#unusedAddresses.has(key)) this.#unusedAddresses.set(key, { ip, since: this.clock.monotonic() });
   }
 
@@ -425,7 +436,10 @@ class NftablesDataplane implements Dataplane {
 
 function routesMatchState(kernel: Kernel, state: NftablesState): boolean {
   const routes = readVipRoutes(kernel);
-  return routes.length === state.routes.size && routes.every((ip) => state.routes.has(addressKey(ip)));
+  return (
+    routes.length === state.addresses.countRoutes() &&
+    routes.every((ip) => state.addresses.has(addressKey(ip), "route"))
+  );
 }
 
 function checkChange(change: Change): void {
@@ -433,8 +447,7 @@ function checkChange(change: Change): void {
 }
 
 function changedServiceKey(change: Change): ServiceKey {
-  const { protocol, ip, port } = change.do === "put" ? change.service : change.key;
-  return { protocol, ip, port };
+  return change.do === "put" ? change.service : change.key;
 }
 
 /** Computes a service's element changes. `damagedElements` is set if the service is inconsistent in the kernel. */
@@ -449,27 +462,30 @@ function planElements(
 }
 
 /** Splits steps into batches that each fit in one transaction. */
-function splitIntoBatches(steps: readonly Step[]): Step[][] {
-  const all: Step[][] = [];
+function* splitIntoBatches(steps: Iterable<PlannedStep>): Generator<PlannedStep[]> {
+  let batch: PlannedStep[] = [];
   let size = 0;
   for (const step of steps) {
     const stepSize = step.add.length + step.remove.length;
-    if (all.length === 0 || size + stepSize > TRANSACTION_ELEMENTS) {
-      all.push([]);
+    if (batch.length > 0 && size + stepSize > TRANSACTION_ELEMENTS) {
+      yield batch;
+      batch = [];
       size = 0;
     }
-    all.at(-1)?.push(step);
+    batch.push(step);
     size += stepSize;
   }
-  return all;
+  if (batch.length > 0) yield batch;
 }
 
-function groupBySet(verb: NftElementsChange["do"], setElements: readonly SetElement[]): NftElementsChange[] {
+function groupBySet(verb: NftElementsChange["do"], lists: readonly (readonly SetElement[])[]): NftElementsChange[] {
   const sets = new Map<string, NftRawElement[]>();
-  for (const { set, element } of setElements) {
-    const list = sets.get(set);
-    if (list === undefined) sets.set(set, [element]);
-    else list.push(element);
+  for (const setElements of lists) {
+    for (const { set, element } of setElements) {
+      const list = sets.get(set);
+      if (list === undefined) sets.set(set, [element]);
+      else list.push(element);
+    }
   }
   return [...sets].map(([set, elements]) => ({ do: verb, set, elements }));
 }

@@ -1,5 +1,6 @@
 import type { Conntrack, Flow, FlowDestination } from "../../kernel/conntrack.ts";
 import { type Family, formatIp } from "../../lib/address.ts";
+import { memoWeak } from "../../lib/memo.ts";
 import { backendName, type Service, type ServiceKey } from "../service.ts";
 
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
@@ -10,12 +11,19 @@ const PROTOCOL = { tcp: 6, udp: 17 } as const;
  */
 const MAX_FILTERED_QUERIES = 4;
 
-/** The backends (`backendName`) whose flows are kept, by service (`keyOfService`). */
-type AllowedBackends = Map<string, ReadonlySet<string>>;
+/** A service whose flows need a scan. */
+interface ScannedService {
+  readonly key: ServiceKey;
+  /** The backends whose flows are kept. */
+  backends: Service["backends"];
+}
+
+/** Only services that have flows need the names. */
+const listBackendNames = memoWeak((backends: Service["backends"]) => new Set(backends.map(backendName)));
 
 /** Deletes all conntrack entries for removed services. */
 export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
-  const isStale = staleFlowFilter(new Map(services.map((service) => [keyOfService(service), new Set()])));
+  const isStale = staleFlowFilter(new Map(services.map((key) => [keyOfService(key), { key, backends: [] }])));
   for (const { family, only } of planScans(services)) conntrack.delete(family, isStale, only);
 }
 
@@ -25,9 +33,9 @@ export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[
  * a reset from the new backend.
  */
 export class FlowCleanup {
-  readonly #allowed: AllowedBackends = new Map();
-  /** Services whose flows still need a scan. */
-  readonly #pending = new Map<string, ServiceKey>();
+  /** Indexed by `keyOfService`. */
+  readonly #pending = new Map<string, ScannedService>();
+  #isRequested = false;
   #isRunning = false;
   #problem: Error | undefined;
 
@@ -39,17 +47,22 @@ export class FlowCleanup {
   /** Records a service's current backends. If `endsFlows` is set, queues a scan. */
   add(key: ServiceKey, backends: Service["backends"], endsFlows: boolean): void {
     const name = keyOfService(key);
+    const pending = this.#pending.get(name);
+    if (endsFlows) this.#pending.set(name, { key, backends });
     // A scan in progress must use the latest backends.
-    if (endsFlows || this.#pending.has(name)) this.#allowed.set(name, new Set(backends.map(backendName)));
-    if (endsFlows) this.#pending.set(name, { protocol: key.protocol, ip: key.ip, port: key.port });
+    else if (pending !== undefined) pending.backends = backends;
   }
 
   /** Starts or retries the queued scans. */
   async run(conntrack: Conntrack): Promise<void> {
+    this.#isRequested = true;
     if (this.#isRunning) return;
     this.#isRunning = true;
     try {
-      while (this.#pending.size > 0) await this.#deleteStaleFlows(conntrack, new Map(this.#pending));
+      while (this.#isRequested) {
+        this.#isRequested = false;
+        await this.#deleteStaleFlows(conntrack, new Map(this.#pending));
+      }
       this.#problem = undefined;
     } catch (error) {
       this.#problem = error instanceof Error ? error : new Error(String(error));
@@ -58,15 +71,11 @@ export class FlowCleanup {
     }
   }
 
-  async #deleteStaleFlows(conntrack: Conntrack, services: ReadonlyMap<string, ServiceKey>): Promise<void> {
-    for (const { family, only } of planScans([...services.values()])) {
-      await conntrack.deleteAsync(family, staleFlowFilter(this.#allowed), only);
+  async #deleteStaleFlows(conntrack: Conntrack, services: ReadonlyMap<string, ScannedService>): Promise<void> {
+    for (const { family, only } of planScans(Array.from(services.values(), ({ key }) => key))) {
+      await conntrack.deleteAsync(family, staleFlowFilter(this.#pending), only);
     }
-    for (const [name, key] of services) {
-      if (this.#pending.get(name) !== key) continue;
-      this.#pending.delete(name);
-      this.#allowed.delete(name);
-    }
+    for (const [name, service] of services) if (this.#pending.get(name) === service) this.#pending.delete(name);
   }
 }
 
@@ -79,10 +88,11 @@ function planScans(services: readonly ServiceKey[]): { readonly family: Family; 
   });
 }
 
-function staleFlowFilter(allowed: AllowedBackends): (flow: Flow) => boolean {
+function staleFlowFilter(services: ReadonlyMap<string, ScannedService>): (flow: Flow) => boolean {
   return (flow) => {
-    const backends = allowed.get(keyOfFlow(flow));
-    return backends?.has(backendName({ ip: flow.replySource, port: flow.replySourcePort })) === false;
+    const backends = services.get(keyOfFlow(flow))?.backends;
+    if (backends === undefined) return false;
+    return !listBackendNames(backends).has(backendName({ ip: flow.replySource, port: flow.replySourcePort }));
   };
 }
 

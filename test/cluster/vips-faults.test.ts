@@ -6,6 +6,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
+import { BACKEND_PORT } from "../support/vip-network.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** A small address pool, so that names collide. */
@@ -49,6 +50,14 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
   const has = async (hosts: readonly number[], service: string, backends: readonly VipContainer[]) => {
     for (const host of hosts) await lab.has(host, service, weights(...backends));
   };
+  /** An unreachable node's TCP backends keep weight 0 for a minute, which a slow run may exceed. */
+  const hasActive = (host: number, backends: readonly VipContainer[]) =>
+    eventuallyEquals(
+      HANG_MS,
+      async () =>
+        Object.fromEntries(Object.entries(lab.inKernel(host)[TCP_SERVICE] ?? {}).filter(([, weight]) => weight > 0)),
+      Object.fromEntries(backends.map(({ address }) => [`${address}:${BACKEND_PORT}`, 1])),
+    );
 
   it("deleted objects are restored and reported in the status, and foreign objects are kept", async () => {
     const { a, b, c } = containers;
@@ -87,7 +96,26 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     await lab.agree();
   });
 
-  it("a dead node's backends are removed, but a service's last backends are kept and reported", async () => {
+  it("open connections to a node's tasks survive while its agent is absent", async () => {
+    const { b, c, client } = containers;
+    lab.declare(c, { vips: VIPS });
+    await has([2], TCP_SERVICE, [c]);
+    const connection = await client.peer.open("tcp", TCP);
+    lab.declare(b, { vips: VIPS });
+    await has([2], TCP_SERVICE, [b, c]);
+    await cluster.signal(3, "SIGTERM");
+    await has([2], UDP_SERVICE, [b]);
+    await lab.has(2, TCP_SERVICE, { ...weights(b), [c.address]: 0 });
+    expect(await client.peer.probe(TCP, 20)).to.deep.equal({ [b.address]: 20 });
+    expect(await connection.exchange("absent")).to.equal(`${c.address} absent`);
+    await cluster.start(3);
+    await lab.agree();
+    await has([2], TCP_SERVICE, [b, c]);
+    expect(await connection.exchange("back")).to.equal(`${c.address} back`);
+    await connection.close();
+  });
+
+  it("a dead node's backends get no new connections, but a service's last backends are kept and reported", async () => {
     const { a, b, c, client } = containers;
     for (const each of [a, b]) lab.declare(each, { vips: VIPS });
     lab.declare(c, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.3:80"] } });
@@ -101,7 +129,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
       () => lab.status(2),
       ({ cluster: known }) => known?.unreachable === 1,
     );
-    await has([2], TCP_SERVICE, [a, b]);
+    await hasActive(2, [a, b]);
     await lab.leaves(c, [a, b]);
     const until = Date.now();
     await Bun.sleep(500);
@@ -122,9 +150,9 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
       () => lab.status(2),
       ({ cluster: known }) => known?.isSettled === true && known.unreachable === 2,
     );
-    await has([2], TCP_SERVICE, [b]);
+    await hasActive(2, [b]);
     await cluster.plug(1, true);
-    await has([2], TCP_SERVICE, [a, b]);
+    await hasActive(2, [a, b]);
 
     await cluster.plug(3, true);
     await cluster.start(3);

@@ -151,14 +151,46 @@ describe("VipTable", () => {
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.1:80*1 9.0.0.2:80*1`]);
   });
 
+  it("keeps TCP connections to an unreachable node open for a grace period, but moves UDP flows at once", () => {
+    const ports = [port({}), port({ protocol: "udp" })];
+    const bench = new Bench([put(task("n2", 2, { ports })), put(task("n3", 3, { ports }))]);
+    const udp = `udp ${APP}:80 → 9.0.0.3:80*1`;
+    const after = (ms: number) => {
+      bench.now += ms;
+      bench.table.tick();
+      return bench.services();
+    };
+    for (const turn of ["first", "second"]) {
+      bench.applyFacts(judge("n2", "alive")).applyFacts(judge("n2", "unreachable"));
+      expect(after(4999), turn).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*0 9.0.0.3:80*1`, udp]);
+    }
+    expect([...bench.table.rows].flatMap(collectBackends).map(backendName)).to.deep.equal(["9.0.0.3:80", "9.0.0.3:80"]);
+    expect(after(1)).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`, udp]);
+    bench.applyFacts(judge("n2", "forgotten"));
+    expect(bench.table.draining).to.equal(0);
+  });
+
+  it("limits the grace period of an unreachable node to one minute", () => {
+    const { view } = new Bench([put(task("n2", 2)), put(task("n3", 3)), judge("n2", "unreachable")]);
+    let now = 0;
+    const table = new VipTable({ node: "n1", addresses: [], pools: POOLS, drainMs: 300_000, now: () => now });
+    table.begin(view.snapshot());
+    now = 59_999;
+    expect(table.tick().services.size).to.equal(0);
+    now = 60_000;
+    expect(table.tick().services.get(`tcp ${APP}:80`)?.after?.backends.map(backendName)).to.deep.equal(["9.0.0.3:80"]);
+  });
+
   it("removes backends on unreachable nodes unless no others remain", () => {
     const bench = new Bench([put(task("n2", 2)), put(task("n3", 3)), judge("n2", "unreachable")]);
+    bench.now += 5000;
+    bench.table.tick();
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`]);
     bench.applyFacts(judge("n3", "unreachable"));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*1 9.0.0.3:80*1`]);
     expect([...bench.table.rows].map(({ lost }) => lost)).to.deep.equal([true]);
     bench.applyFacts(judge("n2", "alive"));
-    expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*1`]);
+    expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*1 9.0.0.3:80*0`]);
     bench.applyFacts(judge("n2", "forgotten"));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`]);
     bench.applyFacts(judge("n3", "forgotten"));

@@ -183,6 +183,32 @@ describe("Vips", () => {
     expect(node.dataplane.content()).to.deep.equal([`${APP} → 9.0.0.2:80*1`]);
   });
 
+  /** 600 virtual IPs with literal addresses. Each kernel change takes 1 ms. */
+  function loadMany(): VipNode {
+    const ports = (number: number) => [{ protocol: "tcp", container: 80, vips: [`11.1.0.1:${number + 1}`] }] as const;
+    const tasks = Array.from({ length: 600 }, (_, at) => put(task("n2", 2, { id: `t${at}`, ports: ports(at) })));
+    const node = new VipNode([...tasks, put(task("n1", 1))], [STALE]);
+    node.dataplane.onChange = () => node.clock.spend(1);
+    return node;
+  }
+
+  it("yields to other timers while it loads many services, and settles only when all exist", async () => {
+    const node = loadMany();
+    const seen: number[][] = [];
+    node.clock.schedule(100, () => seen.push([node.dataplane.services.size, node.settled]));
+    await node.clock.advance(2000);
+    expect(seen).to.deep.equal([[257, 0]]);
+    expect([node.dataplane.services.size, node.settled, node.claims().length]).to.deep.equal([601, 1, 1]);
+    expect([node.events, node.vips.repairs]).to.deep.equal([["name app.marathon 11.0.0.189"], []]);
+  });
+
+  it("stops in the middle of a load", async () => {
+    const node = loadMany();
+    node.clock.schedule(100, () => void node.vips.stop());
+    await node.clock.advance(2000);
+    expect([node.dataplane.services.size, node.settled, node.clock.pending()]).to.deep.equal([257, 0, 0]);
+  });
+
   it("leaves the kernel unchanged on shutdown", async () => {
     const node = new VipNode([put(task("n2", 2))]);
     await node.clock.advance(1000);

@@ -6,6 +6,7 @@ import { assignSlots, recoverSlots } from "../../../../l4lb/dataplanes/nftables-
 import { slotCounts } from "../../../../l4lb/dataplanes/nftables-slots.ts";
 import type { Service } from "../../../../l4lb/service.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 import { service } from "../../../support/vip-services.ts";
 
 const TABLE = ["inet", "dcos_l4lb"] as const;
@@ -67,7 +68,7 @@ describe("nftables slot map of a large service", () => {
 
   it("is updated incrementally, adopted by a new instance and repaired after drift", () => {
     const kernel = openFake();
-    const open = () => openNftablesDataplane(kernel, { monotonic: () => 0 });
+    const open = () => openNftablesDataplane(kernel, fakeClock());
     const plane = open();
     plane.prepare();
     const all = weighted(new Array<number>(1000).fill(1));

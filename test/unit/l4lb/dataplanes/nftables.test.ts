@@ -7,12 +7,13 @@ import { type Service, serviceName } from "../../../../l4lb/service.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../../lib/address.ts";
 import type { FailurePoint } from "../../../fake-kernel/failure.ts";
 import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 import { service, services, sorted } from "../../../support/vip-services.ts";
 
 const TABLE = ["inet", "dcos_l4lb"] as const;
 
-function open(kernel: FakeKernel, time = { now: 0 }): Dataplane {
-  const plane = openNftablesDataplane(kernel, { monotonic: () => time.now });
+function open(kernel: FakeKernel, clock = fakeClock()): Dataplane {
+  const plane = openNftablesDataplane(kernel, clock);
   plane.prepare();
   return plane;
 }
@@ -176,8 +177,8 @@ describe("nftables isQuiet", () => {
 
   it("is true after a pass or own changes, and false initially or when an address expires", () => {
     const kernel = openFake();
-    const time = { now: 0 };
-    const plane = open(kernel, time);
+    const clock = fakeClock();
+    const plane = open(kernel, clock);
     expect(plane.isQuiet?.(), "before it was read").to.equal(false);
     settle(plane, [SERVICE]);
     pass(plane);
@@ -187,7 +188,7 @@ describe("nftables isQuiet", () => {
     plane.apply([{ do: "delete", key: SERVICE, before: SERVICE }]);
     pass(plane);
     expect(plane.isQuiet?.(), "while its address lingers").to.equal(true);
-    time.now += 60_000;
+    clock.spend(60_000);
     expect(plane.isQuiet?.(), "when it has to go").to.equal(false);
     pass(plane);
     pass(plane);
@@ -249,16 +250,16 @@ describe("nftables virtual IP addresses", () => {
 
   it("remain for one minute after their last service to reject late clients", () => {
     const kernel = openFake();
-    const time = { now: 1000 };
-    const plane = open(kernel, time);
+    const clock = fakeClock();
+    const plane = open(kernel, clock);
     const kept = service("tcp 11.0.0.2:80", ["10.0.0.1"]);
     expect(settle(plane, [service("tcp 11.0.0.1:80", ["10.0.0.1"]), kept])).to.deep.equal([]);
     expect(settle(plane, [kept])).to.deep.equal([]);
     plane.prepare();
-    time.now += 59_999;
+    clock.spend(59_999);
     expect(plane.prepare().created).to.deep.equal([]);
     expect(routes(kernel)).to.have.members(["11.0.0.1", "11.0.0.2"]);
-    time.now += 1;
+    clock.spend(1);
     expect(plane.prepare().created).to.deep.equal([]);
     expect(routes(kernel)).to.deep.equal(["11.0.0.2"]);
     expect(kernel.nftables.rawElements(...TABLE, "vips4")).to.deep.equal([{ key: "0b000002" }]);
@@ -266,15 +267,15 @@ describe("nftables virtual IP addresses", () => {
 
   it("are kept if a service returns within that minute", () => {
     const kernel = openFake();
-    const time = { now: 0 };
-    const plane = open(kernel, time);
+    const clock = fakeClock();
+    const plane = open(kernel, clock);
     const wanted = [service("tcp 11.0.0.1:80", ["10.0.0.1"])];
     settle(plane, wanted);
     settle(plane, []);
     plane.prepare();
-    time.now += 30_000;
+    clock.spend(30_000);
     settle(plane, wanted);
-    time.now += 60_000;
+    clock.spend(60_000);
     plane.prepare();
     expect(routes(kernel)).to.deep.equal(["11.0.0.1"]);
     expect(plane.read()).to.deep.equal(wanted);
@@ -306,5 +307,50 @@ describe("nftables virtual IP addresses", () => {
     settle(plane, []);
     await flowsSettle();
     expect(left()).to.have.members(["10.0.0.3", "10.0.0.4"]);
+  });
+});
+
+describe("the nftables data plane with many services", () => {
+  const range = (from: number, count: number) =>
+    Array.from({ length: count }, (_, at) => service(`tcp 11.0.0.${from + at}:80`, ["10.0.0.1"]));
+  const addFlow = (kernel: FakeKernel, destination: string, replySource: string, replySourcePort: number) => {
+    const original = { protocol: 6, source: parseIp("10.9.9.9"), sourcePort: 40_000, destinationPort: 80 };
+    kernel.addFlow({
+      ...original,
+      destination: parseIp(destination),
+      replySource: parseIp(replySource),
+      replySourcePort,
+    });
+  };
+
+  it("scans conntrack once for several large batches of new services, but at once for a removal", async () => {
+    const [kernel, clock] = [openFake(), fakeClock()];
+    const plane = open(kernel, clock);
+    const left = () => kernel.conntrack.list(4).map(({ destination }) => formatIp(destination));
+    for (const address of ["11.0.0.1", "11.0.0.40"]) addFlow(kernel, address, address, 80);
+    settle(plane, range(1, 20));
+    await clock.advance(500);
+    settle(plane, range(1, 40));
+    addFlow(kernel, "11.0.0.2", "10.0.0.1", 8080);
+    await flowsSettle();
+    expect(left()).to.have.length(3);
+    await clock.advance(500);
+    await flowsSettle();
+    expect(left()).to.deep.equal(["11.0.0.2"]);
+    settle(plane, range(3, 80));
+    await flowsSettle();
+    expect(left()).to.deep.equal([]);
+    settle(plane, range(3, 120));
+    plane.close();
+    expect(clock.pending()).to.equal(0);
+  });
+
+  it("keeps no copy of an expected service after a restart, and does not mistake a different one for it", () => {
+    const kernel = openFake();
+    settle(open(kernel), range(1, 2));
+    const expected = [...range(1, 1), service("tcp 11.0.0.2:80", ["10.0.0.2"])];
+    const found = sorted(open(kernel).read(expected));
+    expect(found).to.deep.equal(range(1, 2));
+    expect(found[0]).to.equal(expected[0]);
   });
 });
