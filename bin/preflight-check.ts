@@ -1,5 +1,6 @@
-import { ScratchNamespaces, TrialNetwork } from "../host/trial-network.ts";
+import { TrialNetwork } from "../host/trial-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { ScratchNamespaces } from "../kernel/scratch-namespaces.ts";
 
 /** A test of one system feature. */
 export interface Check {

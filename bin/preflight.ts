@@ -4,8 +4,9 @@ import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../f
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import type { MigrationMode } from "../host/settings/dcos.ts";
-import { CLIENT, GATEWAY, ScratchNamespaces, SERVER, SERVER_PORT, type TrialNetwork } from "../host/trial-network.ts";
+import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../host/trial-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { ScratchNamespaces } from "../kernel/scratch-namespaces.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../l4lb/dataplanes/nftables.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";

@@ -1,6 +1,6 @@
 import { beginConnect } from "../kernel/connect.ts";
-import type { Kernel, Netns } from "../kernel/kernel.ts";
-import { inNewNetns, openCurrentNetns } from "../kernel/netns.ts";
+import type { Kernel } from "../kernel/kernel.ts";
+import type { ScratchNamespaces } from "../kernel/scratch-namespaces.ts";
 import type { Dataplane } from "../l4lb/dataplane.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
 
@@ -13,27 +13,6 @@ const SERVER_GATEWAY = "198.18.0.1";
 const VIRTUAL_IP = "11.0.0.1";
 /** Allows for SYN retransmissions after 1 s and 3 s. */
 const CONNECT_TIMEOUT_MS = 5000;
-
-/** Anonymous network namespaces that disappear on disposal or when this process exits. */
-export class ScratchNamespaces implements Disposable {
-  readonly #machine: Kernel;
-  readonly #open = new DisposableStack();
-
-  constructor(machine: Kernel) {
-    this.#machine = machine;
-  }
-
-  namespace(): { readonly kernel: Kernel; readonly netns: Netns } {
-    const netns = this.#open.adopt(inNewNetns(openCurrentNetns), (each) => each.close());
-    const kernel = this.#open.adopt(this.#machine.within(netns), (each) => each.close());
-    kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
-    return { kernel, netns };
-  }
-
-  [Symbol.dispose](): void {
-    this.#open.dispose();
-  }
-}
 
 /** A client, a server and a host that routes between them, for testing kernel features with real packets. */
 export class TrialNetwork {

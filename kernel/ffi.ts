@@ -1,4 +1,4 @@
-import { CString, dlopen, FFIType, type Pointer, ptr, read } from "bun:ffi";
+import { CString, dlopen, FFIType, type Pointer, ptr, read, toArrayBuffer } from "bun:ffi";
 import { NetError } from "../lib/error.ts";
 import { errnoError } from "./errno.ts";
 
@@ -40,6 +40,7 @@ const SYSCALL_NUMBERS = {
   newfstatat: [262, 79],
   unlinkat: [263, 35],
   renameat: [264, 38],
+  clock_gettime: [228, 113],
   ppoll: [271, 73],
   unshare: [272, 97],
   utimensat: [280, 88],
@@ -110,6 +111,38 @@ export function systemCall(tried: string, name: SystemCall, ...args: Arguments):
 /** Returns a buffer's address for use in a C struct. The caller must keep the buffer alive. */
 export function bufferAddress(bytes: Uint8Array): number {
   return Number(ptr(bytes));
+}
+
+/** Shared memory from mmap(2). Accessing `buffer` after `unmap` crashes the process. */
+export interface Mapping {
+  readonly buffer: ArrayBuffer;
+  unmap(): void;
+}
+
+const [PROT_READ, PROT_WRITE, MAP_SHARED] = [1, 2, 1];
+let memoryFunctions: ReturnType<typeof openMemoryFunctions> | undefined;
+
+/** mmap takes six arguments, one more than {@link trySystemCall} passes. */
+function openMemoryFunctions() {
+  return dlopen("libc.so.6", {
+    getpagesize: { args: [], returns: "i32" },
+    mmap: { args: ["ptr", "u64", "i32", "i32", "i32", "i64"], returns: FFIType.i64_fast },
+    munmap: { args: ["ptr", "u64"], returns: "i32" },
+  }).symbols;
+}
+
+export function pageBytes(): number {
+  memoryFunctions ??= openMemoryFunctions();
+  return memoryFunctions.getpagesize();
+}
+
+/** Maps `bytes` bytes of a descriptor, from `offset` on. Throws a NetError for the operation `tried`. */
+export function mapShared(tried: string, fd: number, offset: number, bytes: number, isWritable: boolean): Mapping {
+  memoryFunctions ??= openMemoryFunctions();
+  const { mmap, munmap } = memoryFunctions;
+  const address = Number(mmap(null, bytes, PROT_READ | (isWritable ? PROT_WRITE : 0), MAP_SHARED, fd, offset));
+  if (address === -1) throw errnoError(read.i32(errnoLocation, 0), { tried });
+  return { buffer: toArrayBuffer(address as Pointer, 0, bytes), unmap: () => munmap(address as Pointer, bytes) };
 }
 
 /**

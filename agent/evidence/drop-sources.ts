@@ -1,5 +1,5 @@
+import { listForeignPriorities } from "../../kernel/clsact.ts";
 import { readLinkFlags } from "../../kernel/link-state.ts";
-import { listForeignPriorities } from "../../kernel/range-filter/clsact.ts";
 import type { DropEvent, Packet } from "../../kernel/trace/events.ts";
 import { findXfrmPolicy } from "../../kernel/xfrm-policy.ts";
 import { inspectSent, toQuery } from "./routing.ts";

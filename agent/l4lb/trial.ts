@@ -1,5 +1,6 @@
-import { ScratchNamespaces, TrialNetwork } from "../../host/trial-network.ts";
+import { TrialNetwork } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import type { DataplaneFactories } from "../../l4lb/choose-dataplane.ts";
 
 /**

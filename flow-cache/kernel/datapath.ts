@@ -56,11 +56,12 @@ export type LinkRole = "tunnel" | "container" | "uplink";
 export interface Datapath {
   /**
    * Adds the filters for `role` to the link with this index, after all other filters, or replaces them. Returns false
-   * and changes nothing if the link has a foreign `ingress` qdisc or a shared filter block. A connection is cached only
+   * and changes nothing if the link has a foreign `ingress` qdisc or a shared filter block, and for a tunnel that runs
+   * over IPv6 or has a foreign qdisc or filter. A connection is cached only
    * while its tunnel, its container and its uplink are all attached.
    */
   attach(link: number, role: LinkRole): boolean;
-  /** Returns false if the link or one of its filters has disappeared. */
+  /** Returns false if the link or one of its filters has disappeared, or if {@link attach} would now refuse the link. */
   isAttached(link: number, role: LinkRole): boolean;
   /** Removes our filters, and the qdisc if we added it and it is empty. Ignores missing links and filters. */
   detach(link: number): void;
@@ -98,6 +99,8 @@ export interface Leftovers {
 export interface FlowKernel {
   /** Loads the watch program. The other programs and the flow maps are created on first use. */
   open(): Datapath;
+  /** Returns the indexes of the links that have our filters. Changes nothing. */
+  findLinks(): number[];
   /** Finds the filters of a previous run, stops their caching and reads their maps. Loads no program. */
   recover(): Leftovers;
   /** Like {@link Datapath.detach}, for the links of {@link Leftovers}. Release the connections first. */

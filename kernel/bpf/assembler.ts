@@ -37,9 +37,17 @@ const HELPER = {
   map_delete_elem: 3,
   ktime_get_ns: 5,
   get_prandom_u32: 7,
+  l4_csum_replace: 11,
+  redirect: 23,
+  skb_pull_data: 39,
+  csum_update: 40,
   get_socket_cookie: 46,
+  skb_adjust_room: 50,
   probe_read_kernel: 113,
   get_netns_cookie: 122,
+  ringbuf_output: 130,
+  csum_level: 135,
+  ktime_get_coarse_ns: 160,
   snprintf: 165,
   set_retval: 187,
 } as const;
@@ -60,6 +68,7 @@ const ATOMIC = 0xc0;
 /** Makes an atomic operation return the previous value (RFC 9669 section 5.3). */
 const FETCH = 0x01;
 const COMPARE_AND_SWAP = 0xf0 | FETCH;
+const TO_BIG_ENDIAN = 0xd8;
 const IMM64 = 0x18;
 const JUMP_ALWAYS = 0x00;
 const CALL = 0x80;
@@ -109,6 +118,11 @@ export class BpfAssembler {
 
   move(dst: Register, src: Register | number): this {
     return this.compute("mov", dst, src);
+  }
+
+  /** Converts the low 16 bits of dst between host and network byte order, and clears the other bits. */
+  swap16(dst: Register): this {
+    return this.#emit(ALU32 | TO_BIG_ENDIAN, registerNumber(dst), 0, 0, 16);
   }
 
   /** Loads a 64-bit immediate into dst. */

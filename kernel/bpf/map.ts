@@ -12,7 +12,7 @@ import {
 } from "./syscall.ts";
 
 /** Map types (linux/bpf.h, enum bpf_map_type). A full `lru-hash` evicts old elements automatically. */
-const TYPE = { hash: 1, array: 2, "lru-hash": 9 } as const;
+const TYPE = { hash: 1, array: 2, "per-cpu-array": 6, "lru-hash": 9, ring: 27 } as const;
 /** Allocates elements on demand. Of the types above, only `hash` supports this flag. */
 const BPF_F_NO_PREALLOC = 1;
 const BPF_F_RDONLY_PROG = 128;
@@ -33,7 +33,7 @@ export interface MapSpec {
   readonly type: keyof typeof TYPE;
   readonly keyBytes: number;
   readonly valueBytes: number;
-  /** Maximum number of elements. */
+  /** Maximum number of elements, or the size of a ring in bytes. Only programs may access a `per-cpu-array`. */
   readonly capacity: number;
   /** Programs cannot write to the map. After {@link BpfMap.freeze}, the verifier treats its contents as constants. */
   readonly isConstant?: boolean;
@@ -62,8 +62,8 @@ export class BpfMap {
     // Allocate explicit ArrayBuffers. Otherwise the runtime moves a small array when its buffer is first accessed.
     this.#key = new Uint8Array(new ArrayBuffer(spec.keyBytes));
     this.#value = new Uint8Array(new ArrayBuffer(spec.valueBytes));
-    const key = bufferAddress(this.#key);
-    this.#attribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key, 16: bufferAddress(this.#value) } });
+    const [key, value] = spec.type === "ring" ? [0, 0] : [bufferAddress(this.#key), bufferAddress(this.#value)];
+    this.#attribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key, 16: value } });
     this.#deleteAttribute = encodeBpfAttribute({ u32: { 0: descriptor }, u64: { 8: key } });
   }
 
@@ -91,7 +91,18 @@ export class BpfMap {
   /** Opens the map pinned at `path`. Returns undefined if the map is missing or does not match `spec`. */
   static pinned(path: string, spec: MapSpec): BpfMap | undefined {
     const descriptor = openPinnedBpf(path);
-    if (descriptor === undefined) return undefined;
+    return descriptor === undefined ? undefined : BpfMap.#adopt(descriptor, spec);
+  }
+
+  /** Opens the map with this ID. Returns undefined if the map is missing or does not match `spec`. */
+  static byId(id: number, spec: MapSpec): BpfMap | undefined {
+    const result = tryBpf("mapById", encodeBpfAttribute({ u32: { 0: id } }));
+    if (result === -ENOENT) return undefined;
+    if (result < 0) throw bpfError(-result, { tried: `open BPF map ${id}` });
+    return BpfMap.#adopt(result, spec);
+  }
+
+  static #adopt(descriptor: number, spec: MapSpec): BpfMap | undefined {
     if (matchesSpec(descriptor, spec)) return new BpfMap(descriptor, spec);
     trySystemCall("close", descriptor);
     return undefined;

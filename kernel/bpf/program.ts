@@ -49,6 +49,7 @@ export interface ProgramSpec {
 
 /** Kernel metadata for a loaded program. */
 export interface ProgramInfo {
+  readonly id: number;
   readonly name: string;
   /** IDs of the maps that the program uses. */
   readonly maps: readonly number[];
@@ -115,6 +116,7 @@ export function programInfo(descriptor: number): ProgramInfo {
   const count = Math.min(info.getUint32(52, true), MAPS_MAX);
   const view = new DataView(maps.buffer);
   return {
+    id: info.getUint32(4, true),
     name: fromCString(new Uint8Array(info.buffer, 64, BPF_NAME_MAX + 1)),
     maps: Array.from({ length: count }, (_, index) => view.getUint32(4 * index, true)),
   };

@@ -1,8 +1,9 @@
 import { release } from "node:os";
 import { expect } from "chai";
-import { ScratchNamespaces, SERVER, SERVER_PORT, TrialNetwork } from "../../host/trial-network.ts";
+import { SERVER, SERVER_PORT, TrialNetwork } from "../../host/trial-network.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { delayPackets } from "../../kernel/qdisc.ts";
+import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { openRealFixture } from "../kernel/fixture.ts";
 import { BridgeBench } from "../kernel/suite-bridge.ts";

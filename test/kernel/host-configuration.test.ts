@@ -1,9 +1,10 @@
 import { expect } from "chai";
 import { ensureGateways } from "../../cni/bridge-device.ts";
 import { trackUnmanagedRoutes } from "../../host/cleanup/routes.ts";
-import { ScratchNamespaces, TrialNetwork } from "../../host/trial-network.ts";
+import { TrialNetwork } from "../../host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
+import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import { IpvsAddresses } from "../../l4lb/dataplanes/ipvs-addresses.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipRoutes } from "../../l4lb/dataplanes/vip-device.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
