@@ -3,9 +3,9 @@ import { hasKernelWireguard } from "../../kernel/wireguard-netlink.ts";
 import { readCpuNs } from "./cpu-time.ts";
 import { checkPrograms } from "./dns-compare.ts";
 import { type TunnelPath, withTunnelPaths } from "./encryption-paths.ts";
+import { LOADS, measureRate } from "./iperf.ts";
 import { type Benchmark, type Measurement, median, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
-import { LOADS, measureRate } from "./tunnel.ts";
 
 type Load = (typeof LOADS)[number];
 

@@ -1,135 +1,213 @@
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { eventually } from "../support/lab.ts";
-import { imageScript } from "../support/peer-image.ts";
-import { HANG_MS } from "../support/wait.ts";
+import { countRouted } from "../support/raw-flow.ts";
+import { measureWorkRate, readCpuNs, runOnOneCore } from "./cpu-time.ts";
 import { checkPrograms } from "./dns-compare.ts";
+import { LOADS, measureRate } from "./iperf.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
+import { formatNumber } from "./report.ts";
+import {
+  CONNECTIONS,
+  DATAGRAMS,
+  type Load,
+  MANY_FLOWS,
+  REQUESTS,
+  STREAM,
+  startManyFlows,
+  type Traffic,
+} from "./tunnel-loads.ts";
+import { type PathName, type TunnelPath, TunnelPaths } from "./tunnel-paths.ts";
 
-const IMAGE = "busybox:test";
-export const LOADS = [
-  { name: "TCP throughput, one stream", unit: "Gbit/s", options: [], bits: 1e9 },
-  { name: "UDP packet rate, 64 bytes", unit: "k/s", options: ["--udp", "--bitrate=0", "--length=64"], bits: 64 * 8e3 },
-];
+// Measures the data path between containers on two hosts, with masquerading, DNS and virtual IPs enabled. Except with
+// iperf3, the paths take turns in short slices, and the client and the server share a core. The results are work per
+// CPU-second, and are stable even on a busy machine.
 
-/** Builds a minimal routed VXLAN overlay: two extra hosts on the underlay bridge, each with one container. */
-const BARE_VXLAN_SCRIPT = `
-for n in 1 2; do
-  other=$((3 - n))
-  for name in host$n box$n; do touch $name; unshare --net=$name true; done
-  nsenter --net=underlay ip link add bare$n up master underlay type veth peer name eth0 netns $PWD/host$n
-  nsenter --net=host$n sysctl -q net.ipv4.ip_forward=1
-  nsenter --net=host$n ip -batch - <<END
-link set eth0 up
-address add 10.77.0.10$n/24 dev eth0
-link add tunnel up mtu 1450 type vxlan id 7 remote 10.77.0.10$other dstport 4789 nolearning
-address add 10.9.0.$n/24 dev tunnel
-route add 10.9.$other.0/24 via 10.9.0.$other
-link add boxes up type bridge
-address add 10.9.$n.1/24 dev boxes
-link add box up mtu 1450 master boxes type veth peer name eth0 mtu 1450 netns $PWD/box$n
-END
-  nsenter --net=box$n ip -batch - <<END
-link set eth0 up
-address add 10.9.$n.2/24 dev eth0
-route add default via 10.9.$n.1
-END
-done`;
+type Paths = Record<PathName, TunnelPath>;
+type Samples = Partial<Record<PathName, readonly number[]>>;
+/** A path, its baseline, and the minimum ratio between them. */
+type Row = readonly [path: PathName, baseline: PathName, minRatio?: number | undefined];
 
-/** A client's network namespace and the address of an iperf3 server on another host. */
-interface TrafficPath {
-  readonly netns: string;
-  readonly address: string;
-}
+const SLICE_SECONDS = 0.02;
+/** Spans two leases of the flow cache, so that a slice includes the revalidation of every flow. */
+const MANY_FLOWS_SLICE_SECONDS = 2;
+const MAX_ADMISSION_MS = 90_000;
 
-/** Measures throughput between containers on two hosts, with masquerading, DNS and virtual IPs enabled. */
-export const TUNNEL: Benchmark = {
-  name: "tunnel",
-  runs: 7,
-  whyNot: () => (process.getuid?.() === 0 ? checkPrograms("iperf3", "dockerd", "busybox") : "needs root"),
-  async run(runs) {
-    const [lab, swarm] = [new ClusterLab(), new ClusterLab()];
-    const servers: Bun.Subprocess[] = [];
-    const serve = (netns: string) =>
-      void servers.push(
-        Bun.spawn(["nsenter", `--net=${netns}`, "iperf3", "--server"], { stdout: "ignore", stderr: "ignore" }),
-      );
-    try {
-      const ways = [await setUpOverlay(lab), await setUpBareVxlan(lab, serve), await setUpDockerOverlay(swarm, serve)];
-      const lines: Measurement[] = [];
-      for (const load of LOADS) {
-        const { name, unit } = load;
-        const [dcosNet = [], ...baseline] = await measureAlternately(
-          runs,
-          ways.map((way) => () => measureRate(way, load)),
-        );
-        for (const [index, reference] of ["bare VXLAN", "Docker's overlay"].entries()) {
-          const samples = { dcosNet: summarize(dcosNet), baseline: summarize(baseline[index] ?? []) };
-          lines.push({ name: `${name} vs. ${reference}`, unit, reference, ...samples, budget: { minRatio: 0.99 } });
-        }
-      }
-      return lines;
-    } finally {
-      for (const server of servers) server.kill("SIGKILL");
-      await Promise.all([lab.labs.clear(), swarm.labs.clear()]);
-    }
-  },
+const LABELS: Readonly<Record<PathName, string>> = {
+  cache: "default",
+  vip: "virtual IP",
+  off: "flow_cache off",
+  direct: "direct routing",
+  bare: "bare VXLAN",
+  docker: "Docker's overlay",
+  hosts: "host to host",
 };
 
-/** Runs iperf3 once, and returns the received rate in the load's unit. */
-export async function measureRate(
-  { netns, address }: TrafficPath,
-  { options, bits }: (typeof LOADS)[number],
-  seconds = 2,
-): Promise<number> {
-  // The server needs a moment to listen.
-  await Bun.sleep(200);
-  const { end, error } =
-    await Bun.$`nsenter --net=${netns} iperf3 --json --connect-timeout 5000 -t ${seconds} -c ${address} ${options}`.json();
-  if (error !== undefined) throw new Error(`iperf3 to ${address}: ${error}`);
-  return end.sum_received.bits_per_second / bits;
+/** The rows of a load on one long flow. `goal` applies to the flow cache. */
+function listRows(goal?: number): Row[] {
+  return [
+    ["cache", "bare", goal],
+    ["cache", "docker"],
+    ["cache", "hosts"],
+    ["vip", "bare"],
+    ["off", "bare"],
+    ["direct", "bare"],
+  ];
 }
 
-async function setUpOverlay(lab: ClusterLab): Promise<TrafficPath> {
-  await lab.up("--nodes", "2");
-  await lab.labs.ok("lab", "run", "--node", "2", "--name", "server", "--", "iperf3", "--server");
-  await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
-  return { netns: await lab.netnsOf("client"), address: await lab.addressOf("server") };
-}
+export const TUNNEL = defineBenchmark("tunnel", 100, async (runs, paths) => [
+  ...(await measureLoad(runs, paths, STREAM, listRows(1.2))),
+  ...(await measureLoad(runs, paths, REQUESTS, listRows(1.35))),
+  ...(await measureLoad(runs, paths, DATAGRAMS, listRows(1.4))),
+  ...(await measureLoad(runs, paths, CONNECTIONS, [
+    ...listRows().filter(([path]) => path !== "direct"),
+    ["cache", "off", 0.99],
+    ["direct", "bare", 0.9],
+  ])),
+]);
 
-async function setUpBareVxlan(lab: ClusterLab, serve: (netns: string) => void): Promise<TrafficPath> {
-  const directory = `${lab.labs.root}/lab`;
-  await Bun.$`bash -ec ${BARE_VXLAN_SCRIPT}`.cwd(directory);
-  serve(`${directory}/box2`);
-  return { netns: `${directory}/box1`, address: "10.9.2.2" };
-}
+/** With 1,500-byte frames, software checksums and GRO between the hosts. */
+export const TUNNEL_FRAMES = defineBenchmark("tunnel-frames", 100, async (runs, paths, testbed) => {
+  await testbed.useRealFrames();
+  return [
+    ...(await measureLoad(runs, paths, STREAM, listRows())),
+    ...(await measureLoad(runs, paths, REQUESTS, listRows())),
+  ];
+});
 
-/** Creates a two-node Docker swarm, then removes dcos-net from both hosts. */
-async function setUpDockerOverlay(lab: ClusterLab, serve: (netns: string) => void): Promise<TrafficPath> {
-  const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
-  await lab.up("--nodes", "2", "--docker");
-  const tar = lab.path(1, "rootfs.tar");
-  await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
-  await docker(1, "swarm", "init", "--advertise-addr", "10.77.0.1");
-  await docker(2, "swarm", "join", "--token", await docker(1, "swarm", "join-token", "-q", "worker"), "10.77.0.1");
-  await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "baseline");
-  const container = async (host: number): Promise<string> => {
-    await docker(host, "import", tar, IMAGE);
-    // Docker runs in a separate PID namespace, so identify the container by its unique sleep duration.
-    const seconds = `${process.pid}000${host}`;
-    await docker(host, "run", "--detach", "--network", "baseline", "--ip", `10.8.0.10${host}`, IMAGE, "sleep", seconds);
-    return `/proc/${(await Bun.$`pgrep -fx ${`sleep ${seconds}`}`.text()).trim()}/ns/net`;
-  };
-  const netns = await container(1);
-  serve(await container(2));
-  await eventually(
-    HANG_MS,
-    () => Bun.$`nsenter --net=${netns} busybox ping -c 1 -W 1 10.8.0.102`.nothrow().quiet(),
-    ({ exitCode }) => exitCode === 0,
+export const TUNNEL_FLOWS = defineBenchmark("tunnel-flows", 5, measureManyFlows);
+
+/** With separate client and server processes, by the wall clock. It needs an idle machine. */
+export const TUNNEL_IPERF = defineBenchmark("tunnel-iperf", 7, async (runs, paths) => {
+  const rows: Row[] = [
+    ["cache", "bare"],
+    ["cache", "docker"],
+  ];
+  const servers = listPaths(rows).map((name) =>
+    Bun.spawn(["nsenter", `--net=${paths[name].netns[1]}`, "iperf3", "--server"], { stdout: "ignore" }),
   );
-  for (const host of [1, 2]) {
-    await lab.signal(host, "SIGTERM");
-    await lab.onHost(host, "dcos-net", "cleanup", "--cni-bin-dir", lab.path(host, "none"));
+  try {
+    const measurements: Measurement[] = [];
+    for (const load of LOADS) {
+      const measure = (name: PathName) => measureRate({ ...paths[name], netns: paths[name].netns[0] }, load);
+      measurements.push(...compare({ ...load, name: `iperf3 ${load.name}` }, rows, await sample(runs, rows, measure)));
+    }
+    return measurements;
+  } finally {
+    for (const server of servers) server.kill("SIGKILL");
   }
-  return { netns, address: "10.8.0.102" };
+});
+
+function defineBenchmark(
+  name: string,
+  runs: number,
+  measure: (runs: number, paths: Paths, testbed: TunnelPaths) => Promise<Measurement[]>,
+): Benchmark {
+  return {
+    name,
+    runs,
+    whyNot: () => (process.getuid?.() === 0 ? checkPrograms("iperf3", "dockerd", "busybox", "ethtool") : "needs root"),
+    async run(count) {
+      const testbed = new TunnelPaths();
+      try {
+        return await measure(count, await testbed.open(), testbed);
+      } finally {
+        await testbed.close();
+      }
+    },
+  };
+}
+
+function listPaths(rows: readonly Row[]): PathName[] {
+  return [...new Set(rows.flatMap(([path, baseline]) => [baseline, path]))];
+}
+
+async function sample(
+  runs: number,
+  rows: readonly Row[],
+  measure: (path: PathName) => number | Promise<number>,
+): Promise<Samples> {
+  const names = listPaths(rows);
+  const results = await measureAlternately(
+    runs,
+    names.map((name) => () => measure(name)),
+  );
+  return Object.fromEntries(names.map((name, index) => [name, results[index]]));
+}
+
+function compare({ name, unit }: Pick<Load, "name" | "unit">, rows: readonly Row[], samples: Samples): Measurement[] {
+  return rows.map(([path, baseline, minRatio]) => ({
+    name: `${path === "cache" ? name : `${name}, ${LABELS[path]}`} vs. ${LABELS[baseline]}`,
+    unit,
+    reference: LABELS[baseline],
+    dcosNet: summarize(samples[path] ?? []),
+    baseline: summarize(samples[baseline] ?? []),
+    ...(minRatio !== undefined && { budget: { minRatio } }),
+  }));
+}
+
+function measureLoad(runs: number, paths: Paths, load: Load, rows: readonly Row[]): Promise<Measurement[]> {
+  return runOnOneCore(async () => {
+    const traffic = new Map<PathName, Traffic>();
+    try {
+      for (const name of listPaths(rows)) traffic.set(name, await load.start(paths[name], name === "vip" ? 1 : 0));
+      const measure = (name: PathName) => measureWorkRate(SLICE_SECONDS, traffic.get(name)?.step ?? (() => Number.NaN));
+      return compare(load, rows, await sample(runs, rows, measure));
+    } finally {
+      for (const { close } of traffic.values()) await close();
+    }
+  });
+}
+
+/** Each flow carries only a few packets per lease, which is the flow cache's worst case. */
+async function measureManyFlows(runs: number, paths: Paths, testbed: TunnelPaths): Promise<Measurement[]> {
+  const rows = listRows().filter(([path]) => path !== "vip" && path !== "direct");
+  const traffic = new Map(listPaths(rows).map((name) => [name, startManyFlows(paths[name])]));
+  const step = (name: PathName) => traffic.get(name)?.step() ?? Number.NaN;
+  const countCacheMisses = () => paths.cache.cachingHosts.reduce((sum, host) => sum + countRouted(host, 4), 0);
+  const cachedShares: number[] = [];
+  /** Returns the work of one step, and records the percentage of its packets that the flow cache forwarded. */
+  const stepCached = () => {
+    const before = countCacheMisses();
+    const work = step("cache");
+    cachedShares.push(100 * (1 - (countCacheMisses() - before) / (4 * MANY_FLOWS)));
+    return work;
+  };
+  try {
+    const agents = { cache: await testbed.findAgents("cache"), off: await testbed.findAgents("off") };
+    const deadline = performance.now() + MAX_ADMISSION_MS;
+    // Only a step without revalidations shows that nearly all flows are admitted.
+    while ((cachedShares.at(-1) ?? 0) < 95 && performance.now() < deadline) stepCached();
+    cachedShares.length = 0;
+    const readAgentUsage = { cache: watchCpuUsage(agents.cache), off: watchCpuUsage(agents.off) };
+    const samples = await sample(runs, rows, (name) => {
+      // The agents release idle flows.
+      step("cache");
+      return measureWorkRate(MANY_FLOWS_SLICE_SECONDS, name === "cache" ? stepCached : () => step(name));
+    });
+    const usage = { cache: readAgentUsage.cache(), off: readAgentUsage.off() };
+    // The agents work periodically, so charge their average use to every slice.
+    for (const name of ["cache", "off"] as const)
+      samples[name] = (samples[name] ?? []).map((rate) => rate / (1 + usage[name]));
+    const name = `${formatNumber(MANY_FLOWS)} flows`;
+    const meanShare = cachedShares.reduce((sum, share) => sum + share, 0) / cachedShares.length;
+    return [
+      ...compare({ name, unit: REQUESTS.unit }, rows, samples),
+      { name: `${name}, packets that the cache forwards`, unit: "%", dcosNet: summarize([meanShare]) },
+      {
+        name: `${name}, CPU of both agents vs. ${LABELS.off}`,
+        unit: "%",
+        reference: LABELS.off,
+        dcosNet: summarize([100 * usage.cache]),
+        baseline: summarize([100 * usage.off]),
+      },
+    ];
+  } finally {
+    for (const { close } of traffic.values()) await close();
+  }
+}
+
+/** Returns a function that returns the share of one core that the processes have used since this call. */
+function watchCpuUsage(pids: readonly number[]): () => number {
+  const readMs = () => pids.reduce((sum, pid) => sum + readCpuNs(pid) / 1e6, 0);
+  const [usedMs, startedAt] = [readMs(), performance.now()];
+  return () => (readMs() - usedMs) / (performance.now() - startedAt);
 }

@@ -9,12 +9,14 @@ import type { Prefix } from "../../lib/address.ts";
 import { conflistFileName } from "../../overlay/cni-config.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { ClusterLab } from "./cluster-lab.ts";
-import { Namespaces } from "./namespaces.ts";
+import { type Namespace, Namespaces } from "./namespaces.ts";
 import { type Host, PolicyTraffic } from "./policy-traffic.ts";
 import { retry } from "./wait.ts";
 
 export interface LabContainer extends Host {
   readonly node: number;
+  /** The path of the network namespace. */
+  readonly netns: string;
   detach(): Promise<void>;
 }
 
@@ -23,19 +25,34 @@ export class PolicyLab extends ClusterLab {
   readonly traffic = new PolicyTraffic();
   readonly #machine = openLinux();
   readonly #closers: (() => void)[] = [];
-  readonly #hosts = new Map<number, Kernel>();
+  readonly #kernels = new Map<string, Kernel>();
   #namespaces: Namespaces | undefined;
   #containers = 0;
 
   host(number: number): Kernel {
-    const known = this.#hosts.get(number);
+    return this.kernelAt(this.path(number, "netns"));
+  }
+
+  /** The namespace with the bridge that joins the hosts. Its port `nN` leads to host N. */
+  get underlay(): Kernel {
+    return this.kernelAt(join(this.labs.root, "lab", "underlay"));
+  }
+
+  kernelAt(path: string): Kernel {
+    const known = this.#kernels.get(path);
     if (known !== undefined) return known;
-    const netns = this.#machine.openNetns(this.path(number, "netns"));
-    if (netns === undefined) throw new Error(`the lab has no host n${number}`);
+    const netns = this.#machine.openNetns(path);
+    if (netns === undefined) throw new Error(`there is no network namespace at ${path}`);
     const kernel = this.#machine.within(netns);
-    this.#hosts.set(number, kernel);
+    this.#kernels.set(path, kernel);
     this.#closers.push(kernel.close.bind(kernel), netns.close.bind(netns));
     return kernel;
+  }
+
+  /** Creates an empty network namespace. */
+  createNamespace(name: string): Namespace {
+    this.#namespaces ??= new Namespaces(this.#machine, this.labs.root);
+    return this.#namespaces.open(name);
   }
 
   /** Returns the address of a host's CNI bridge with the length of its subnet. */
@@ -47,19 +64,29 @@ export class PolicyLab extends ClusterLab {
     return found.address;
   }
 
-  async attach(node: number, ips: readonly string[] = []): Promise<LabContainer> {
-    this.#namespaces ??= new Namespaces(this.#machine, this.labs.root);
+  /** `capabilities` are additional entries of the plugin's `runtimeConfig`, such as `portMappings`. */
+  async attach(
+    node: number,
+    ips: readonly string[] = [],
+    { overlay = "dcos", capabilities = {} }: { readonly overlay?: string; readonly capabilities?: object } = {},
+  ): Promise<LabContainer> {
     const containerId = `c${this.#containers++}`;
-    const { kernel, path } = this.#namespaces.open(containerId);
-    const file = this.path(node, `cni/${conflistFileName("dcos")}`);
+    const { kernel, path } = this.createNamespace(containerId);
+    const file = this.path(node, `cni/${conflistFileName(overlay)}`);
     const plugins = buildPluginConfigs(readFileSync(file, "utf8"), file, [], this.path(node, "cni.log")).map(
-      (plugin) => ({ ...plugin, runtimeConfig: { ips } }),
+      (plugin) => ({ ...plugin, runtimeConfig: { ips, ...capabilities } }),
     );
     const attachment: Attachment = { containerId, netns: path, ifname: "eth0", plugins };
     const host = { kernel: this.host(node), bin: join(this.labs.root, "lab", "bin") };
     const result = await attach(host, attachment);
     const addresses = (result.ips ?? []).map(({ address }) => address.replace(/\/\d+$/, ""));
-    return { kernel, addresses, node, detach: () => detach(host, attachment) };
+    return { kernel, addresses, node, netns: path, detach: () => detach(host, attachment) };
+  }
+
+  /** Changes settings of a running agent. The agent applies them in the background. */
+  async reload(node: number, settings: Readonly<Record<string, string>>): Promise<void> {
+    this.configure(node, { ...this.config(node), ...settings });
+    await this.signal(node, "SIGHUP");
   }
 
   /** Replaces one task file on a host. */
