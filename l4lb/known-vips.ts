@@ -21,6 +21,7 @@ export interface KnownVip {
 export class KnownVips {
   /** Named virtual IPs are indexed by name, and literal ones by `formatVip`. */
   readonly #vips = new IndexedKeys<KnownVip>();
+  readonly literal = new Set<KnownVip>();
   /** The virtual IPs whose rows need rebuilding. The caller clears this set. */
   readonly dirty = new Set<KnownVip>();
 
@@ -29,13 +30,8 @@ export class KnownVips {
     return this.#vips.list(name);
   }
 
-  /** Yields the virtual IPs of each name together, and each literal virtual IP alone. */
-  *groups(): Generator<readonly KnownVip[]> {
-    for (const bucket of this.#vips.buckets()) yield this.#vips.list(bucket);
-  }
-
   *[Symbol.iterator](): Generator<KnownVip> {
-    for (const group of this.groups()) yield* group;
+    for (const bucket of this.#vips.buckets()) yield* this.#vips.list(bucket);
   }
 
   find(vip: Vip): KnownVip | undefined {
@@ -46,11 +42,13 @@ export class KnownVips {
   create(vip: Vip): KnownVip {
     const known: KnownVip = { vip, members: [], ipv4: undefined, ipv6: undefined };
     this.#vips.add(bucketOf(vip), known);
+    if (vip.host.kind === "ip") this.literal.add(known);
     return known;
   }
 
   delete(known: KnownVip): void {
     this.#vips.delete(bucketOf(known.vip), known);
+    this.literal.delete(known);
   }
 
   markDirty(known: KnownVip): void {
@@ -82,7 +80,7 @@ export class KnownVips {
   }
 }
 
-export function collectRows(vips: readonly KnownVip[]): VipRow[] {
+export function collectRows(vips: Iterable<KnownVip>): VipRow[] {
   const rows: VipRow[] = [];
   for (const { ipv4, ipv6 } of vips) {
     if (ipv4 !== undefined) rows.push(ipv4);

@@ -11,8 +11,7 @@ const POOLS = "dcos-net (pools)";
 const frameworkOf = (task: Task): string => (isPoolTask(task) ? POOLS : task.framework.name);
 const nameOf = ({ vip: { host } }: VipRow): string => (host.kind === "name" ? host.name : "");
 
-/** Allocates nothing, because it reads all rows after a change. */
-function hasSeveralFrameworks(rows: readonly VipRow[]): boolean {
+export function hasSeveralFrameworks(rows: readonly VipRow[]): boolean {
   let first: string | undefined;
   for (const { members } of rows) {
     for (const { fact } of members) {
@@ -34,23 +33,30 @@ function listClaimants({ members }: VipRow): [string, string][] {
   return [...claimants];
 }
 
-/**
- * Finds the names and addresses that several frameworks use without a binding. `listGroups` returns the rows of each
- * name and of each literal virtual IP.
- */
-export function findSharedVips(listGroups: () => Iterable<readonly VipRow[]>, bindings: Bindings): SharedClaim[] {
+/** The rows that can have a shared claim. */
+export interface SharingCandidates {
+  /** The rows of each name that several frameworks use. */
+  readonly names: Iterable<readonly VipRow[]>;
+  /** The rows of all virtual IPs with a literal address. */
+  readonly literal: readonly VipRow[];
+  /** Read only if a literal address has no binding. */
+  readonly all: Iterable<VipRow>;
+}
+
+/** Finds the names and addresses that several frameworks use without a binding. */
+export function findSharedVips(candidates: SharingCandidates, bindings: Bindings): SharedClaim[] {
   const claims = new Map<string, string>();
   const report = (target: string, subject: string, group: readonly VipRow[]): void => {
     claims.set(target, `several frameworks use ${subject}: ${formatClaimants(new Map(group.flatMap(listClaimants)))}`);
   };
-  const literal: VipRow[] = [];
-  for (const group of listGroups()) {
-    const host = group[0]?.vip.host;
-    if (host?.kind === "ip" && !bindings.findForAddress(host.ip)) literal.push(...group);
-    else if (host?.kind === "name" && hasSeveralFrameworks(group) && !bindings.findForVipName(host.name))
-      report(`${host.name}.${VIP_ZONE}`, "this virtual IP name", group);
+  for (const group of candidates.names) {
+    const name = group[0] && nameOf(group[0]);
+    if (name && !bindings.findForVipName(name)) report(`${name}.${VIP_ZONE}`, "this virtual IP name", group);
   }
-  const named = literal.length === 0 ? [] : [...listGroups()].flat().filter(({ vip }) => vip.host.kind === "name");
+  const literal = candidates.literal.filter(({ service }) => !bindings.findForAddress(service.ip));
+  const addresses = new Set(literal.map(({ service }) => service.ip.value));
+  const isNamedThere = ({ vip, service }: VipRow) => vip.host.kind === "name" && addresses.has(service.ip.value);
+  const named = literal.length === 0 ? [] : [...candidates.all].filter(isNamedThere);
   const namedByAddress = Map.groupBy(named, ({ service }) => formatIp(service.ip));
   for (const row of literal) {
     const address = formatIp(row.service.ip);

@@ -17,7 +17,7 @@ import { equalServices } from "./plan.ts";
 import { buildRow, hasEndpoint, type Member, type VipRow } from "./row.ts";
 import { Rows, type ServiceChange } from "./rows.ts";
 import { serviceName } from "./service.ts";
-import { findSharedVips } from "./sharing.ts";
+import { findSharedVips, hasSeveralFrameworks } from "./sharing.ts";
 
 export interface VipTableOptions {
   /** This node's ID. */
@@ -71,6 +71,8 @@ export class VipTable {
   readonly rows: Rows;
   /** The state of the rules with which the labels were checked. */
   #checkedWith: { readonly bindings: Bindings; readonly revision: number } | undefined;
+  /** The names that several frameworks use. */
+  readonly #sharedNames = new Set<string>();
   #sharedClaims: readonly SharedClaim[] | undefined;
 
   constructor(options: VipTableOptions) {
@@ -173,7 +175,14 @@ export class VipTable {
   /** Returns the names and addresses that several frameworks use without a binding. */
   sharedClaims(): readonly SharedClaim[] {
     const bindings = this.#options.rules?.bindings ?? NO_BINDINGS;
-    this.#sharedClaims ??= findSharedVips(() => this.#vips.groups().map(collectRows), bindings);
+    this.#sharedClaims ??= findSharedVips(
+      {
+        names: this.#sharedNames.values().map((name) => this.rowsNamed(name)),
+        literal: collectRows(this.#vips.literal),
+        all: this.rows,
+      },
+      bindings,
+    );
     return this.#sharedClaims;
   }
 
@@ -288,6 +297,10 @@ export class VipTable {
     for (const key of names) this.#markMoved(key);
     for (const known of dirty) this.#rebuild(known);
     if (dirty.size > 0) this.#sharedClaims = undefined;
+    for (const name of new Set(names.map((key) => key.name)).union(dirtyNames)) {
+      if (hasSeveralFrameworks(this.rowsNamed(name))) this.#sharedNames.add(name);
+      else this.#sharedNames.delete(name);
+    }
     dirty.clear();
     for (const name of dirtyNames) for (const family of this.#names.families) names.push({ name, family });
     return { services: this.rows.settle(), names };

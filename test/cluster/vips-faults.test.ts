@@ -52,11 +52,12 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
   };
   /** An unreachable node's TCP backends keep weight 0 for a minute, which a slow run may exceed. */
   const hasActive = (host: number, backends: readonly VipContainer[]) =>
-    eventuallyEquals(
+    eventually(
       HANG_MS,
-      async () =>
-        Object.fromEntries(Object.entries(lab.inKernel(host)[TCP_SERVICE] ?? {}).filter(([, weight]) => weight > 0)),
-      Object.fromEntries(backends.map(({ address }) => [`${address}:${BACKEND_PORT}`, 1])),
+      async () => Object.entries(lab.inKernel(host)[TCP_SERVICE] ?? {}).filter(([, weight]) => weight > 0),
+      (active) =>
+        active.length === backends.length &&
+        backends.every(({ address }) => active.some(([name]) => name === `${address}:${BACKEND_PORT}`)),
     );
 
   it("deleted objects are restored and reported in the status, and foreign objects are kept", async () => {

@@ -155,17 +155,17 @@ describe("VipTable", () => {
     const ports = [port({}), port({ protocol: "udp" })];
     const bench = new Bench([put(task("n2", 2, { ports })), put(task("n3", 3, { ports }))]);
     const udp = `udp ${APP}:80 → 9.0.0.3:80*1`;
-    const after = (ms: number) => {
+    const wait = (ms: number) => {
       bench.now += ms;
       bench.table.tick();
       return bench.services();
     };
     for (const turn of ["first", "second"]) {
       bench.applyFacts(judge("n2", "alive")).applyFacts(judge("n2", "unreachable"));
-      expect(after(4999), turn).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*0 9.0.0.3:80*1`, udp]);
+      expect(wait(4999), turn).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*0 9.0.0.3:80*1`, udp]);
     }
     expect([...bench.table.rows].flatMap(collectBackends).map(backendName)).to.deep.equal(["9.0.0.3:80", "9.0.0.3:80"]);
-    expect(after(1)).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`, udp]);
+    expect(wait(1)).to.deep.equal([`tcp ${APP}:80 → 9.0.0.3:80*1`, udp]);
     bench.applyFacts(judge("n2", "forgotten"));
     expect(bench.table.draining).to.equal(0);
   });
