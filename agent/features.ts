@@ -15,6 +15,7 @@ import { dockerFeature } from "./docker/feature.ts";
 import { encryptionFeature } from "./encryption/feature.ts";
 import { evidenceFeature } from "./evidence/feature.ts";
 import type { Feature } from "./feature.ts";
+import { flowCacheFeature } from "./flow-cache/feature.ts";
 import { guardFeature } from "./guard/feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { hostMetadataFeature } from "./host-metadata/feature.ts";
@@ -66,6 +67,7 @@ export const FEATURES: readonly Feature[] = [
   dcosUnitsFeature,
   evidenceFeature,
   trafficFeature,
+  flowCacheFeature,
   peerProbeFeature,
   serviceMapFeature,
   // These features report on the features above.

@@ -10,6 +10,7 @@ import type { DnsState } from "../dns/report.ts";
 import type { DrainFact } from "../facts/fact.ts";
 import type { PoolBody } from "../facts/kinds/pool.ts";
 import type { Snapshot } from "../facts/view.ts";
+import type { FlowCacheState } from "../flow-cache/report.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { VipState } from "../l4lb/report.ts";
@@ -133,6 +134,8 @@ export interface FeatureState {
   readonly captures: () => CaptureOperations;
   /** Absent until the traffic feature has started. */
   readonly trafficCounters?: () => CountingReport;
+  /** Absent until the flow cache feature has started. */
+  readonly flowCache?: FlowCacheState;
   /** Returns undefined while the canary is off. */
   readonly canary?: () => CanaryState | undefined;
   /** The paths that traffic has verified, and the reasons for the others. */

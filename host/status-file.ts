@@ -6,6 +6,7 @@ import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "
 import type { AgentObservation, Observations } from "../diagnosis/observations.ts";
 import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
+import type { FlowCacheReport, FlowCacheTraffic } from "../flow-cache/report.ts";
 import type { Files } from "../lib/files.ts";
 import { type ProcessId, readProcessState } from "./process.ts";
 import type { SettingsStatus } from "./settings-status.ts";
@@ -37,6 +38,9 @@ export interface AgentStatus {
   readonly vips?: VipStatus;
   /** Absent while tunnel encryption is off. */
   readonly encryption?: { readonly summary: string; readonly mode: string; readonly encryptedPeers: number };
+  /** Older releases omit these two fields. */
+  readonly flowCache?: FlowCacheReport;
+  readonly flowCacheTraffic?: Readonly<FlowCacheTraffic>;
   /** The paths that traffic has verified. Older releases omit this field. */
   readonly canary?: CanaryReport;
   /** The settings in effect. Older releases omit this field. */

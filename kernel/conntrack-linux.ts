@@ -1,6 +1,7 @@
 import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
+import { notifyForwardingChange } from "./changes.ts";
 import type { Conntrack, Flow, FlowDestination } from "./conntrack.ts";
 import { type Message, NETLINK_NETFILTER, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
@@ -61,7 +62,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
     },
     delete(family, match, only) {
       const deleteRequests = socket().dump(buildDumpRequest(family, only), createDeleteMapper(family, match));
-      return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
+      return deleteRequests.length === 0 ? 0 : finishDeletion(socket().transact(deleteRequests));
     },
     async deleteAsync(family, match, only) {
       const dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
@@ -70,7 +71,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
           buildDumpRequest(family, only),
           createDeleteMapper(family, match),
         );
-        return deleteRequests.length === 0 ? 0 : countDeleted(dedicatedSocket.transact(deleteRequests));
+        return deleteRequests.length === 0 ? 0 : finishDeletion(dedicatedSocket.transact(deleteRequests));
       } finally {
         dedicatedSocket.close();
       }
@@ -81,7 +82,7 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
         const source = decodeUnansweredSource(attributes);
         return source !== undefined && matchSource(source) ? buildDeleteRequest(family, attributes) : undefined;
       });
-      return deleteRequests.length === 0 ? 0 : countDeleted(socket().transact(deleteRequests));
+      return deleteRequests.length === 0 ? 0 : finishDeletion(socket().transact(deleteRequests));
     },
     close() {
       opened?.close();
@@ -90,30 +91,19 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
   };
 }
 
-/** Returns the reply direction of the current namespace's entry for `tuple`, or undefined if there is none. */
-export function readReplyTuple(tuple: Tuple): Tuple | undefined {
+/** Writes a tuple as the attribute `type`. */
+export function writeTuple(writer: MessageWriter, type: number, tuple: Tuple): void {
   const { family } = tuple.source;
-  const writer = new MessageWriter(IPCTNL_MSG_CT_GET, NLM_F_REQUEST).u8(AF[family]).u8(0).u16(0);
-  writer.nest(CTA_TUPLE_ORIG | NLA_F_NESTED, (original) => {
-    original.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
+  writer.nest(type | NLA_F_NESTED, (parts) => {
+    parts.nest(CTA_TUPLE_IP | NLA_F_NESTED, (ip) => {
       ip.attribute(family === 4 ? CTA_IP_V4_SRC : CTA_IP_V6_SRC, ipBytes(tuple.source));
       ip.attribute(family === 4 ? CTA_IP_V4_DST : CTA_IP_V6_DST, ipBytes(tuple.destination));
     });
-    original.nest(CTA_TUPLE_PROTO | NLA_F_NESTED, (proto) => {
+    parts.nest(CTA_TUPLE_PROTO | NLA_F_NESTED, (proto) => {
       proto.attributeU8(CTA_PROTO_NUM, tuple.protocol).attributeU16Network(CTA_PROTO_SRC_PORT, tuple.sourcePort);
       proto.attributeU16Network(CTA_PROTO_DST_PORT, tuple.destinationPort);
     });
   });
-  const request = { message: writer.finish(), tried: () => "read a tracked connection" };
-  const socket = Netlink.open(NETLINK_NETFILTER);
-  try {
-    return socket.get(request, (answer) => decodeTuple(messageAttributes(answer).get(CTA_TUPLE_REPLY)));
-  } catch (error) {
-    if (hasErrno(error, "ENOENT")) return undefined;
-    throw error;
-  } finally {
-    socket.close();
-  }
 }
 
 /** Dumps both address families in one scan of the hash table. Kernels before 5.19 also return flows without NAT. */
@@ -221,7 +211,9 @@ export function buildDeleteRequest(family: 4 | 6, attributes: Attributes): Reque
   return { message: writer.finish(), tried: () => `delete a tracked IPv${family} connection` };
 }
 
-function countDeleted(outcome: readonly (Error | undefined)[]): number {
+/** Returns the number of deleted flows. */
+function finishDeletion(outcome: readonly (Error | undefined)[]): number {
+  notifyForwardingChange();
   let count = 0;
   for (const error of outcome) {
     if (error === undefined) count++;

@@ -1,7 +1,14 @@
 import { equalIp, type Ip, ipBytes } from "../lib/address.ts";
 import { AF } from "./address.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
-import { buildDeleteRequest, buildDumpRequest, decodeTuple, messageAttributes, type Tuple } from "./conntrack-linux.ts";
+import {
+  buildDeleteRequest,
+  buildDumpRequest,
+  decodeTuple,
+  messageAttributes,
+  type Tuple,
+  writeTuple,
+} from "./conntrack-linux.ts";
 import type { Kernel } from "./kernel.ts";
 import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
@@ -86,22 +93,6 @@ function invert({ protocol, source, destination, sourcePort, destinationPort }: 
     sourcePort: destinationPort,
     destinationPort: sourcePort,
   };
-}
-
-/** Writes CTA_TUPLE_IP with both addresses, and CTA_TUPLE_PROTO with the protocol and both ports. */
-function writeTuple(writer: MessageWriter, type: number, tuple: Tuple): void {
-  const first = tuple.source.family === 4 ? 1 : 3;
-  writer.nest(type | NESTED, (parts) => {
-    parts.nest(1 | NESTED, (ip) =>
-      ip.attribute(first, ipBytes(tuple.source)).attribute(first + 1, ipBytes(tuple.destination)),
-    );
-    parts.nest(2 | NESTED, (ports) =>
-      ports
-        .attributeU8(1, tuple.protocol)
-        .attributeU16Network(2, tuple.sourcePort)
-        .attributeU16Network(3, tuple.destinationPort),
-    );
-  });
 }
 
 /** Writes CTA_NAT_V4_MINIP or CTA_NAT_V6_MINIP, and CTA_NAT_PROTO with a range of one port. */

@@ -1,6 +1,7 @@
 import { fromCString } from "../lib/bytes.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import { decodeAddress, encodeAddressDump } from "./address.ts";
+import { notifyForwardingChange } from "./changes.ts";
 import type { Conntrack } from "./conntrack.ts";
 import { describeOperation, encodeOperation, type ResolvedLink } from "./encode.ts";
 import { linuxFiles } from "./file.ts";
@@ -92,6 +93,7 @@ class LinuxKernel implements Kernel {
       }
     }
     flush();
+    if (operations.length > 0) notifyForwardingChange();
     return outcome;
   }
 

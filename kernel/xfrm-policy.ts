@@ -1,4 +1,5 @@
 import { contains, formatPrefix, type Ip, ipFromBytes } from "../lib/address.ts";
+import { hasErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU16, readU16Network, readU32 } from "./attribute.ts";
 import { type Message, Netlink, NLM_F_REQUEST } from "./netlink.ts";
@@ -37,13 +38,29 @@ export interface XfrmPolicy {
 
 /** Returns the current namespace's IPsec policy for a packet. Ignores policies that need a mark or an interface. */
 export function findXfrmPolicy(packet: RoutedPacket, direction: (typeof DIRECTIONS)[number]): XfrmPolicy | undefined {
+  const policies = dumpPolicies((each) => (readDirection(each) === direction ? decodePolicy(each, packet) : undefined));
+  return policies.sort((a, b) => a.priority - b.priority)[0];
+}
+
+/** Returns true if the current namespace has an IPsec policy other than those of single sockets. */
+export function hasXfrmPolicies(): boolean {
+  try {
+    return dumpPolicies(readDirection).length > 0;
+  } catch (error) {
+    if (hasErrno(error, "EPROTONOSUPPORT")) return false;
+    throw error;
+  }
+}
+
+function readDirection({ payload }: Message): (typeof DIRECTIONS)[number] | undefined {
+  return DIRECTIONS[readU8(payload, INFO.direction)];
+}
+
+function dumpPolicies<T>(decode: (message: Message) => T | undefined): T[] {
   const socket = Netlink.open(NETLINK_XFRM);
   try {
     const message = new MessageWriter(XFRM_MSG_GETPOLICY, NLM_F_REQUEST).finish();
-    const policies = socket.dump({ message, tried: () => "list the IPsec policies" }, (each) =>
-      DIRECTIONS[readU8(each.payload, INFO.direction)] === direction ? decodePolicy(each, packet) : undefined,
-    );
-    return policies.sort((a, b) => a.priority - b.priority)[0];
+    return socket.dump({ message, tried: () => "list the IPsec policies" }, decode);
   } finally {
     socket.close();
   }

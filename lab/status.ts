@@ -1,7 +1,7 @@
 import type { ClusterSummary } from "../cluster/source.ts";
 import { formatAge, table } from "../host/output.ts";
 import { isAlive } from "../host/process.ts";
-import { assessHealth, readStatus } from "../host/status-file.ts";
+import { type AgentStatus, assessHealth, readStatus } from "../host/status-file.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { threadPath } from "../kernel/thread.ts";
@@ -30,7 +30,7 @@ export interface LabNodeStatus extends LabNode {
   /** Time since the last successful reconciliation pass. */
   readonly lastSuccessAgeMs: number | undefined;
   readonly mtu: number | undefined;
-  /** The VXLAN device's counters. */
+  /** The VXLAN device's counters, plus the traffic that the running agent's flow cache has reported. */
   readonly tunnel: LinkCounters | undefined;
 }
 
@@ -87,7 +87,19 @@ async function collectNodeStatus(
     repairs: status?.counts.repairs ?? 0,
     lastSuccessAgeMs: status?.lastSuccess === undefined ? undefined : now - Date.parse(status.lastSuccess),
     mtu: status?.mtu?.bytes,
-    tunnel: await inNamespace(kernel, paths.netns, readTunnelCounters),
+    tunnel: addCachedTraffic(await inNamespace(kernel, paths.netns, readTunnelCounters), status),
+  };
+}
+
+function addCachedTraffic(link: LinkCounters | undefined, status: AgentStatus | undefined): LinkCounters | undefined {
+  const cached = status?.flowCacheTraffic;
+  if (link === undefined || cached === undefined) return link;
+  return {
+    link: link.link,
+    receivedBytes: link.receivedBytes + cached.receivedBytes,
+    receivedPackets: link.receivedPackets + cached.receivedPackets,
+    sentBytes: link.sentBytes + cached.sentBytes,
+    sentPackets: link.sentPackets + cached.sentPackets,
   };
 }
 

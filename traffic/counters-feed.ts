@@ -11,6 +11,7 @@ import {
   type TrafficReading,
   type TrafficSource,
 } from "./edge.ts";
+import { MAX_COUNTERS } from "./table.ts";
 
 type Listener = Parameters<TrafficSource["subscribe"]>[0];
 
@@ -25,6 +26,7 @@ const COUNT_NAMES = Object.keys(NO_COUNTS) as (keyof typeof NO_COUNTS)[];
 export class TrafficFeed implements TrafficSource {
   readonly #listeners = new Set<Listener>();
   readonly #samplers = new Set<(edges: readonly EdgeTraffic[]) => void | Promise<void>>();
+  readonly #bypassed = new Map<string, Edge & Record<keyof typeof NO_COUNTS, number>>();
   #early: TrafficReading | undefined;
   readonly #failures = new Map<string, { readonly edge: FailingEdge; readonly lastAt: number }>();
   readonly #exclusions = new Set<(edge: Edge) => boolean>();
@@ -70,12 +72,27 @@ export class TrafficFeed implements TrafficSource {
     this.#status = status;
     if (status.state === "on") return;
     this.#failures.clear();
+    this.#bypassed.clear();
     this.#early = undefined;
     this.#activeEdges = 0;
   }
 
+  /** Adds bytes that bypassed the kernel's counters to the next reading. */
+  addBytes(edge: Edge, sentBytes: number, receivedBytes: number): void {
+    if (this.#status.state !== "on") return;
+    const key = edgeKey(edge);
+    if (!this.#bypassed.has(key) && this.#bypassed.size >= MAX_COUNTERS) return;
+    const sum = this.#bypassed.getOrInsertComputed(key, () => ({ ...edge, ...NO_COUNTS }));
+    sum.sentBytes += sentBytes;
+    sum.receivedBytes += receivedBytes;
+  }
+
   /** Takes a reading between two regular ones, and adds it to the next of them. Never rejects. */
-  async sample(reading: TrafficReading): Promise<TrafficReading> {
+  async sample(counted: TrafficReading): Promise<TrafficReading> {
+    const edges = [...this.#bypassed.values()];
+    this.#bypassed.clear();
+    const reading =
+      edges.length === 0 ? counted : await addReadings({ at: counted.at, intervalMs: 0, edges, overflow: 0 }, counted);
     const sum = this.#early === undefined ? reading : await addReadings(this.#early, reading);
     this.#early = sum;
     await this.#deliver(this.#samplers, reading.edges);

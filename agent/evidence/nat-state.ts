@@ -1,4 +1,4 @@
-import { readReplyTuple } from "../../kernel/conntrack-linux.ts";
+import { readReplyTuple } from "../../kernel/conntrack-entry.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { TCP, UDP } from "../../kernel/trace/headers.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";

@@ -87,6 +87,7 @@ export class StatusWriter implements RunningFeature {
       ...(cluster && { cluster }),
       ...(vips && { vips: buildVipStatus(vips) }),
       ...(encryption && { encryption: buildEncryptionSummary(encryption) }),
+      ...(state.flowCache && { flowCache: state.flowCache.report(), flowCacheTraffic: state.flowCache.totals.traffic }),
       ...(state.canaryReport && { canary: state.canaryReport() }),
       settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),

@@ -13,6 +13,8 @@ export interface RunningTraffic extends RunningFeature {
   /** Hides another feature's own traffic, such as probes, from all listeners. */
   exclude(isExcluded: (edge: Edge) => boolean): Cancel;
   readonly subscribeSamples: TrafficFeed["subscribeSamples"];
+  /** Counts bytes that bypassed netfilter, if the setting asks for bytes. */
+  readonly addBytes: TrafficFeed["addBytes"];
   /** Reads the counters now for the listeners of `subscribeSamples`, unless there are many. Never rejects. */
   sample(): Promise<void>;
 }
@@ -54,6 +56,9 @@ async function startTraffic(context: FeatureContext): Promise<RunningTraffic> {
     source: feed,
     exclude: (isExcluded) => feed.exclude(isExcluded),
     subscribeSamples: (listener) => feed.subscribeSamples(listener),
+    addBytes(edge, sentBytes, receivedBytes) {
+      if (config.traffic_counters === "on") feed.addBytes(edge, sentBytes, receivedBytes);
+    },
     sample: async () => counting?.sample(),
     state: { trafficCounters: () => feed.report() },
     reload: () => void update(),

@@ -5,6 +5,7 @@ import type { ClusterSummary } from "../../cluster/source.ts";
 import { formatCanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../diagnosis/finding.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
+import { formatFlowCacheReport } from "../../flow-cache/report.ts";
 import { withAgentUnit } from "../../host/dcos/migration.ts";
 import { hasUnfinishedLeave } from "../../host/membership-files.ts";
 import { formatAge, formatCount, show } from "../../host/output.ts";
@@ -97,6 +98,9 @@ export function formatStatus(
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
     ...(canary === undefined ? [] : formatCanaryReport(canary, now)),
     ...(agent.encryption === undefined ? [] : [`encryption      ${agent.encryption.summary}`]),
+    ...(agent.flowCache === undefined || isInactive
+      ? []
+      : [`flow cache      ${formatFlowCacheReport(agent.flowCache)}`]),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,

@@ -5,6 +5,7 @@ import type { App } from "../app.ts";
 import { UsageError } from "../checked.ts";
 import { fetchTraceContext } from "../trace/context.ts";
 import { type Destination, traceDestination } from "../trace/destination.ts";
+import { noteFlowCache } from "../trace/flow-cache.ts";
 import { showHops } from "../trace/hop.ts";
 import { NameTracer } from "../trace/name.ts";
 import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
@@ -61,7 +62,7 @@ async function runTrace(app: App, options: Options, origin: TraceOrigin, destina
   const hops = await traceDestination({ context, origin, destination, listTasks }).catch((error: unknown) =>
     explainBindError(context, origin, error),
   );
-  showHops(app, options.json === true, hops, context.missing);
+  showHops(app, options.json === true, hops, context.missing, noteFlowCache(app, context, origin));
 }
 
 async function runVipTrace(app: App, options: Options, origin: TraceOrigin, selector: string): Promise<void> {
@@ -79,7 +80,7 @@ async function runVipTrace(app: App, options: Options, origin: TraceOrigin, sele
       ? traceNamedVip(context, origin, body, await NameTracer.open(context, origin))
       : traceVipBackends(context, origin, body);
   const hops = await probe().catch((error: unknown) => explainBindError(context, origin, error));
-  showHops(app, options.json === true, hops, context.missing);
+  showHops(app, options.json === true, hops, context.missing, noteFlowCache(app, context, origin));
 }
 
 /** Parses a destination such as `https://example.org/`, `web.shop:80` or `9.0.1.7`. */

@@ -42,11 +42,19 @@ export interface TraceOutput {
   readonly verified: boolean;
   /** The evidence that the trace could not get. */
   readonly missing: readonly string[];
+  /** Limits of the trace that do not affect its verdict. */
+  readonly notes?: readonly string[];
 }
 
 /** Prints a trace, and sets exit status 1 if a hop failed. */
-export function showHops(app: App, json: boolean, hops: readonly Hop[], missing: Iterable<string>): void {
-  const output = summarizeHops(hops, missing);
+export function showHops(
+  app: App,
+  json: boolean,
+  hops: readonly Hop[],
+  missing: Iterable<string>,
+  notes: readonly string[] = [],
+): void {
+  const output = { ...summarizeHops(hops, missing), ...(notes.length > 0 && { notes }) };
   show(app.out, json, output, formatHops);
   if (output.broken !== undefined) app.exitCode = EXIT.bad;
 }
@@ -57,11 +65,12 @@ export function summarizeHops(hops: readonly Hop[], missing: Iterable<string>): 
   return { hops, ...(broken && { broken }), verified, missing: [...missing] };
 }
 
-export function formatHops({ hops, broken, verified, missing }: TraceOutput): string[] {
+export function formatHops({ hops, broken, verified, missing, notes = [] }: TraceOutput): string[] {
   const width = Math.max(MIN_WIDTH, ...hops.map(({ hop }) => hop.length));
   const lines = [
     ...hops.map((each) => `  ${formatState(each)}  ${each.hop.padEnd(width)}  ${each.text}`),
     ...missing.map((text) => `missing evidence: ${text}`),
+    ...notes.map((text) => `note: ${text}`),
   ];
   const problem = broken ?? hops.find(({ warning }) => warning);
   if (problem !== undefined) {

@@ -27,6 +27,7 @@ const RESTRICTIONS: Readonly<Record<string, Restriction>> = {
   host_firewall: { values: ["off"], reason: "the feature needs nftables" },
   dns_notrack: { values: ["off"], reason: "the feature needs nftables" },
   traffic_counters: { values: ["off"], reason: "the feature needs nftables" },
+  flow_cache: { values: ["off"], reason: "the feature needs eBPF" },
   l4lb: { values: ["auto", "ipvs", "off"], reason: "the other data planes need nftables or eBPF" },
   vxlan_vni: { values: [1024], reason: SAME_TUNNEL },
   vxlan_port: { values: [64_000], reason: SAME_TUNNEL },

@@ -65,6 +65,11 @@ export const OVERLAY_SETTINGS = {
     "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
   ),
   vxlan_extra_sources: subnetList("Subnets from which VXLAN is accepted in addition to the members' addresses."),
+  flow_cache: choice(
+    ["auto", "off"],
+    "auto",
+    "Forward busy connections between nodes with eBPF. auto does so if a trial with real traffic succeeds.",
+  ),
   protect_tables: choice(
     ["on", "off"],
     "on",

@@ -46,6 +46,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   vxlan_port: "live",
   vxlan_filter: "live",
   vxlan_extra_sources: "live",
+  flow_cache: "live",
   protect_tables: "live",
   docker: "restart",
   docker_tasks: "restart",

@@ -1,5 +1,6 @@
 import { cString } from "../../lib/bytes.ts";
 import { type ErrorCode, hasErrno, NetError } from "../../lib/error.ts";
+import { notifyForwardingChange } from "../changes.ts";
 import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import { encodeBatchFrame, encodeCommands } from "./batch.ts";
@@ -91,10 +92,12 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
       const requests = commands.length > MAX_DIRECT_COMMANDS ? undefined : encodeCommands(commands, typesOf);
       if (requests === undefined) runText(library(), `${commands.join("\n")}\n`);
       else getSocket().transaction(requests, encodeBatchFrame());
+      notifyForwardingChange();
     },
     transaction(requests) {
       if (!isSocketShared) shareSocket();
       getSocket().transaction(requests, encodeBatchFrame());
+      notifyForwardingChange();
     },
     elements: (family, table, set) =>
       ignoreMissing(() => {
@@ -108,6 +111,7 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
       const tried = (change: NftElementsChange) =>
         `${change.do} ${change.elements.length} elements of set ${family} ${table} ${change.set}`;
       getSocket().transaction(buildElementRequests(familyNumber(family), table, changes, tried), encodeBatchFrame());
+      notifyForwardingChange();
     },
     rawElements: (family, table, set) => ignoreMissing(() => readAllRawElements(getSocket(), family, table, set)),
     async rawElementsAsync(family, table, set) {

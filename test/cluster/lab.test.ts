@@ -6,7 +6,7 @@ import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "..
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
-import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Prints a host's overlay state with standard tools, omitting numbers that the kernel reassigns. */
 const SNAPSHOT = `
@@ -84,9 +84,9 @@ describeLab("a static lab of three hosts", function () {
   it("carries 10 MB through the tunnel in full-sized packets", async () => {
     const before = await status();
     expect(await fetchFrom("client", "http://9.0.0.2/bytes/10000000")).to.match(/^200 {2}10000000 bytes/);
-    const after = await status();
     const received = (of: LabStatus) => of.nodes[1]?.tunnel?.receivedBytes ?? 0;
-    expect(received(after) - received(before)).to.be.greaterThan(10_000_000);
+    // The flow cache reports its share every two seconds.
+    await retry(async () => expect(received(await status()) - received(before)).to.be.greaterThan(10_000_000));
   });
 
   it("forwards a host port to its container from other hosts, the local host and containers", async () => {

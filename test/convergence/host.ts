@@ -31,6 +31,7 @@ export const BASE_SETTINGS: Input = {
   host_firewall: "off",
   traffic_counters: "off",
   canary: "off",
+  flow_cache: "off",
 };
 
 const SET_UP = `

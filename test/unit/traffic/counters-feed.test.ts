@@ -37,6 +37,18 @@ describe("the traffic feed", () => {
     expect(feed.report()).to.deep.include({ failingEdges: 0, totals: { ...NO_COUNTS, attempts: 18, overflow: 1 } });
   });
 
+  it("adds bytes that bypassed the counters to exactly one reading", async () => {
+    feed.addBytes(ENDS, 1, 1);
+    feed.setStatus({ state: "on" });
+    feed.addBytes(ENDS, 100, 20);
+    await feed.sample(reading(5, { sentBytes: 64 }));
+    feed.addBytes(ENDS, 1000, 0);
+    await feed.publish(reading(10, {}));
+    expect(feed.report()).to.include({ activeEdges: 1 });
+    await feed.publish(reading(20, {}));
+    expect(feed.report().totals).to.include({ sentBytes: 1164, receivedBytes: 20 });
+  });
+
   it("passes early readings to samplers at once, and to listeners as part of the next reading", async () => {
     const [samples, readings]: [unknown[], TrafficReading[]] = [[], []];
     feed.subscribeSamples(([edge]) => void samples.push(edge?.attempts));

@@ -1,0 +1,107 @@
+import { FlowCache, type Target } from "../../flow-cache/cache.ts";
+import type { Connection } from "../../flow-cache/kernel/datapath.ts";
+import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
+import { removeLeftovers } from "../../flow-cache/leftovers.ts";
+import { LinuxPaths } from "../../flow-cache/paths.ts";
+import type { FlowCacheTotals } from "../../flow-cache/report.ts";
+import { Tracking } from "../../flow-cache/tracking.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import { onForwardingChange } from "../../kernel/changes.ts";
+import { openConntrackEntries } from "../../kernel/conntrack-entry.ts";
+import { hasXfrmPolicies } from "../../kernel/xfrm-policy.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { runSliced } from "../../lib/time-slice.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
+import type { Edge } from "../../traffic/edge.ts";
+import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import { trafficFeature } from "../traffic/feature.ts";
+import { markerPath } from "./marker.ts";
+import { indexPeers } from "./peers.ts";
+
+const TCP = 6;
+
+export interface RunningFlowCache {
+  readonly cache: FlowCache;
+  stop(): Promise<void>;
+}
+
+/** Connects the cache to the kernel, the overlay and the traffic counters. */
+export function startFlowCache(
+  context: FeatureContext,
+  totals: FlowCacheTotals,
+  overlay: () => AppliedOverlay | undefined,
+): RunningFlowCache {
+  const { kernel, files, clock, log } = context;
+  const { addBytes } = context.get(trafficFeature);
+  const peersOf = memoLast(indexPeers);
+  const findPeer = (address: Ip) => {
+    const cluster = overlay()?.cluster;
+    return cluster && peersOf(cluster)(address);
+  };
+  const edges = new WeakMap<Connection, Edge>();
+  const cache = new FlowCache({
+    kernel: createFlowKernel(kernel),
+    tracking: createTracking(context, clock, log),
+    paths: new LinuxPaths({ kernel, clock, findPeer }),
+    clock,
+    log,
+    totals,
+    findTarget: () => findTarget(context, overlay()),
+    hasIpsec: () => kernel.enter(hasXfrmPolicies),
+    countBytes: (connection, sent, received) => addBytes(edges.getOrInsertComputed(connection, toEdge), sent, received),
+    setInstalled(isInstalled) {
+      if (isInstalled) files.write(markerPath(context), "");
+      else files.remove(markerPath(context));
+    },
+    onStateChange: context.notifyStateChanged,
+  });
+  // Policies, isolation, encryption and virtual IPs all take effect through such changes, and report success later.
+  const unsubscribe = onForwardingChange(() => cache.revoke());
+  return { cache, stop: () => cache.stop().finally(unsubscribe) };
+}
+
+export function hasFilters({ kernel }: Host): boolean {
+  return createFlowKernel(kernel).findLinks().length > 0;
+}
+
+/** Removes the filters and releases the connections of an agent that was killed. */
+export async function removeFilters(host: Host, log: Log): Promise<void> {
+  const tracking = createTracking(host, systemClock, log);
+  try {
+    await runSliced(removeLeftovers(createFlowKernel(host.kernel), tracking), systemClock);
+  } finally {
+    tracking.stop();
+  }
+}
+
+function createTracking({ kernel }: Host, clock: Clock, log: Log): Tracking {
+  return new Tracking({
+    entries: openConntrackEntries((action) => kernel.enter(action)),
+    sysctl: (path) => kernel.sysctl(path),
+    clock,
+    onError: (error) =>
+      log.warn("cannot check the connections that left the flow cache", { problem: messageOf(error) }),
+  });
+}
+
+function findTarget({ config, kernel }: Host, overlay: AppliedOverlay | undefined): Target {
+  if (config.flow_cache === "off") return "off";
+  if (overlay?.encryption !== undefined) return { suspended: "tunnel encryption is enabled" };
+  const link = overlay && kernel.link(vtepName(overlay.cluster.vni));
+  if (link?.vxlan === undefined) return { suspended: "the node has no VXLAN link" };
+  return link.vxlan.local?.family === 6 ? { suspended: "the tunnel runs over IPv6" } : { tunnel: link.index };
+}
+
+function toEdge({ original, reply }: Connection): Edge {
+  return {
+    protocol: original.protocol === TCP ? "tcp" : "udp",
+    client: formatIp(original.source),
+    destination: formatIp(original.destination),
+    port: original.destinationPort,
+    backend: formatIp(reply.source),
+  };
+}
