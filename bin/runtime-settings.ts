@@ -1,5 +1,5 @@
 /**
- * Memory tuning for the agent. Bun reads these values only from the environment at startup. For the rationale, see
+ * Memory and compiler tuning for the agent. Bun reads these values only from the environment at startup. For the rationale, see
  * docs/decisions/012-memory-of-the-agent.md.
  */
 export const RUNTIME_SETTINGS: Readonly<Record<string, string>> = {
@@ -9,6 +9,9 @@ export const RUNTIME_SETTINGS: Readonly<Record<string, string>> = {
   BUN_JSC_largeHeapGrowthFactor: "1.12",
   // This ratio must be below the heap growth set above (0.12), or every collection would be a full collection.
   BUN_JSC_minEdenToOldGenerationRatio: "0.04",
+  // With the default of 64,000, the top-tier compiler spends a quarter of a large load's CPU time on code that is about
+  // to go idle. Code that stays hot, such as the DNS workers' loop, still reaches that tier within a second.
+  BUN_JSC_thresholdForFTLOptimizeAfterWarmUp: "1000000",
   // Idle intervals in milliseconds for garbage collection and for the allocator's scan for free pages.
   BUN_GC_TIMER_INTERVAL: "10000",
   MIMALLOC_PURGE_HOLES_MIN_INTERVAL: "2000",
