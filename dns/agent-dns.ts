@@ -37,6 +37,8 @@ const MAX_REPAIR_HISTORY = 10;
  * often if the table is larger.
  */
 export const TABLE_BYTES = 1 << 26;
+/** A task has four names or more, and clients query few of them. Further names enter the table when they are queried. */
+const PRELOADED_NAMES = 10_000;
 
 /** Interval between reconciliation passes, which bounds the time to repair drift. */
 const POLL_INTERVAL_MS = 2000;
@@ -315,6 +317,7 @@ export class AgentDns {
       forward: this.forwarder,
       workers,
       tableBytes: TABLE_BYTES,
+      preloadedNames: PRELOADED_NAMES,
       clock: systemClock,
       log: this.#log,
     });

@@ -125,9 +125,11 @@ function writeEscaped(name: Name, to: Uint8Array): number {
 
 /** Returns true if the name can be encoded in wire format. */
 export function isSendableName(name: Name): boolean {
-  return writeName(name, scratch) > 0;
+  return (name.length < NAME_BYTES - 1 && PLAIN_NAME.test(name)) || writeName(name, scratch) > 0;
 }
 
+/** Matches most names, and takes a fraction of the time of encoding them. */
+const PLAIN_NAME = /^[-\w]{1,63}(?:\.[-\w]{1,63})*$/;
 const scratch = new Uint8Array(NAME_BYTES + 1);
 
 /** Encodes one label. Returns undefined if it is empty, too long or not ASCII. */

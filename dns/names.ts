@@ -88,8 +88,11 @@ export class Names {
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
     for (const { key, value } of tasks.added)
       this.#putTaskRecords(key, generateRecords({ kind: "task", task: value.body }));
-    for (const { key, after } of tasks.changed)
+    for (const { key, before, after } of tasks.changed) {
+      // A node that restarts publishes all its tasks again.
+      if (Bun.deepEquals(before.body, after.body)) continue;
       this.#putTaskRecords(key, generateRecords({ kind: "task", task: after.body }));
+    }
     for (const { key } of tasks.removed) this.#putTaskRecords(key, []);
     const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
     if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);

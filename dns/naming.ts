@@ -129,9 +129,14 @@ export const NAMING_RULES: readonly NamingRule[] = [
   ]),
 ];
 
+const RULES_BY_KIND = Map.groupBy(NAMING_RULES, ({ kind }) => kind);
+
 /** All records of a subject. */
 export function generateRecords(subject: Subject): DnsRecord[] {
-  return NAMING_RULES.filter(({ kind }) => kind === subject.kind).flatMap(({ records }) => records(subject));
+  const all: DnsRecord[] = [];
+  for (const rule of RULES_BY_KIND.get(subject.kind) ?? [])
+    for (const record of rule.records(subject)) all.push(record);
+  return all;
 }
 
 /**
@@ -177,52 +182,66 @@ function buildNodeRecords({ name, addresses: list }: NamedNode): DnsRecord[] {
  */
 function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
-  const reachableAddresses = KINDS[kind](task).addresses.map(addressData);
-  return [dcosLabel(discoveryName(task)), instanceLabel(task)].flatMap((label) => {
-    const name = `${label}.${dcosLabel(task.framework.name)}.${zone}`;
-    return reachableAddresses.map((data) => ({ name, ttl: TTL, data }));
-  });
+  const { shared, instance, framework } = labelsOf(task);
+  const { addresses } = KINDS[kind](task);
+  const records = buildAddressRecords(`${shared}.${framework}.${zone}`, addresses);
+  return records.concat(buildAddressRecords(`${instance}.${framework}.${zone}`, addresses));
 }
 
 function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   const { addresses: reachableAddresses, portOf } = KINDS[kind](task);
   if (task.state !== "running" || reachableAddresses.length === 0) return [];
-  const framework = dcosLabel(task.framework.name);
-  const target = `${instanceLabel(task)}.${framework}.${zone}`;
-  return task.ports.flatMap((port) => {
+  const { shared, instance, framework } = labelsOf(task);
+  const target = `${instance}.${framework}.${zone}`;
+  const records: DnsRecord[] = [];
+  for (const port of task.ports) {
     const number = portOf(port);
-    if (number === undefined) return [];
-    const service = `_${serviceLabel(discoveryName(task))}._${port.protocol}.${framework}.${zone}`;
+    if (number === undefined) continue;
+    const service = `${serviceLabel(shared)}._${port.protocol}.${framework}.${zone}`;
     const data: RecordData = { type: "SRV", priority: 1, weight: 1, port: number, target };
-    const names = port.name === undefined ? [service] : [service, `_${serviceLabel(port.name)}.${service}`];
-    return names.map((name) => ({ name, ttl: TTL, data }));
-  });
+    records.push({ name: service, ttl: TTL, data });
+    if (port.name !== undefined)
+      records.push({ name: `${serviceLabel(dcosLabel(port.name))}.${service}`, ttl: TTL, data });
+  }
+  return records;
 }
 
-/** Caches the last instance label, which six consecutive rules need. */
-let lastInstance: { readonly task: Task; readonly label: string } | undefined;
+interface TaskLabels {
+  readonly task: Task;
+  readonly shared: string;
+  readonly instance: string;
+  readonly framework: string;
+}
 
-function instanceLabel(task: Task): string {
-  if (lastInstance?.task !== task) lastInstance = { task, label: newInstanceLabel(task) };
-  return lastInstance.label;
+/** Caches the last task's labels, which seven consecutive rules need. */
+let lastLabels: TaskLabels | undefined;
+
+function labelsOf(task: Task): TaskLabels {
+  if (lastLabels?.task !== task) {
+    const shared = dcosLabel(discoveryName(task));
+    lastLabels = { task, shared, instance: instanceLabel(task, shared), framework: dcosLabel(task.framework.name) };
+  }
+  return lastLabels;
 }
 
 /** Joins the task name, task ID hash and agent suffix as Mesos-DNS does. Truncates the task name to fit. */
-function newInstanceLabel(task: Task): string {
+function instanceLabel(task: Task, shared: string): string {
   const agent = dcosLabel(agentSuffix(task.agent.id)).slice(0, 16);
   const end = `-${taskHash(task.id)}${agent === "" ? "" : `-${agent}`}`;
-  return `${dcosLabel(discoveryName(task)).slice(0, LABEL_BYTES - end.length)}${end}`.replace(/^-+|-+$/g, "");
+  const label = `${shared.slice(0, LABEL_BYTES - end.length)}${end}`;
+  return shared === "" || end.endsWith("-") ? label.replace(/^-+|-+$/g, "") : label;
 }
 
-/** Builds a label for an SRV name, leaving room for the leading underscore. */
-function serviceLabel(text: string): string {
-  return dcosLabel(text).slice(0, LABEL_BYTES - 1);
+/** Adds the leading underscore of an SRV name to a label. */
+function serviceLabel(label: string): string {
+  return `_${label.slice(0, LABEL_BYTES - 1)}`;
 }
 
 /** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
 function buildContainerPtrRecords(task: Task): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
-  const name = `${dcosLabel(discoveryName(task))}.${dcosLabel(task.framework.name)}.containerip.${DCOS}`;
+  const { shared, framework } = labelsOf(task);
+  const name = `${shared}.${framework}.containerip.${DCOS}`;
   return task.addresses.map(({ address }) => buildPtrRecord(address, name));
 }
 

@@ -3,11 +3,13 @@ import { toHex } from "../lib/bytes.ts";
 import type { Name } from "./name.ts";
 
 /**
- * Returns an address's PTR name, such as `5.2.0.9.in-addr.arpa` (RFC 1035 section 3.5). IPv6 uses nibbles under
+ * Returns a canonical address's PTR name, such as `5.2.0.9.in-addr.arpa` (RFC 1035 section 3.5). IPv6 uses nibbles under
  * `ip6.arpa` (RFC 3596 section 2.5).
  */
 export function reverseName(address: string): Name {
-  return reverseLabels(parseIp(address), 128);
+  if (address.includes(":")) return reverseLabels(parseIp(address), 128);
+  const octets = address.split(".");
+  return `${octets[3]}.${octets[2]}.${octets[1]}.${octets[0]}.in-addr.arpa`;
 }
 
 /** Returns the canonical address that a PTR name stands for, or undefined for any other name. */

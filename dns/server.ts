@@ -59,6 +59,8 @@ export interface DnsServerOptions {
   readonly workers: number;
   /** Memory reserved for the workers' shared table. */
   readonly tableBytes: number;
+  /** Once the table has this many entries, a name enters it only with its first query. By default, there is no limit. */
+  readonly preloadedNames?: number;
   /** A 16-byte secret, random by default. Servers that share it accept each other's cookies. */
   readonly cookieSecret?: Uint8Array;
   readonly clock: Clock;
@@ -148,7 +150,8 @@ export class DnsServer {
    * and workers serve a name's previous records until it is published.
    */
   publish(): void {
-    this.#unpublished.push(this.#options.zones.settle());
+    const { zones, preloadedNames = Number.POSITIVE_INFINITY } = this.#options;
+    this.#unpublished.push(zones.settle(() => this.#table.size < preloadedNames));
     this.#publishBatch();
   }
 
@@ -187,6 +190,11 @@ export class DnsServer {
       this.#publishing = false;
       this.#publishBatch();
     });
+  }
+
+  #publishOnDemand(name: Name): void {
+    const { zones, preloadedNames } = this.#options;
+    if (preloadedNames !== undefined && zones.follow(name)) this.#table.put(name, zones.outline(name));
   }
 
   #takeUnpublishedName(): Name | undefined {
@@ -299,6 +307,7 @@ export class DnsServer {
       if (typeof own === "object")
         return this.#applyRateLimit(encode(query, own, transport, this.#authority), query, source);
       if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, from);
+      if (!isUnknown) this.#publishOnDemand(query.name);
       if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
       const forwarded = this.#forwardAndEncode(query, transport).then((reply) =>
         this.#applyRateLimit(reply, query, source),

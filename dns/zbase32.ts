@@ -1,4 +1,6 @@
 const ALPHABET = "ybndrfg8ejkmcpqxot1uwisza345h769";
+const DIGEST = new Uint8Array(20);
+const DIGEST_START = DIGEST.subarray(0, 4);
 
 /** Encodes bytes as z-base-32 (O'Whielacronx, 2002), most significant bit first and zero-padded. */
 export function zbase32(bytes: Uint8Array): string {
@@ -15,7 +17,8 @@ export function zbase32(bytes: Uint8Array): string {
 
 /** Returns the Mesos-DNS instance hash: the first five z-base-32 characters of the task ID's SHA-1. */
 export function taskHash(taskId: string): string {
-  return zbase32(new Uint8Array(new Bun.CryptoHasher("sha1").update(taskId).digest())).slice(0, 5);
+  Bun.SHA1.hash(taskId, DIGEST);
+  return zbase32(DIGEST_START).slice(0, 5);
 }
 
 /** Returns the agent ID suffix used in Mesos-DNS instance names, such as `s12` for `…-S12`. */

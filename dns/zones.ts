@@ -9,10 +9,12 @@ import { Records } from "./store/records.ts";
 import { buildApexRecords, type Zone } from "./zone.ts";
 
 /**
- * Word offsets in a name node: the sorted record list, the number of names with records in its subtree, and the last
- * round in which the node changed. A round is the period between two calls to `settle`.
+ * Word offsets in a name node: the sorted record list, the number of names with records in its subtree, and its flags.
  */
-const NODE = { records: 0, namesWithRecords: 1, touched: 2, words: 3 } as const;
+const NODE = { records: 0, namesWithRecords: 1, flags: 2, words: 3 } as const;
+/** Node flags: the name has changed since `settle` was last called, and the caller of `settle` has a copy of it. */
+const TOUCHED = 1;
+const FOLLOWED = 2;
 /** If a name has at least this many records, they are cached in decoded form, because each query reads them all. */
 const MANY_RECORDS = 32;
 const MAX_DECODED = 20_000;
@@ -61,9 +63,8 @@ export class Zones implements ZoneLookup {
   readonly #decoded = new Map<number, DnsRecord>();
   /** Counts by apex node. Each entry holds a reference to its node. */
   readonly #counts = new Map<number, { names: number; records: number }>();
-  /** Nodes changed in this round. Each node stays referenced until `settle` yields its name. */
+  /** Nodes changed since the last `settle`. Each node stays referenced until `settle` yields its name. */
   #touched: number[] = [];
-  #round = 1;
   #revision = 0;
 
   constructor(zones: readonly Zone[]) {
@@ -117,16 +118,37 @@ export class Zones implements ZoneLookup {
     return this.#origins.keys();
   }
 
-  /** Yields the names changed since the last call. A removed name is freed only after it has been yielded. */
-  settle(): IteratorObject<Name> {
+  /**
+   * Yields the names changed since the last call. A removed name is freed only after it has been yielded. While
+   * `wantsNewNames` returns false, a name is skipped unless it was yielded before or passed to `follow`.
+   */
+  settle(wantsNewNames = (): boolean => true): IteratorObject<Name> {
     const touched = this.#touched;
     this.#touched = [];
-    this.#round = (this.#round + 1) | 0 || 1;
-    return touched.values().map((node) => {
-      const name = this.#tree.nameOf(node);
+    for (const node of touched) this.#arena.add(node + NODE.flags, -TOUCHED);
+    return this.#releaseNames(touched, wantsNewNames);
+  }
+
+  *#releaseNames(nodes: readonly number[], wantsNewNames: () => boolean): Generator<Name> {
+    for (const node of nodes) {
+      if (wantsNewNames()) this.#setFlag(node, FOLLOWED);
+      const name = this.#arena.get(node + NODE.flags) & FOLLOWED ? this.#tree.nameOf(node) : undefined;
       this.#tree.release(node);
-      return name;
-    });
+      if (name !== undefined) yield name;
+    }
+  }
+
+  /** Makes `settle` yield a name's future changes. Returns false if it already does, or if the name has no records. */
+  follow(name: Name): boolean {
+    const node = this.#tree.find(name);
+    return node !== NULL && this.#lists.length(node + NODE.records) > 0 && this.#setFlag(node, FOLLOWED);
+  }
+
+  /** Returns false if the flag was already set. */
+  #setFlag(node: number, flag: number): boolean {
+    const flags = this.#arena.get(node + NODE.flags);
+    this.#arena.set(node + NODE.flags, flags | flag);
+    return (flags & flag) === 0;
   }
 
   zoneOf(name: Name): Zone | undefined {
@@ -254,10 +276,7 @@ export class Zones implements ZoneLookup {
   #updateCounts(node: number, apex: number, change: 1 | -1): void {
     const count = this.#counts.get(apex);
     if (count === undefined) throw new Error(`${this.#tree.nameOf(node)} is outside all zones`);
-    if (this.#arena.get(node + NODE.touched) !== this.#round) {
-      this.#arena.set(node + NODE.touched, this.#round);
-      this.#touched.push(this.#tree.hold(node));
-    }
+    if (this.#setFlag(node, TOUCHED)) this.#touched.push(this.#tree.hold(node));
     this.#revision++;
     count.records += change;
     if (this.#lists.length(node + NODE.records) > 0) return;

@@ -215,14 +215,23 @@ function parseError(kind: string, text: string, expected: string): NetError {
 }
 
 function parse4(text: string): bigint | undefined {
-  const parts = text.split(".");
-  if (parts.length !== 4) return undefined;
   let value = 0;
-  for (const part of parts) {
-    if (!/^(0|[1-9]\d{0,2})$/.test(part) || Number(part) > 255) return undefined;
-    value = value * 256 + Number(part);
+  let octet = 0;
+  let digits = 0;
+  let dots = 0;
+  for (let index = 0; index < text.length; index++) {
+    const digit = text.charCodeAt(index) - 0x30;
+    if (digit >= 0 && digit <= 9) {
+      if (digits++ > 0 && octet === 0) return undefined;
+      octet = octet * 10 + digit;
+      if (octet > 255) return undefined;
+    } else if (text[index] === "." && digits > 0 && ++dots <= 3) {
+      value = value * 256 + octet;
+      octet = 0;
+      digits = 0;
+    } else return undefined;
   }
-  return BigInt(value);
+  return dots === 3 && digits > 0 ? BigInt(value * 256 + octet) : undefined;
 }
 
 function parse6(text: string): bigint | undefined {

@@ -1,7 +1,7 @@
 /** Maximum length of a DNS label (RFC 1035 section 2.3.4). */
 const LABEL_BYTES = 63;
 /** Fast path: most names are already valid labels. */
-const VALID_LABEL = /^(?!-)[-a-z0-9]*(?<!-)$/;
+const VALID_LABEL = /^[a-z0-9](?:[-a-z0-9]*[a-z0-9])?$/;
 
 /**
  * Converts a task or framework name to a DNS label, as DC/OS does (mesos_state:label/1). Applies
@@ -39,6 +39,7 @@ export function labelCharacters(text: string): string {
 
 /** Applies `label` to each dot-separated part and drops empty results. */
 export function mapLabels(text: string, label: (part: string) => string): string {
+  if (!text.includes(".")) return label(text);
   return text
     .split(".")
     .map(label)

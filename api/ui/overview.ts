@@ -57,6 +57,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   ].filter(({ condition }) => condition !== "ok");
   const history = state.history();
   const dns = state.dns()?.report();
+  const names = [...(state.dns()?.zoneCounts().values() ?? [])].reduce((sum, zone) => sum + zone.names, 0);
   const { entries } = history.view(undefined, CHANGES_SHOWN, () => true);
   return {
     problems: toProblems(state.findings(), state),
@@ -67,7 +68,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
     ...(leader && { leader }),
     tasks: countConditions(tasks),
     ...(state.vips()?.current() && { vips: countConditions(vips) }),
-    ...(dns && { dns: { names: dns.fastNames, listening: dns.listening.length, waiting: dns.waiting.length } }),
+    ...(dns && { dns: { names, listening: dns.listening.length, waiting: dns.waiting.length } }),
     networks: countConditions(networks),
     sources: Array.from(state.sources(), ({ name, tasks, problem }) => {
       return { name, tasks, ...(problem !== undefined && { problem }) };

@@ -32,7 +32,7 @@ export class Lists {
 
   replace(list: number, items: readonly number[]): void {
     const first = this.#resize(list, items.length);
-    for (const [index, item] of items.entries()) this.#arena.set(first + index, item);
+    for (let index = 0; index < items.length; index++) this.#arena.set(first + index, items[index] ?? NULL);
   }
 
   insert(list: number, index: number, item: number): void {

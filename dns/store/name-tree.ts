@@ -1,10 +1,11 @@
-import type { Name } from "../name.ts";
+import { type Name, parentName } from "../name.ts";
 import { type Arena, NULL } from "./arena.ts";
 import { TextIndex } from "./text-index.ts";
 
 const DOT = 0x2e;
 /** Large enough for the longest name with every byte escaped. */
 const TEXT = Buffer.alloc(1024);
+const MAX_CACHED_PARENTS = 64;
 
 /**
  * A reference-counted tree of labels that stores common suffixes once. A node is identified by the arena address of its
@@ -16,6 +17,8 @@ export class NameTree {
   /** Offset of a node's reference count. */
   readonly #refCountOffset: number;
   readonly #root: number;
+  /** Recent parents of interned names. Consecutive names usually differ only in their first label. */
+  readonly #parents = new Map<Name, number>();
 
   /** `fields` is the number of zero-initialized words reserved for the caller in each node. */
   constructor(arena: Arena, fields: number) {
@@ -32,7 +35,12 @@ export class NameTree {
 
   /** Finds or creates the node for a valid name and increments its reference count. */
   intern(name: Name): number {
-    return this.hold(this.#descend(name, true));
+    const dot = name.indexOf(".");
+    if (dot < 0) return this.hold(this.#descend(name, true));
+    const parent = this.#internParent(parentName(name));
+    for (let index = 0; index < dot; index++) TEXT[index] = name.charCodeAt(index);
+    const found = this.#index.find(parent, TEXT, 0, dot);
+    return this.hold(found === NULL ? this.#index.add(this.hold(parent), TEXT, 0, dot) : found);
   }
 
   hold(node: number): number {
@@ -44,6 +52,7 @@ export class NameTree {
     if (this.#arena.add(node + this.#refCountOffset, -1) > 0) return;
     const parent = this.parentOf(node);
     this.#index.delete(node);
+    if (this.#parents.size > 0) this.#parents.clear();
     this.release(parent);
   }
 
@@ -64,6 +73,15 @@ export class NameTree {
   /** Yields the name of every node; see {@link TextIndex.map}. */
   names(): Generator<Name> {
     return this.#index.map((node) => this.nameOf(node));
+  }
+
+  #internParent(name: Name): number {
+    const cached = this.#parents.get(name);
+    if (cached !== undefined) return cached;
+    if (this.#parents.size >= MAX_CACHED_PARENTS) this.#parents.clear();
+    const node = this.#descend(name, true);
+    this.#parents.set(name, node);
+    return node;
   }
 
   #descend(name: Name, create: boolean): number {

@@ -56,7 +56,7 @@ export class Records {
     arena.set(record + FIELD.owner, this.#tree.intern(name));
     arena.set(record + FIELD.ttl, ttl);
     arena.set(record + FIELD.typeAndRefCount, ONE_REFERENCE | recordType(data));
-    for (const [index, word] of words.entries()) arena.set(record + FIELD.data + index, word);
+    for (let index = 0; index < words.length; index++) arena.set(record + FIELD.data + index, words[index] ?? 0);
     return record;
   }
 

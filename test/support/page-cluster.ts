@@ -273,7 +273,7 @@ function dnsOf(names: Names, view: FactView): DnsState {
       traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
     explain: () => undefined,
     lookUp: async () => ({ status: "REFUSED", records: [] }),
-    report: () => ({ ...REPORT, fastNames: [...zones.counts().values()].reduce((sum, { names }) => sum + names, 0) }),
+    report: () => REPORT,
     zoneCounts: () => zones.counts(),
     upstreams: () => [],
     times: () => new Map(),

@@ -11,6 +11,7 @@ import { decoded, localZones, queryBytes, taskWith } from "../../support/dns.ts"
 import { endpointFact } from "../../support/endpoints.ts";
 
 const NAME = "myapp-mygroup.marathon.containerip.dcos.thisdcos.directory";
+const PRELOADED_NAMES = 100;
 
 describe("the server", () => {
   const zones = localZones();
@@ -31,6 +32,7 @@ describe("the server", () => {
       forward: undefined,
       workers: 2,
       tableBytes: 1 << 22,
+      preloadedNames: PRELOADED_NAMES,
       clock: { ...systemClock, monotonic: () => systemClock.monotonic() + skippedMs },
       log: silentLog,
     });
@@ -96,6 +98,28 @@ describe("the server", () => {
     expect(answers.map((message) => decoded(message).id).sort()).to.deep.equal([5, 6]);
     for (const message of answers) expect(addressOf(message)).to.deep.include({ data: "9.0.2.5" });
     expect(server.fastPath().answered).to.equal(1);
+  });
+
+  it("passes a name beyond the preloaded ones to the workers with its first query, and keeps it current", async () => {
+    const names = Array.from({ length: 2 * PRELOADED_NAMES }, (_, index) => `many${index}.zk`);
+    const publish = (addresses: readonly string[]): void => {
+      zones.put(
+        "many",
+        addresses.flatMap((address) => names.map((name) => ({ name, ttl: 5, data: addressData(address) }))),
+      );
+      server.publish();
+    };
+    const query = async () => addressOf((await overUdp([queryBytes(names.at(-1) ?? "", "A")], 1))[0]);
+    const before = server.fastPath().names;
+    publish(["10.0.0.1"]);
+    expect(server.fastPath().names).to.equal(PRELOADED_NAMES);
+    expect(await query()).to.deep.include({ data: "10.0.0.1" });
+    expect(server.fastPath().names).to.equal(PRELOADED_NAMES + 1);
+    publish(["10.0.0.2"]);
+    expect(await query()).to.deep.include({ data: "10.0.0.2" });
+    publish([]);
+    expect(await query()).to.equal(undefined);
+    expect(server.fastPath().names).to.equal(before);
   });
 
   it("answers fragmented, pipelined queries", async () => {
