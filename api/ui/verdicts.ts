@@ -24,8 +24,14 @@ const CANARY_KIND = "traffic-fails";
 
 /** Returns the most severe assessment, with the findings of all. The earlier assessment wins a tie. */
 export function combine(...all: readonly Assessment[]): Assessment {
+  // A list calls this for each of its backends on every refresh, and nearly all of them are healthy.
+  if (all.every(isPlainOk)) return all[0] ?? OK;
   const sorted = all.toSorted((a, b) => rankCondition(a) - rankCondition(b));
   return { ...(sorted[0] ?? OK), findings: [...new Set(sorted.flatMap(({ findings }) => findings))] };
+}
+
+function isPlainOk({ condition, findings }: Assessment): boolean {
+  return condition === "ok" && findings.length === 0;
 }
 
 export function rankCondition({ condition }: { readonly condition: Condition }): number {
@@ -110,6 +116,7 @@ export class Verdicts {
   }
 
   #assessTaskFindings({ body }: TaskFact): Assessment {
+    if (this.#findings.length === 0) return OK;
     const findings = this.#bySubject.get(`task ${body.id}`);
     if (findings === undefined) return OK;
     // A node relays only failing findings. They rank lower here because this node needs no fix.
@@ -120,6 +127,7 @@ export class Verdicts {
   /** Assesses a task as a backend on one of its ports. */
   assessBackend(fact: TaskFact): Assessment {
     const own = this.#assessTaskFindings(fact);
+    if (own === OK) return combine(this.#assessPathToTask(fact));
     // A finding names no port, so the task's other ports may still work.
     const hasSeveralPorts = new Set(fact.body.ports.map(({ container, host }) => container ?? host)).size > 1;
     const isUncertain = own.condition === "failing" && hasSeveralPorts;
@@ -132,6 +140,7 @@ export class Verdicts {
   }
 
   #assessPeer(node: string): Assessment {
+    if (this.#findings.length === 0 && !this.#paths.has(node)) return OK;
     const isAboutPath = ({ kind, severity, area }: Finding): boolean =>
       PATH_KINDS.test(kind) || (kind === "elsewhere" && area === "network" && severity === "failing");
     const remote = this.about("node", node).filter((finding) => isAboutPath(finding) || finding.kind === CANARY_KIND);

@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { Page } from "playwright-core";
+import { RUNTIME_SETTINGS } from "../../bin/runtime-settings.ts";
 import { browserPath, openBrowser } from "../support/browser.ts";
 import { linesOf } from "./lines.ts";
 import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
@@ -54,7 +55,7 @@ export const PAGE: Benchmark = {
 
 async function measure(): Promise<Run> {
   const command = [process.execPath, join(import.meta.dir, "page-host.ts"), JSON.stringify(SIZE)];
-  const host = Bun.spawn(command, { stdio: ["pipe", "pipe", "inherit"] });
+  const host = Bun.spawn(command, { stdio: ["pipe", "pipe", "inherit"], env: { ...RUNTIME_SETTINGS, ...process.env } });
   const replies = linesOf(host.stdout);
   const request = async (): Promise<Reply> => {
     host.stdin.write("\n");
