@@ -23,6 +23,7 @@ import { isolationFeature } from "./isolation/feature.ts";
 import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
+import { memoryFeature } from "./memory/feature.ts";
 import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
 import { peerProbeFeature } from "./peer-probe/feature.ts";
@@ -70,6 +71,7 @@ export const FEATURES: readonly Feature[] = [
   flowCacheFeature,
   peerProbeFeature,
   serviceMapFeature,
+  memoryFeature,
   // These features report on the features above.
   listenersFeature,
   canaryFeature,

@@ -284,6 +284,7 @@ export class ClusterMode implements ClusterSource {
     this.#snapshots = new SnapshotWriter({
       path: snapshotPath(config.state_dir),
       state: () => member.gossip.state(),
+      load: member.load,
       files,
       log,
       retries,

@@ -14,6 +14,7 @@ import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { isDcosNodeId } from "../overlay/leader/dcos-id.ts";
+import { BulkLoad } from "./bulk-load.ts";
 import { PacedView } from "./paced-view.ts";
 import { withAbsentMembers } from "./saved-members.ts";
 
@@ -78,6 +79,7 @@ export class ClusterMember {
   readonly view = new FactView();
   readonly publisher: Publisher;
   readonly gossip: GossipNode;
+  readonly load: BulkLoad;
   readonly counts: MemberCounts = { refusedFacts: 0, overLimit: 0, nameConflicts: 0 };
   /** Excludes the saved state, which would keep a copy of all facts in memory. */
   readonly #options: Omit<MemberOptions, "state">;
@@ -101,6 +103,7 @@ export class ClusterMember {
     this.#seeds = seeds;
     this.#options = options;
     this.#members.set(id, { id, address, status: "alive", since: clock.now() });
+    this.load = new BulkLoad(this.view, clock);
     this.#paced = new PacedView(this.view, clock, options.onChange);
     // Create the publisher first, because the GossipNode constructor emits the restored facts.
     this.publisher = new Publisher({
@@ -230,6 +233,7 @@ export class ClusterMember {
   /** Stops gossip. If `announceLeave` is set, the other nodes immediately mark this node as left. */
   stop(announceLeave: boolean): void {
     this.#isStopped = true;
+    this.load.stop();
     this.transport.stop(announceLeave);
     this.#paced.flush();
   }

@@ -14,6 +14,8 @@ const SAVE_DELAY_FACTOR = 100;
  * Caps the delay between saves, so that readers of the snapshot are only a few seconds behind even if the disk is slow.
  */
 const MAX_PAUSE_MS = 5000;
+/** A large load postpones the save, which would otherwise encode every fact again and again. */
+const MAX_LOAD_DELAY_MS = 15_000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
 const MAX_GAP_MS = 300_000;
 const FIRST_RETRY_MS = 5000;
@@ -22,6 +24,7 @@ const MAX_RETRY_MS = 60_000;
 export interface SnapshotWriterOptions {
   readonly path: string;
   readonly state: () => NodeState;
+  readonly load?: { readonly isActive: boolean };
   readonly files: Files;
   readonly clock: Clock;
   readonly random: () => number;
@@ -79,9 +82,15 @@ export class SnapshotWriter {
   scheduleSave(): void {
     const { clock } = this.#options;
     const pauseMs = Math.min(MAX_PAUSE_MS, SAVE_DELAY_FACTOR * this.#workedMs);
-    this.#cancelSave ??= clock.schedule(pauseMs, () => {
+    if (this.#cancelSave === undefined) this.#saveAfter(pauseMs, clock.monotonic() + MAX_LOAD_DELAY_MS);
+  }
+
+  #saveAfter(pauseMs: number, deadline: number): void {
+    const { clock, load } = this.#options;
+    this.#cancelSave = clock.schedule(pauseMs, () => {
       this.#cancelSave = undefined;
-      this.#loop.request();
+      if (load?.isActive === true && clock.monotonic() < deadline) this.#saveAfter(MIN_GAP_MS, deadline);
+      else this.#loop.request();
     });
   }
 

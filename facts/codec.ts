@@ -5,6 +5,9 @@ import { FACT_KINDS, type Fact, KIND_BY_NAME, mapKinds, parseFactName } from "./
 import { natural, nodeId, positive } from "./fields.ts";
 import { LIMIT } from "./limit.ts";
 
+const ENCODER = new TextEncoder();
+const DECODER = new TextDecoder("utf-8", { fatal: true });
+
 const head = {
   owner: interned(nodeId),
   key: text(LIMIT.key),
@@ -32,7 +35,7 @@ export function encodeFact(fact: Fact): Uint8Array {
 /** Returns the fact as other nodes will decode it. Throws like {@link encodeFact}. */
 export function canonicalizeFact(input: Fact): EncodedFact {
   const fact = validateFact(`publish the ${input.kind} fact`, input);
-  const bytes = new TextEncoder().encode(JSON.stringify(KIND_BY_NAME[fact.kind].isWrapped ? wrapFact(fact) : fact));
+  const bytes = ENCODER.encode(JSON.stringify(KIND_BY_NAME[fact.kind].isWrapped ? wrapFact(fact) : fact));
   if (bytes.length > LIMIT.factBytes)
     throw factTooLargeError(`publish the ${fact.kind} fact ${quoteKey(fact.key)}`, bytes.length);
   return { fact, bytes };
@@ -59,7 +62,7 @@ function unwrap(value: unknown): unknown {
 
 function parseJson(tried: string, bytes: Uint8Array): unknown {
   try {
-    return JSON.parse(new TextDecoder("utf-8", { fatal: true }).decode(bytes));
+    return JSON.parse(DECODER.decode(bytes));
   } catch (cause) {
     throw new NetError("invalid", { tried, said: "the fact is not valid UTF-8 JSON", cause });
   }

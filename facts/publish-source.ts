@@ -48,9 +48,12 @@ export function createPublishingSink(
     has: (key) => reported.has(key),
     endpoints: new EndpointReports(publisher, problems),
     replace(tasks) {
-      const keys = new Set(tasks.map(keyOfTask));
-      for (const key of [...reported.keys()]) if (!keys.has(key)) withdraw(key);
-      for (const task of tasks) put(task);
+      // A large list has been published in batches by now, and comparing objects is cheaper than comparing keys.
+      const [before, after] = [new Set(reported.values()), new Set(tasks)];
+      const updated = tasks.filter((task) => !before.has(task));
+      const updatedKeys = new Set(updated.map(keyOfTask));
+      for (const key of [...before.difference(after)].map(keyOfTask)) if (!updatedKeys.has(key)) withdraw(key);
+      for (const task of updated) put(task);
       publisher.flush();
     },
     change({ put: tasks, removed }: TaskDelta) {

@@ -1,4 +1,5 @@
 import { messageOf, NetError } from "../lib/error.ts";
+import { KeyedValues } from "../lib/keyed-values.ts";
 import { canonicalizeFact, type EncodedFact } from "./codec.ts";
 import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
 import type { GossipedValue } from "./gossiped.ts";
@@ -24,7 +25,7 @@ export class Publisher {
   /** Merges task reports from multiple sources. */
   readonly tasks = new TaskReports(this);
   readonly #options: PublisherOptions;
-  readonly #statements = new Map<string, Fact>();
+  readonly #statements = new KeyedValues<Fact>(factName);
   readonly #pending = new Map<string, EncodedFact | undefined>();
   /** The facts that are being written, by their bytes. */
   #inFlight: ReadonlyMap<Uint8Array, Fact> = new Map();

@@ -66,7 +66,8 @@ function toEndpoints(addresses: readonly string[], port: number | undefined): Ta
   return port === undefined ? [] : addresses.map((address) => ({ ip: parseIp(address), port }));
 }
 
-function oneOfEachFamily(addresses: readonly string[]): string[] {
+function oneOfEachFamily(addresses: readonly string[]): readonly string[] {
+  if (addresses.length < 2) return addresses;
   const [v4, v6] = [addresses.find((address) => !isV6(address)), addresses.find(isV6)];
   return [v4, v6].flatMap((address) => address ?? []);
 }

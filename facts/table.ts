@@ -30,7 +30,8 @@ export class Table<F extends { readonly owner: string }, V> {
 
   /** Adds or replaces the owner's fact. */
   put(key: string, fact: F): void {
-    this.replace(key, [...this.candidates(key).filter(({ owner }) => owner !== fact.owner), fact]);
+    const before = this.candidates(key);
+    this.replace(key, before.length === 0 ? [fact] : [...before.filter(({ owner }) => owner !== fact.owner), fact]);
   }
 
   drop(key: string, owner: string): void {

@@ -1,8 +1,9 @@
 import { asNetError } from "../lib/error.ts";
-import { copyIdentity, type Task } from "./task.ts";
+import { KeyedValues } from "../lib/keyed-values.ts";
+import { copyIdentity, keyOfTask, type Task } from "./task.ts";
 
 /** One local source's tasks, by key. */
-export type SourceTasks = Map<string, Task>;
+export type SourceTasks = KeyedValues<Task>;
 
 /** The part of Publisher that receives merged tasks. */
 interface TaskPublisher {
@@ -26,7 +27,7 @@ export class TaskReports {
 
   /** Adds a source and returns its map. After changing an entry, call `publish` with its key. */
   newSource(): SourceTasks {
-    const sourceTasks: SourceTasks = new Map();
+    const sourceTasks = new KeyedValues(keyOfTask);
     this.#sources.push(sourceTasks);
     return sourceTasks;
   }
@@ -40,7 +41,7 @@ export class TaskReports {
   dropRetired(): void {
     const retired = this.#sources.splice(0, this.#retiredCount);
     this.#retiredCount = 0;
-    for (const key of retired.flatMap((sourceTasks) => [...sourceTasks.keys()])) {
+    for (const key of retired.flatMap((sourceTasks) => sourceTasks.keys())) {
       try {
         this.publish(key);
       } catch (error) {
@@ -62,7 +63,9 @@ export class TaskReports {
   publish(key: string): void {
     let last: Task | undefined;
     let own: Task | undefined;
-    for (const task of this.of(key)) {
+    for (const sourceTasks of this.#sources) {
+      const task = sourceTasks.get(key);
+      if (task === undefined) continue;
       if (task.observer === "node") own = task;
       if (last === undefined || isLater(task, last)) last = task;
     }

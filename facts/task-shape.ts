@@ -25,6 +25,7 @@ import type {
   TaskAgent,
   TaskPort,
 } from "./task.ts";
+import { shareTaskFields } from "./task-sharing.ts";
 
 /** A transport port number. Rejects 0, which means no port. */
 export const portNumber = integer(1, 65_535);
@@ -71,17 +72,16 @@ const port: Parser<TaskPort> = (value, at) => {
   return found;
 };
 
-/** Validates an untrusted task and returns its canonical form: fixed field order, canonical addresses, sorted sets. */
-export const taskShape: Parser<Task> = object<Task>({
+const taskFields = object<Task>({
   id: label,
   framework,
   name: label,
-  discovery: maybe(discovery),
+  discovery: maybe(interned(discovery)),
   agent,
   addresses: list(address, LIMIT.addresses),
   mode: oneOf("host", "bridge", "container"),
   runtime: oneOf("mesos", "docker", "other"),
-  ports: list(port, LIMIT.ports),
+  ports: interned(list(port, LIMIT.ports)),
   agentPorts: list(portNumber, LIMIT.agentPorts),
   l7: maybe(l7Labels),
   identity: maybe(identityShape),
@@ -91,6 +91,9 @@ export const taskShape: Parser<Task> = object<Task>({
   observer: oneOf("node", "master"),
   at: maybe(integer(0, Number.MAX_SAFE_INTEGER)),
 });
+
+/** Validates an untrusted task and returns its canonical form: fixed field order, canonical addresses, sorted sets. */
+export const taskShape: Parser<Task> = (value, at) => shareTaskFields(taskFields(value, at));
 
 /** Returns the task without the passwords in its labels. */
 export function redactTask(task: Task): Task {

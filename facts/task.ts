@@ -185,8 +185,14 @@ export function taskRef(task: Task): TaskRef {
 
 /** Returns the key of a task's fact: the framework ID and task ID, percent-encoded (RFC 3986) and joined by `/`. */
 export function taskKey({ frameworkId, taskId }: TaskRef): string {
-  return `${encodeURIComponent(frameworkId)}/${encodeURIComponent(taskId)}`;
+  if (frameworkId !== lastFramework.id)
+    lastFramework = { id: frameworkId, prefix: `${encodeURIComponent(frameworkId)}/` };
+  return lastFramework.prefix + (UNRESERVED.test(taskId) ? taskId : encodeURIComponent(taskId));
 }
+
+/** Keys are computed several times per update, and encoding dominates their cost. */
+let lastFramework = { id: "", prefix: "/" };
+const UNRESERVED = /^[-.\w]*$/;
 
 export function keyOfTask(task: Task): string {
   return taskKey(taskRef(task));

@@ -1,3 +1,5 @@
+import { hashKey } from "../lib/text-hash.ts";
+
 /** Bits of the hash that choose a child at each level. */
 const BITS = 5;
 const MASK = 31;
@@ -210,12 +212,4 @@ function childIndex(bitmap: number, bit: number): number {
     count += 1;
   }
   return count;
-}
-
-/** FNV-1a over UTF-16 code units. The final mix strengthens the low bits for keys that differ only at the end. */
-function hashKey(key: string): number {
-  let hash = 0x811c9dc5;
-  for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x01000193);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  return (hash ^ (hash >>> 13)) >>> 0;
 }

@@ -1,5 +1,3 @@
-import { equalBytes } from "../lib/bytes.ts";
-
 /** An immutable key with an opaque value, as replicated by gossip. An undefined `value` marks a tombstone. */
 export interface LogEntry {
   readonly key: string;
@@ -15,7 +13,7 @@ class DecodedEntry implements LogEntry {
   readonly bytes: number;
   readonly #decoded: object;
 
-  constructor({ key, version }: LogEntry, bytes: number, decoded: object) {
+  constructor({ key, version }: Omit<LogEntry, "value">, bytes: number, decoded: object) {
     this.key = key;
     this.version = version;
     this.bytes = bytes;
@@ -25,9 +23,15 @@ class DecodedEntry implements LogEntry {
   get value(): Uint8Array {
     return UTF8.encode(JSON.stringify(this.#decoded));
   }
+
+  withVersion(version: number): DecodedEntry {
+    return new DecodedEntry({ key: this.key, version }, this.bytes, this.#decoded);
+  }
 }
 
 const UTF8 = new TextEncoder();
+/** Grows to fit the largest value. */
+let scratch = Buffer.alloc(0);
 
 /**
  * Returns an entry backed by `decoded` if that object encodes to exactly the same bytes. Otherwise returns the original
@@ -36,8 +40,16 @@ const UTF8 = new TextEncoder();
 export function backedBy(entry: LogEntry, decoded: object): LogEntry {
   const { value } = entry;
   if (value === undefined) return entry;
-  const backed = new DecodedEntry(entry, value.length, decoded);
-  return equalBytes(backed.value, value) ? backed : entry;
+  // The extra bytes hold one more character, so that a longer encoding is not truncated to a match.
+  if (scratch.length < value.length + 4) scratch = Buffer.alloc(value.length + 4);
+  const length = scratch.write(JSON.stringify(decoded));
+  const isEqual = length === value.length && scratch.compare(value, 0, length, 0, length) === 0;
+  return isEqual ? new DecodedEntry(entry, length, decoded) : entry;
+}
+
+/** Copies an entry without encoding its value. */
+export function withVersion(entry: LogEntry, version: number): LogEntry {
+  return entry instanceof DecodedEntry ? entry.withVersion(version) : { ...entry, version };
 }
 
 /** Returns the value's length without encoding it, or undefined for a tombstone. */

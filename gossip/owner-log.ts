@@ -1,3 +1,4 @@
+import { KeyedValues } from "../lib/keyed-values.ts";
 import { backedBy, hasValue, type LogEntry, valueBytes } from "./log-entry.ts";
 import { utf8Length } from "./wire.ts";
 
@@ -17,6 +18,10 @@ export interface Delta {
 /** Returns an upper bound of an entry's encoded size in bytes. */
 function entrySize(entry: Pick<LogEntry, "key" | "value">): number {
   return utf8Length(entry.key) + (valueBytes(entry) ?? 0) + 16;
+}
+
+function keyOfEntry({ key }: LogEntry): string {
+  return key;
 }
 
 /** Maximum size of a delta's header in bytes. */
@@ -45,7 +50,7 @@ export class OwnerLog {
   #entries: LogEntry[] = [];
   #obsoleteCount = 0;
   /** Entries by key. Built once the log is too large for a linear search. */
-  #index: Map<string, LogEntry> | undefined;
+  #index: KeyedValues<LogEntry> | undefined;
   /** Monotonic arrival time of each tombstone, by version. */
   #tombstones: Map<number, number> | undefined;
 
@@ -108,7 +113,8 @@ export class OwnerLog {
       this.#tombstones.set(entry.version, now);
     }
     if (this.#index === undefined && this.#entries.length > INDEX_THRESHOLD) {
-      this.#index = new Map(this.#entries.map((each) => [each.key, each]));
+      this.#index = new KeyedValues(keyOfEntry);
+      for (const each of this.#entries) this.#index.set(each.key, each);
     }
     this.#index?.set(entry.key, entry);
     return before;

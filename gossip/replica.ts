@@ -1,7 +1,7 @@
 import { equalBytes } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 import { hashNumber } from "./hash.ts";
-import { hasValue, type LogEntry } from "./log-entry.ts";
+import { hasValue, type LogEntry, withVersion } from "./log-entry.ts";
 import type { Position } from "./message.ts";
 import type { Names } from "./names.ts";
 import { type Delta, OwnerLog } from "./owner-log.ts";
@@ -67,13 +67,9 @@ export class Replica {
   /** Starts a new, higher generation of the local log and copies the existing facts into it. */
   begin(generation: number): void {
     const { self, now } = this.#options;
-    const previous = this.#logs.get(self);
     const log = new OwnerLog(self, generation);
-    let version = 0;
-    for (const { key, value } of previous?.entries() ?? []) {
-      if (value !== undefined) log.put({ key, version: ++version, value }, now());
-    }
-    this.#replace(self, log);
+    for (const entry of this.facts(self)) log.put(withVersion(entry, log.version + 1), now());
+    this.#install(self, log);
   }
 
   /**
@@ -281,12 +277,17 @@ export class Replica {
 
   /** Replaces an owner's log and reports the differences. */
   #replace(owner: string, log: OwnerLog): OwnerLog {
+    this.#report(owner, this.#install(owner, log), log);
+    return log;
+  }
+
+  /** Returns the owner's previous log. */
+  #install(owner: string, log: OwnerLog): OwnerLog | undefined {
     const previous = this.#logs.get(owner);
     this.#updateSummary(owner, previous, log);
     this.#unconfirmed.delete(owner);
     this.#logs.set(owner, log);
-    this.#report(owner, previous, log);
-    return log;
+    return previous;
   }
 
   #report(owner: string, previous: OwnerLog | undefined, log: OwnerLog | undefined): void {

@@ -5,6 +5,10 @@ import type { YamlText } from "./yaml-text.ts";
 const loadJson = () => require("./json-text.ts") as typeof import("./json-text.ts");
 const loadYaml = () => require("./yaml-text.ts") as typeof import("./yaml-text.ts");
 
+const QUOTE = 0x22;
+const COLON = 0x3a;
+const BACKSLASH = 0x5c;
+
 export type Syntax = "json" | "yaml";
 
 /** A parsed configuration or definition file. */
@@ -122,19 +126,30 @@ function splitKeyPath(key: string): string[] {
 
 /**
  * Detects duplicate keys, which JSON.parse silently drops, by comparing the number of keys in the text and in the
- * parsed value. In JSON, a string followed by a colon is always a key.
+ * parsed value. In JSON, a colon outside a string always follows a key.
  */
 function hasDuplicateKey(text: string, content: unknown): boolean {
   let keys = 0;
-  for (const [token] of text.matchAll(/"(?:[^"\\]|\\.)*"\s*:?/g)) if (token.endsWith(":")) keys += 1;
+  let isInString = false;
+  for (let index = 0; index < text.length; index++) {
+    const code = text.charCodeAt(index);
+    if (code === BACKSLASH) index++;
+    else if (code === QUOTE) isInString = !isInString;
+    else if (code === COLON && !isInString) keys++;
+  }
+  return keys !== countKeys(content);
+}
+
+function countKeys(content: unknown): number {
+  let keys = 0;
   const values = [content];
   for (let value = values.pop(); value !== undefined; value = values.pop()) {
     if (typeof value !== "object" || value === null) continue;
     const children: unknown[] = Object.values(value);
-    if (!Array.isArray(value)) keys -= children.length;
+    if (!Array.isArray(value)) keys += children.length;
     for (const each of children) if (typeof each === "object" && each !== null) values.push(each);
   }
-  return keys !== 0;
+  return keys;
 }
 
 /** Recognizes other file formats by their first line that is neither blank nor a `#` comment. */

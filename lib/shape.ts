@@ -73,7 +73,7 @@ export function flag(value: unknown, at: string): boolean {
 /** Accepts one of the given strings. */
 export function oneOf<const T extends string>(...words: readonly T[]): Parser<T> {
   return (value, at) => {
-    const found = words.find((word) => word === value);
+    const found = words[words.indexOf(value as T)];
     if (found === undefined) throw new ShapeError(at, `expected one of ${words.join(", ")}, got ${quote(value)}`);
     return found;
   };
@@ -93,11 +93,12 @@ export function list<T>(item: Parser<T>, max: number, min = 0): Parser<readonly 
 
 /**
  * Reuses the previous result if the new result is equal to it. Consecutive facts then share common values in memory,
- * such as the agent of a node's tasks.
+ * such as the agent of a node's tasks. An input that equals the previous result is not validated again.
  */
 export function interned<T>(parser: Parser<T>): Parser<T> {
   let last: T | undefined;
   return (value, at) => {
+    if (last !== undefined && (value === last || Bun.deepEquals(value, last, true))) return last;
     const found = parser(value, at);
     if (last === undefined || !Bun.deepEquals(found, last, true)) last = found;
     return last;
@@ -124,19 +125,22 @@ export function textRecord(item: Parser<string>, max: number): Parser<Readonly<R
 
 /** Accepts an object with the fields in `shape`. Unknown fields are dropped, or rejected in strict mode. */
 export function object<T>(shape: Shape<T>, strict: "strict" | "lenient" = "lenient"): Parser<T> {
-  const fields = Object.entries(shape) as readonly [string, Parser<unknown> | Maybe<unknown>][];
-  const known = new Set(fields.map(([name]) => name));
+  const fields = Object.entries<Parser<unknown> | Maybe<unknown>>(shape).map(([name, parser]) =>
+    typeof parser === "function"
+      ? { name, parse: parser, isRequired: true }
+      : { name, parse: parser.maybe, isRequired: false },
+  );
+  const known = new Set(fields.map(({ name }) => name));
   return (value, at) => {
     const input = plainObject(value, at);
     const unknown = strict === "strict" ? Object.keys(input).find((name) => !known.has(name)) : undefined;
     if (unknown !== undefined)
       throw new ShapeError(join(at, unknown), `is not a known key; expected one of ${[...known].join(", ")}`);
     const found: Record<string, unknown> = {};
-    for (const [name, parser] of fields) {
+    for (const { name, parse, isRequired } of fields) {
       const field = readField(input, name);
-      if (field !== undefined)
-        found[name] = (typeof parser === "function" ? parser : parser.maybe)(field, join(at, name));
-      else if (typeof parser === "function") throw new ShapeError(join(at, name), "is missing");
+      if (field !== undefined) found[name] = parse(field, join(at, name));
+      else if (isRequired) throw new ShapeError(join(at, name), "is missing");
     }
     return found as T;
   };

@@ -10,15 +10,18 @@ export function localFrameworkId(source: string, agent: LocalAgent, name: string
 
 /** Derives SRV ports for a task without discovery information. Prefers the host port if one is mapped. */
 export function publishedPorts(ports: readonly TaskPort[]): DiscoveryPort[] {
-  return ports.flatMap(({ protocol, host, container, name }) => {
+  const published: DiscoveryPort[] = [];
+  for (const { protocol, host, container, name } of ports) {
     const number = host ?? container;
-    if (number === undefined) return [];
+    if (number === undefined) continue;
     const scope = host === undefined ? ("container" as const) : ("host" as const);
-    return [{ protocol, number, scope, ...(name !== undefined && { name }) }];
-  });
+    published.push(name === undefined ? { protocol, number, scope } : { protocol, number, scope, name });
+  }
+  return published;
 }
 
 /** Returns the distinct host ports in ascending order. */
 export function nodePorts(ports: readonly TaskPort[]): number[] {
+  if (ports.every(({ host }) => host === undefined)) return [];
   return [...new Set(ports.flatMap(({ host }) => host ?? []))].sort((a, b) => a - b);
 }

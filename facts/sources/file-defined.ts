@@ -1,3 +1,4 @@
+import { KeyedValues } from "../../lib/keyed-values.ts";
 import { keyOfTask, type Task, taskRef } from "../task.ts";
 import { sameTask, type TaskDelta } from "./source.ts";
 
@@ -20,7 +21,7 @@ interface Definition {
 export class DefinedTasks {
   readonly #files = new Map<string, readonly Task[]>();
   /** The active definition of each task, by key. `#overridden` holds the other definitions in order of precedence. */
-  readonly #active = new Map<string, Definition>();
+  readonly #active = new KeyedValues<Definition>(({ task }) => keyOfTask(task));
   readonly #overridden = new Map<string, readonly Definition[]>();
   /** The last reported value of each task that may have changed. */
   readonly #reported = new Map<string, Task | undefined>();
@@ -73,6 +74,10 @@ export class DefinedTasks {
   #define(key: string, file: string, task: Task | undefined): void {
     const active = this.#active.get(key);
     if (!this.#reported.has(key)) this.#reported.set(key, active?.task);
+    if (active === undefined && task !== undefined) {
+      this.#active.set(key, { file, task });
+      return;
+    }
     const before = active === undefined ? [] : [active, ...(this.#overridden.get(key) ?? [])];
     const all = before.filter((each) => each.file !== file);
     if (task !== undefined) all.push({ file, task });

@@ -30,6 +30,7 @@ import {
   type TaskState,
 } from "../task.ts";
 import { portNumber, protocol } from "../task-shape.ts";
+import { shareTaskFields } from "../task-sharing.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "./agent.ts";
 
 /** Maximum tasks per file. */
@@ -147,7 +148,7 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
     try {
       const parsedTask = buildTask(task(entry, at), id, framework, agent, at);
       if (tasks.has(id)) throw new ShapeError(`${at}.id`, `${JSON.stringify(id)} is the id of two tasks`);
-      tasks.set(id, parsedTask);
+      tasks.set(id, shareTaskFields(parsedTask));
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
       refused.push({ error, id, name: textAt(entry, "name") });

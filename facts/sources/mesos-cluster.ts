@@ -1,7 +1,8 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { KeyedValues } from "../../lib/keyed-values.ts";
 import { asRecord } from "../../lib/object.ts";
-import { type Observer, type Task, taskKey, taskRef } from "../task.ts";
+import { keyOfTask, type Observer, type Task, taskKey, taskRef } from "../task.ts";
 import { deriveTask, statusTimestamp } from "../task-mesos.ts";
 import { asList, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 import { indexExecutors, type MesosTask, readTask } from "../task-mesos-read.ts";
@@ -48,11 +49,11 @@ export class MesosCluster {
   readonly #options: ClusterOptions;
   readonly #agents = new Map<string, MesosAgentEntry>();
   readonly #frameworks = new Map<string, string>();
-  readonly #tasks = new Map<string, MesosTask>();
+  readonly #tasks = new KeyedValues<MesosTask>(({ frameworkId, id }) => taskKey({ frameworkId, taskId: id }));
   readonly #byAgent = new Map<string, Set<string>>();
   readonly #byFramework = new Map<string, Set<string>>();
   readonly #touched = new Set<string>();
-  readonly #published = new Map<string, Task>();
+  readonly #published = new KeyedValues(keyOfTask);
   /**
    * Tasks that ended since the last `publish`. Includes tasks that this node never published, because other nodes may
    * still report those tasks.
@@ -67,7 +68,7 @@ export class MesosCluster {
 
   /** Tasks as last published. */
   published(): readonly Task[] {
-    return [...this.#published.values()];
+    return this.#published.values();
   }
 
   /** True if changes are waiting for `publish`. */

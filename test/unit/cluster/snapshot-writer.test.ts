@@ -22,6 +22,7 @@ describe("the snapshot writer", () => {
   let saves: number;
   let logs: readonly SavedLog[];
   let saveMs: number;
+  const load = { isActive: false };
   const path = () => join(directory, "state", "facts.snapshot");
   const log = {
     debug: () => {},
@@ -35,6 +36,7 @@ describe("the snapshot writer", () => {
     [clock, problems, saves, saveMs] = [fakeClock(), [], 0, 0];
     linuxFiles.makeDirectory(join(directory, "state"));
     logs = [];
+    load.isActive = false;
     const state = () => {
       clock.spend(saveMs);
       return { savedAt: ++saves, generation: 1, members: [], logs };
@@ -42,7 +44,7 @@ describe("the snapshot writer", () => {
     // A real flush takes wall-clock time, which the fake clock cannot advance.
     const files = { ...linuxFiles, flush: async () => {} };
     retries = new Retries(clock, log);
-    reconciler = new SnapshotWriter({ path: path(), state, files, clock, random: () => 0.5, log, retries });
+    reconciler = new SnapshotWriter({ path: path(), state, load, files, clock, random: () => 0.5, log, retries });
     await clock.advance(0);
   });
   afterEach(async () => {
@@ -51,6 +53,21 @@ describe("the snapshot writer", () => {
   });
 
   const saved = () => loadPreviousState(linuxFiles, path(), log)?.savedAt;
+
+  it("postpones a save until a large load has ended, but for at most 15 s", async () => {
+    const before = saves;
+    load.isActive = true;
+    reconciler.scheduleSave();
+    await clock.advance(14_000);
+    expect(saves).to.equal(before);
+    await clock.advance(2000);
+    expect(saves).to.equal(before + 1);
+    reconciler.scheduleSave();
+    await clock.advance(2000);
+    load.isActive = false;
+    await clock.advance(500);
+    expect(saves).to.equal(before + 2);
+  });
 
   it("saves shortly after a change and coalesces changes", async () => {
     const before = saves;

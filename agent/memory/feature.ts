@@ -1,0 +1,13 @@
+import { clusterFeature } from "../cluster/feature.ts";
+import type { Feature } from "../feature.ts";
+import { releaseAfterLoads } from "./release.ts";
+
+/** Returns the garbage and the compiled code of a large load to the operating system. */
+export const memoryFeature: Feature = {
+  name: "memory",
+  async start(context) {
+    const { view } = context.get(clusterFeature).source.facts;
+    // Despite its deprecation, only this function also discards compiled code. `Bun.gc` frees a tenth as much.
+    return { stop: releaseAfterLoads(view, context.clock, () => Bun.shrink()) };
+  },
+};
