@@ -37,7 +37,7 @@ const MAX_REPAIR_HISTORY = 10;
  * often if the table is larger.
  */
 export const TABLE_BYTES = 1 << 26;
-/** A task has four names or more, and clients query few of them. Further names enter the table when they are queried. */
+/** A task has four names or more, and clients query few of them. Further names enter the table on demand. */
 const PRELOADED_NAMES = 10_000;
 
 /** Interval between reconciliation passes, which bounds the time to repair drift. */

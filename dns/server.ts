@@ -59,7 +59,7 @@ export interface DnsServerOptions {
   readonly workers: number;
   /** Memory reserved for the workers' shared table. */
   readonly tableBytes: number;
-  /** Once the table has this many entries, a name enters it only with its first query. By default, there is no limit. */
+  /** Once the table has this many entries, a name enters it only with its first query. Default: no limit. */
   readonly preloadedNames?: number;
   /** A 16-byte secret, random by default. Servers that share it accept each other's cookies. */
   readonly cookieSecret?: Uint8Array;
