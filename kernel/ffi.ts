@@ -44,7 +44,6 @@ const SYSCALL_NUMBERS = {
   newfstatat: [262, 79],
   unlinkat: [263, 35],
   renameat: [264, 38],
-  clock_gettime: [228, 113],
   ppoll: [271, 73],
   unshare: [272, 97],
   utimensat: [280, 88],
