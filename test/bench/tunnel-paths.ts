@@ -1,5 +1,6 @@
 import { join } from "node:path";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { TRAFFIC_TABLE } from "../../traffic/table.ts";
 import { runDockerContainer } from "../support/lab-docker.ts";
 import { runIn, setRealFrames } from "../support/namespace-shell.ts";
 import { PolicyLab } from "../support/policy-lab.ts";
@@ -46,8 +47,9 @@ export interface TunnelPath extends Omit<FlowPath, "port"> {
 /**
  * `cache` has the default settings, and `vip` reaches the same server through a virtual IP. `off` and `direct` have
  * `flow_cache: off` and `direct_routing: on`. `hosts` connects the hosts of `bare` without a tunnel.
+ * `uncounted` replaces `off` after {@link TunnelPaths.countOnlyOn}.
  */
-export type PathName = "cache" | "vip" | "off" | "direct" | "bare" | "docker" | "hosts";
+export type PathName = "cache" | "vip" | "off" | "uncounted" | "direct" | "bare" | "docker" | "hosts";
 
 /** Each path has its own pair of hosts, so that all paths exist at the same time and can be measured in turns. */
 export class TunnelPaths {
@@ -71,6 +73,7 @@ export class TunnelPaths {
       cache,
       vip: { ...cache, address: VIP },
       off,
+      uncounted: { ...off, cachingHosts: [lab.host(3), lab.host(4)] },
       direct,
       bare: this.#describe(`${directory}/box1`, `${directory}/box2`, "10.9.2.2"),
       hosts: this.#describe(`${directory}/host1`, `${directory}/host2`, "10.77.0.102"),
@@ -90,6 +93,17 @@ export class TunnelPaths {
     for (const node of [1, 2]) {
       await setRealFrames(swarm.underlay, `n${node}`, swarm.host(node), true);
       await setRealFrames(lab.underlay, `bare${node}`, lab.kernelAt(join(lab.labs.root, "lab", `host${node}`)), true);
+    }
+  }
+
+  /** Enables the flow cache on the paths `cache` and `uncounted`, and the traffic counters on only one of them. */
+  async countOnlyOn({ cachingHosts }: TunnelPath): Promise<void> {
+    for (const node of [1, 2, 3, 4]) {
+      const host = this.#lab.host(node);
+      const counts = cachingHosts.includes(host);
+      await this.#lab.reload(node, { flow_cache: "auto", traffic_counters: counts ? "on" : "off" });
+      const readTables = () => runIn(host, "nft list tables");
+      await until(async () => (await readTables()).includes(TRAFFIC_TABLE) === counts, readTables);
     }
   }
 

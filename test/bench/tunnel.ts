@@ -35,6 +35,7 @@ const LABELS: Readonly<Record<PathName, string>> = {
   cache: "default",
   vip: "virtual IP",
   off: "flow_cache off",
+  uncounted: "traffic_counters off",
   direct: "direct routing",
   bare: "bare VXLAN",
   docker: "Docker's overlay",
@@ -72,6 +73,8 @@ export const TUNNEL_FRAMES = defineBenchmark("tunnel-frames", 100, async (runs, 
     ...(await measureLoad(runs, paths, REQUESTS, listRows())),
   ];
 });
+
+export const TRAFFIC_CACHED = defineBenchmark("traffic-cached", 100, measureCounting);
 
 export const TUNNEL_FLOWS = defineBenchmark("tunnel-flows", 5, measureManyFlows);
 
@@ -144,16 +147,38 @@ function compare({ name, unit }: Pick<Load, "name" | "unit">, rows: readonly Row
   }));
 }
 
-function measureLoad(runs: number, paths: Paths, load: Load, rows: readonly Row[]): Promise<Measurement[]> {
+async function measureLoad(runs: number, paths: Paths, load: Load, rows: readonly Row[]): Promise<Measurement[]> {
+  return compare(load, rows, await sampleLoad(runs, paths, load, rows));
+}
+
+function sampleLoad(runs: number, paths: Paths, load: Load, rows: readonly Row[]): Promise<Samples> {
   return runOnOneCore(async () => {
     const traffic = new Map<PathName, Traffic>();
     try {
       for (const name of listPaths(rows)) traffic.set(name, await load.start(paths[name], name === "vip" ? 1 : 0));
       const measure = (name: PathName) => measureWorkRate(SLICE_SECONDS, traffic.get(name)?.step ?? (() => Number.NaN));
-      return compare(load, rows, await sample(runs, rows, measure));
+      return await sample(runs, rows, measure);
     } finally {
       for (const { close } of traffic.values()) await close();
     }
+  });
+}
+
+/**
+ * Measures the cost of the traffic counters with the default settings, under which the flow cache carries long flows.
+ * Two identical pairs of hosts can differ by more than that cost, so the pairs swap roles.
+ */
+async function measureCounting(runs: number, paths: Paths, testbed: TunnelPaths): Promise<Measurement[]> {
+  const rows: Row[] = [["cache", "uncounted", 0.97]];
+  const results = [STREAM, REQUESTS, DATAGRAMS, CONNECTIONS].map((load) => ({ load, rounds: [] as Samples[] }));
+  const swapped = { ...paths, cache: paths.uncounted, uncounted: paths.cache };
+  for (const roles of [paths, swapped, swapped, paths]) {
+    await testbed.countOnlyOn(roles.cache);
+    for (const { load, rounds } of results) rounds.push(await sampleLoad(runs, roles, load, rows));
+  }
+  return results.flatMap(({ load, rounds }) => {
+    const pool = (name: PathName) => rounds.flatMap((samples) => samples[name] ?? []);
+    return compare(load, rows, { cache: pool("cache"), uncounted: pool("uncounted") });
   });
 }
 

@@ -22,7 +22,7 @@ import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
 import { STARTUP } from "../bench/startup.ts";
 import { TRAFFIC } from "../bench/traffic.ts";
-import { TUNNEL, TUNNEL_FLOWS, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
+import { TRAFFIC_CACHED, TUNNEL, TUNNEL_FLOWS, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
 import { VIP_IPVS } from "../bench/vip-ipvs.ts";
 import { VIP_LARGE } from "../bench/vip-large.ts";
@@ -53,6 +53,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   ENCRYPTION_CPU,
   POLICY,
   TRAFFIC,
+  TRAFFIC_CACHED,
   AGENT,
   SCALE,
   GROWTH,
