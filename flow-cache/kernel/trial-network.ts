@@ -21,13 +21,13 @@ export const ENDPOINTS = {
 } as const satisfies Record<string, Endpoint>;
 
 const ROLES: readonly LinkRole[] = ["tunnel", "container", "uplink"];
-const TUNNEL = { kind: "vxlan", name: "tunnel", vni: 1, port: 4789, learning: false, mtu: 1450 } as const;
+export const TUNNEL = { kind: "vxlan", name: "tunnel", vni: 0x123456, port: 4790, learning: false, mtu: 1450 } as const;
 
 export function addressOf({ subnet, host }: Endpoint, family: Family): Ip {
   return parseIp(family === 4 ? `198.18.${subnet}.${host}` : `2001:db8:${subnet}::${host}`);
 }
 
-function macOf({ subnet, host }: Endpoint): Mac {
+export function macOf({ subnet, host }: Endpoint): Mac {
   return `02:00:00:00:0${subnet}:0${host}`;
 }
 
