@@ -1,9 +1,7 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
-import { every } from "../lib/every.ts";
+import { every, WAKE_UP_MS } from "../lib/every.ts";
 import { Histogram } from "../lib/histogram.ts";
 
-/** Any stall longer than this interval is detected. */
-const POLL_INTERVAL_MS = 125;
 /** Bucket bounds in seconds. */
 const BOUNDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
 
@@ -12,7 +10,7 @@ export function createLoopDelayHistogram(): Histogram {
   return new Histogram(BOUNDS);
 }
 
-/** Samples the event loop delay until canceled. */
+/** Samples the event loop delay until canceled. Any stall longer than the wake-up interval is detected. */
 export function watchLoop(clock: Clock, delays: Histogram): Cancel {
-  return every(clock, POLL_INTERVAL_MS, (lateMs) => delays.observe(lateMs / 1000));
+  return every(clock, WAKE_UP_MS, (lateMs) => delays.observe(lateMs / 1000));
 }

@@ -2,6 +2,7 @@ import type { Kernel, LinkAddress } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip } from "../lib/address.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import { memoUntilChange } from "../lib/memo.ts";
 import {
   type AddressCriteria,
   findSourceAddress,
@@ -55,6 +56,7 @@ export class HostWatch {
   #lastSelectionInputs: unknown;
   /** The link on which the advertised address was last seen. */
   #link: string | undefined;
+  readonly #listAddresses: () => readonly LinkAddress[];
   #isPolling = false;
   #problem: string | undefined;
 
@@ -62,6 +64,7 @@ export class HostWatch {
     this.#options = options;
     this.#facts = options.facts;
     const { previousAddress: previous, kernel } = options;
+    this.#listAddresses = memoUntilChange(kernel, () => kernel.addresses());
     const isMissing = previous !== undefined && findLink(kernel.addresses(), previous) === undefined;
     this.#link = findLink(kernel.addresses(), options.facts.addresses.address);
     this.#preferred = isMissing ? { address: previous, address6: undefined } : options.facts.addresses;
@@ -96,7 +99,7 @@ export class HostWatch {
 
   async #selectAddresses(): Promise<OwnAddresses> {
     const { kernel, criteria, lookup } = this.#options;
-    const present = kernel.addresses();
+    const present = this.#listAddresses();
     const isConnected = this.#options.hasLivePeer();
     this.#isConfirmed &&= isConnected;
     const hasAddress = (ip: Ip): boolean => findLink(present, ip) !== undefined;

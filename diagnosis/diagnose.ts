@@ -19,9 +19,14 @@ export function diagnose(
   sinceOf: (kind: string, object: string) => number,
   rules: readonly DiagnosisRule<object>[],
 ): Finding[] {
-  const matches = rules.flatMap((rule) =>
-    Array.from(rule.find(observations), (found): Match => ({ rule, found })).slice(0, MAX_FINDINGS_PER_KIND),
-  );
+  const matches: Match[] = [];
+  for (const rule of rules) {
+    let count = 0;
+    for (const found of rule.find(observations)) {
+      matches.push({ rule, found });
+      if (++count === MAX_FINDINGS_PER_KIND) break;
+    }
+  }
   const { self }: Pick<Observations, "self"> = observations;
   return matches
     .filter((match) => !matches.some((other) => suppresses(other, match)))

@@ -27,6 +27,11 @@ export class FindingTracker {
     this.#cachedAt = Number.NEGATIVE_INFINITY;
   }
 
+  /** The findings of the last evaluation. */
+  get latest(): readonly Finding[] {
+    return this.#findings;
+  }
+
   /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
     const now = this.#clock.monotonic();

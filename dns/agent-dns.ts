@@ -110,6 +110,7 @@ export class AgentDns {
   readonly #clusterAddresses = memoLast((nodes: Snapshot["nodes"], _dcosMasters: unknown) =>
     deriveClusterAddresses({ nodes }, this.#namesOptions),
   );
+  #appliedZones: readonly ForwardZone[] | undefined;
   #hasReconciled = false;
   #repairs: readonly DnsRepair[] = [];
   #hasMesosNames = false;
@@ -388,8 +389,10 @@ export class AgentDns {
   #syncUpstreams(): void {
     const zones = this.#buildForwardZones();
     rejectSelfForwarding(zones, this.#interfaceEndpoints.all);
+    if (Bun.deepEquals(zones, this.#appliedZones)) return;
     this.forwarder.setZones(zones);
     this.#upstreams = [...new Set(zones.flatMap(({ upstreams }) => upstreams.map(({ ip }) => formatIp(ip))))].sort();
+    this.#appliedZones = zones;
   }
 
   /**

@@ -29,6 +29,8 @@ export class DnsReconciler {
   readonly #readTableListing: () => string | undefined;
   #kind: DeviceKind | undefined;
   #mayHaveStaleDevices = true;
+  /** The kernel's revision before the link was last found or brought in sync. */
+  #syncedRevision: number | undefined;
 
   constructor(options: DnsReconcilerOptions) {
     this.#options = options;
@@ -101,6 +103,8 @@ export class DnsReconciler {
   #syncDevice(changes: string[]): void {
     const { kernel, device, addresses } = this.#options;
     if (device === "") return;
+    const revision = kernel.revision();
+    if (revision === this.#syncedRevision) return;
     const operations = this.#planDeviceChanges();
     if (operations.some(({ do: verb }) => verb === "link.add")) this.#createDevice(changes);
     const path = `net/ipv6/conf/${device}/disable_ipv6`;
@@ -112,6 +116,7 @@ export class DnsReconciler {
     }
     const failed = outcomes.find((error) => error !== undefined);
     if (failed !== undefined) throw failed;
+    this.#syncedRevision = revision;
   }
 
   #planDeviceChanges(): Operation[] {

@@ -25,8 +25,8 @@ import type { Zones } from "./zones.ts";
 
 /** Interval between attempts to bind an address that is in use or not assigned yet. */
 const RETRY_MS = 2000;
-/** Interval between updates of the workers' clock. */
-const CLOCK_UPDATE_MS = 250;
+/** Interval between updates of the workers' clock, which counts whole seconds. */
+const CLOCK_UPDATE_MS = 1000;
 /** Number of names published per event loop iteration, so that queries are not delayed. */
 const PUBLISH_BATCH_SIZE = 1000;
 
@@ -173,7 +173,8 @@ export class DnsServer {
   /** Keeps the workers' clock current so that they can age cached responses. */
   #startWorkerClock(): void {
     const { clock } = this.#options;
-    const updateClock = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
+    // A timer can fire a fraction of a millisecond before the second begins.
+    const updateClock = (): void => this.#table.setSeconds(Math.floor((clock.monotonic() + 1) / 1000));
     updateClock();
     this.#cancels.add(every(clock, CLOCK_UPDATE_MS, updateClock));
   }

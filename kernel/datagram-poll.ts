@@ -30,8 +30,10 @@ export class DatagramPoll {
     this.#fds.push(fd);
   }
 
-  /** Waits until a socket is readable. `milliseconds` must be less than 1000. Returns false on timeout or error. */
-  wait(milliseconds: number): boolean {
+  /** Waits until a socket is readable. A timeout must be less than 1000 ms. Returns false on timeout or error. */
+  wait(milliseconds?: number): boolean {
+    if (milliseconds === undefined)
+      return trySystemCall("ppoll", this.#setAt, this.#fds.length, null, null, SIGSET_BYTES) > 0;
     return this.#waitFor(this.#fds.length, milliseconds * 1_000_000) > 0;
   }
 

@@ -47,6 +47,7 @@ const SYSCALL_NUMBERS = {
   ppoll: [271, 73],
   unshare: [272, 97],
   utimensat: [280, 88],
+  eventfd2: [290, 19],
   recvmmsg: [299, 243],
   sendmmsg: [307, 269],
   prlimit64: [302, 261],

@@ -328,5 +328,10 @@ export interface Kernel {
    * always returns true.
    */
   changed(): boolean;
+  /**
+   * Returns a number that increases after every change that {@link changed} reports, and after a change of a link's
+   * forwarding or rp_filter sysctl. It can also increase without a change. See `memoUntilChange`.
+   */
+  revision(): number;
   close(): void;
 }

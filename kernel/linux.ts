@@ -1,6 +1,7 @@
 import { fromCString } from "../lib/bytes.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import { decodeAddress, encodeAddressDump } from "./address.ts";
+import type { ChangeWatch } from "./change-watch.ts";
 import { notifyForwardingChange } from "./changes.ts";
 import type { Conntrack } from "./conntrack.ts";
 import { describeOperation, encodeOperation, type ResolvedLink } from "./encode.ts";
@@ -20,7 +21,7 @@ import type {
   Watch,
 } from "./kernel.ts";
 import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
-import { decodeFdb, decodeNeighbor, encodeFdbDump, encodeNeighborDump, linkOfNeighbor } from "./neighbor.ts";
+import { decodeFdb, decodeNeighbor, encodeFdbDump, encodeNeighborDump } from "./neighbor.ts";
 import { NETLINK_ROUTE, Netlink, type Request } from "./netlink.ts";
 import { createNetns, deleteNetns, inNetns, openCurrentNetns, openNetns } from "./netns.ts";
 import type { Nftables } from "./nft/nftables.ts";
@@ -28,12 +29,7 @@ import { decodeRoutes, encodeRouteDump, RT_TABLE_MAIN, routeType } from "./route
 import { decodeRule, encodeRuleDump } from "./rule.ts";
 import { decodeVlans, encodeVlanDump, type VlanEntry } from "./vlan.ts";
 
-/**
- * Multicast groups for links, neighbors, and IPv4 and IPv6 addresses, routes and rules. Group n is bit n − 1
- * (linux/rtnetlink.h, RTNLGRP_*).
- */
-const WATCHED_GROUPS = 0x1 | 0x4 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 0x40000;
-
+const loadChangeWatch = () => require("./change-watch.ts") as typeof import("./change-watch.ts");
 const loadHostRouteWatch = () => require("./host-route-watch.ts") as typeof import("./host-route-watch.ts");
 const loadIpvs = () => require("./ipvs-linux.ts") as typeof import("./ipvs-linux.ts");
 const loadNetfilter = () => require("./netfilter.ts") as typeof import("./netfilter.ts");
@@ -45,7 +41,7 @@ export function openLinux(): Kernel {
 
 class LinuxKernel implements Kernel {
   private socket: Netlink | undefined;
-  private watcher: Netlink | undefined;
+  private watcher: ChangeWatch | undefined;
   private nftablesClient: (Nftables & { close(): void }) | undefined;
   private conntrackClient: (Conntrack & { close(): void }) | undefined;
   private ipvsClient: (Ipvs & { close(): void }) | undefined;
@@ -259,16 +255,11 @@ class LinuxKernel implements Kernel {
   }
 
   changed(): boolean {
-    if (this.watcher === undefined) {
-      this.watcher = this.enter(() => Netlink.open(NETLINK_ROUTE, WATCHED_GROUPS));
-      return true;
-    }
-    // Ignore neighbors on links other than tunnels, because normal traffic changes them constantly.
-    const tunnels = new Map<number, boolean>();
-    return this.watcher.drain((message) => {
-      const link = linkOfNeighbor(message);
-      return link === undefined || tunnels.getOrInsertComputed(link, () => this.linkAt(link)?.kind === "vxlan");
-    });
+    return this.changeWatch.changed();
+  }
+
+  revision(): number {
+    return this.changeWatch.revision();
   }
 
   close(): void {
@@ -287,6 +278,13 @@ class LinuxKernel implements Kernel {
   private get routeSocket(): Netlink {
     this.socket ??= this.enter(() => Netlink.open(NETLINK_ROUTE));
     return this.socket;
+  }
+
+  private get changeWatch(): ChangeWatch {
+    this.watcher ??= this.enter(
+      () => new (loadChangeWatch().ChangeWatch)((index) => this.linkAt(index)?.kind === "vxlan"),
+    );
+    return this.watcher;
   }
 
   private getLink(link: string | number): Link | undefined {

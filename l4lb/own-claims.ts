@@ -45,6 +45,7 @@ interface HeldClaim {
  */
 export class OwnClaims {
   readonly #claims = new Map<string, HeldClaim>();
+  #mayHaveStale = false;
 
   /** Restores the claims from the agent's previous run. Call before any other method. */
   resume(claims: Iterable<OwnClaim>): void {
@@ -64,6 +65,7 @@ export class OwnClaims {
     const reason = wanted === undefined ? ("gone" as const) : ("address" as const);
     const stale = current.stale?.reason === reason ? current.stale : { since: at, reason };
     this.#claims.set(mapKey, { claim: current.claim, stale });
+    this.#mayHaveStale = true;
     if (at - stale.since < (reason === "gone" ? WITHDRAW_DELAY_MS : REPLACE_DELAY_MS)) return [];
     if (wanted !== undefined) return this.#setClaim(mapKey, wanted);
     this.#claims.delete(mapKey);
@@ -73,7 +75,9 @@ export class OwnClaims {
   /** Returns the names with stale claims, which the caller must reevaluate periodically. */
   stale(): NameKey[] {
     const keys: NameKey[] = [];
+    if (!this.#mayHaveStale) return keys;
     for (const { claim, stale } of this.#claims.values()) if (stale !== undefined) keys.push(claim);
+    this.#mayHaveStale = keys.length > 0;
     return keys;
   }
 

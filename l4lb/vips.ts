@@ -4,7 +4,7 @@ import { equalIp, type Ip, parseIp } from "../lib/address.ts";
 import type { SharedClaim } from "../lib/bindings.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
-import { every } from "../lib/every.ts";
+import { every, scheduleWithin, WAKE_UP_MS } from "../lib/every.ts";
 import { type Log, truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
@@ -31,8 +31,8 @@ import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace
 
 /** How long to collect changes into one batch. */
 const BATCH_DELAY_MS = 5;
-/** The interval for checking drains, claims and completion of the initial sync. */
-const TICK_MS = 250;
+/** The interval for checking completion of the initial sync. Later checks share the agent's wake-ups. */
+const STARTUP_TICK_MS = 250;
 /**
  * The delay between drift checks, chosen to repair drift within 5 s. With very many services, the delay grows to
  * `IDLE_GAP_FACTOR` times the duration of an idle check, which limits checks to 1% of a CPU.
@@ -123,12 +123,18 @@ export class Vips implements VipReport {
       isServed: (name, ip) => this.#isServed(name, ip),
     });
     this.#queueChanges(this.#table.begin(view.snapshot()));
+    let cancelTicks = every(clock, STARTUP_TICK_MS, () => {
+      this.#tick();
+      if (!this.#wasComplete) return;
+      cancelTicks();
+      cancelTicks = every(clock, WAKE_UP_MS, () => this.#tick());
+    });
     this.#cancels = [
       view.subscribe((delta) => {
         options.rules?.change(delta);
         this.#queueChanges(this.#table.change(delta));
       }),
-      every(clock, TICK_MS, () => this.#tick()),
+      () => cancelTicks(),
     ];
     this.#loop = startLoop({
       run: () => this.#runPass(),
@@ -397,7 +403,7 @@ export class Vips implements VipReport {
    */
   #scheduleNextPass(idleCheckMs: number): void {
     const gap = Math.max(DRIFT_CHECK_MS, IDLE_GAP_FACTOR * idleCheckMs);
-    this.#cancelNextPass = this.#options.clock.schedule(gap, () => this.#loop.request());
+    this.#cancelNextPass = scheduleWithin(this.#options.clock, gap, () => this.#loop.request());
   }
 
   #handleFailure(error: unknown): void {

@@ -1,5 +1,45 @@
 import type { Cancel, Clock } from "./clock.ts";
 
+interface WakeUp {
+  readonly actions: Set<() => void>;
+  cancel: Cancel;
+}
+
+/** The pending wake-ups of each clock, by monotonic time. */
+const wakeUps = new WeakMap<Clock, Map<number, WakeUp>>();
+
+/** Runs `action` at the monotonic time `due`. All actions with the same time share one timer. */
+function scheduleShared(clock: Clock, due: number, action: () => void): Cancel {
+  const pending = wakeUps.getOrInsertComputed(clock, () => new Map());
+  const wakeUp = pending.get(due) ?? startWakeUp(clock, pending, due);
+  wakeUp.actions.add(action);
+  return () => {
+    if (!wakeUp.actions.delete(action) || wakeUp.actions.size > 0 || pending.get(due) !== wakeUp) return;
+    pending.delete(due);
+    wakeUp.cancel();
+  };
+}
+
+function startWakeUp(clock: Clock, pending: Map<number, WakeUp>, due: number): WakeUp {
+  const actions = new Set<() => void>();
+  const run = (): void => {
+    pending.delete(due);
+    try {
+      for (const action of actions) {
+        actions.delete(action);
+        action();
+      }
+    } finally {
+      // An action that throws must not stop unrelated timers.
+      if (actions.size > 0) clock.schedule(0, run);
+    }
+  };
+  // Timers truncate fractions of a millisecond.
+  const wakeUp = { actions, cancel: clock.schedule(Math.max(0, Math.ceil(due - clock.monotonic())), run) };
+  pending.set(due, wakeUp);
+  return wakeUp;
+}
+
 /**
  * Runs `action` every `gapMs` until canceled, passing the delay of each run in milliseconds. Runs are aligned to
  * multiples of the interval, so that an idle process wakes once for all its timers. The first run occurs within one
@@ -7,16 +47,26 @@ import type { Cancel, Clock } from "./clock.ts";
  */
 export function every(clock: Clock, gapMs: number, action: (lateMs: number) => void): Cancel {
   let due = 0;
-  const scheduleNext = (): Cancel => {
-    const now = clock.monotonic();
+  const scheduleNext = (now: number): Cancel => {
     due = (Math.floor(Math.max(now, due) / gapMs) + 1) * gapMs;
-    return clock.schedule(due - now, tick);
+    return scheduleShared(clock, due, tick);
   };
   const tick = (): void => {
-    const lateMs = Math.max(0, clock.monotonic() - due);
-    cancel = scheduleNext();
+    const now = clock.monotonic();
+    const lateMs = Math.max(0, now - due);
+    cancel = scheduleNext(now);
     action(lateMs);
   };
-  let cancel = scheduleNext();
+  let cancel = scheduleNext(clock.monotonic());
   return () => cancel();
+}
+
+/** Periodic work wakes an idle agent at multiples of this interval. */
+export const WAKE_UP_MS = 500;
+
+/** Like `clock.schedule`, but runs a delay of a second or more up to 500 ms early, to share a wake-up. */
+export function scheduleWithin(clock: Clock, maxDelayMs: number, action: () => void): Cancel {
+  if (maxDelayMs < 2 * WAKE_UP_MS) return clock.schedule(maxDelayMs, action);
+  const due = Math.floor((clock.monotonic() + maxDelayMs) / WAKE_UP_MS) * WAKE_UP_MS;
+  return scheduleShared(clock, due, () => action());
 }

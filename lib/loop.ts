@@ -1,4 +1,5 @@
 import type { Cancel, Clock } from "./clock.ts";
+import { scheduleWithin, WAKE_UP_MS } from "./every.ts";
 
 export interface LoopOptions {
   /** Runs one reconciliation pass. If it throws or rejects, the pass is retried. */
@@ -108,13 +109,14 @@ class Runner implements Loop {
     const now = clock.monotonic();
     const earliest = Math.max(this.#startedAt + minGapMs, this.#notBefore);
     const retrying = this.#failuresInARow > 0;
-    this.#wakeIn(this.#requested || retrying ? Math.max(0, earliest - now) : Math.max(maxGapMs, earliest - now));
+    if (this.#requested || retrying) this.#wakeIn(Math.max(0, earliest - now));
+    else this.#wakeIn(Math.max(maxGapMs, earliest - now), maxGapMs - WAKE_UP_MS >= earliest - now);
   }
 
-  #wakeIn(delayMs: number): void {
+  #wakeIn(delayMs: number, mayBeEarly = false): void {
     this.#cancel?.();
     if (this.#stopped) return;
-    this.#cancel = this.#options.clock.schedule(delayMs, () => {
+    const start = (): void => {
       const { promise, resolve } = Promise.withResolvers<void>();
       // Set this first, because the pass may call request() synchronously.
       this.#current = promise;
@@ -123,7 +125,9 @@ class Runner implements Loop {
         this.#scheduleNextPass();
         resolve();
       });
-    });
+    };
+    const { clock } = this.#options;
+    this.#cancel = mayBeEarly ? scheduleWithin(clock, delayMs, start) : clock.schedule(delayMs, start);
   }
 
   async #runPass(): Promise<void> {

@@ -51,3 +51,18 @@ export function memoLast<A extends readonly unknown[], R>(compute: (...args: A) 
     return last.result;
   };
 }
+
+/** State that reports its changes, such as the kernel's network configuration or a directory. */
+export interface Revised {
+  /** Returns a number that increases after every change. It can also increase without a change. */
+  revision(): number;
+}
+
+/** Like {@link memoLast}, but also calls `read` again after `source` has changed. Errors are not cached. */
+export function memoUntilChange<A extends readonly unknown[], R>(
+  source: Revised,
+  read: (...args: A) => R,
+): (...args: A) => R {
+  const readAt = memoLast((_revision: number, ...args: A) => read(...args));
+  return (...args) => readAt(source.revision(), ...args);
+}

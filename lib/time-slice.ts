@@ -50,6 +50,7 @@ function grantSlice(): void {
 
 /** Calls `work` for each item in time slices. `items` must not change during the iteration. */
 export async function forEachSliced<T>(items: Iterable<T>, work: (item: T) => void): Promise<void> {
+  if (Array.isArray(items) && items.length === 0) return;
   await (await TimeSlice.begin()).each(items, work);
 }
 

@@ -9,7 +9,7 @@ import { createTableReader } from "../kernel/nft/table-reader.ts";
 import { formatIp, type Prefix, parseIp } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { memoLast } from "../lib/memo.ts";
+import { memoLast, type Revised } from "../lib/memo.ts";
 import type { Cluster } from "./cluster.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
@@ -24,16 +24,24 @@ import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { omitServiceSets, type ServiceSets } from "./service-sets.ts";
+import { SysctlDrift } from "./sysctl-drift.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
 import { guardTunnelSwap } from "./tunnel-swap.ts";
+
+interface CniDirectories {
+  readonly dir: string;
+  readonly dataDir: string | undefined;
+  /** The changes of `dir`. If omitted, every drift check reads the files. */
+  readonly changes?: Revised;
+}
 
 export interface OverlayOptions {
   readonly kernel: Kernel;
   readonly files: Files;
   readonly metrics: OverlayMetrics;
   /** The CNI configuration and lease directories. If undefined, no files are written. */
-  readonly cni: { readonly dir: string; readonly dataDir: string | undefined } | undefined;
+  readonly cni: CniDirectories | undefined;
   /** Returns the same object until the services change. */
   readonly services?: () => ContainerServices;
   /** Returns the current reduced path MTUs. See {@link DesiredStateInput.narrow}. */
@@ -93,6 +101,8 @@ export interface OverlayReconciler {
   releaseTable(): void;
 }
 
+const joinCommands = memoLast((commands: readonly string[]) => commands.join("\n"));
+
 export function createOverlayReconciler(options: OverlayOptions): OverlayReconciler {
   return new Reconciler(options);
 }
@@ -128,9 +138,13 @@ class Reconciler implements OverlayReconciler {
   /** The value of `protectsTable` when the table was last replaced. */
   #protectedTable: boolean | undefined;
   readonly #cniFiles = memoLast(generateCniFiles);
+  /** The inputs of the last drift check that found the CNI files in sync. */
+  #syncedFileInputs: readonly unknown[] = [];
+  readonly #sysctlDrift: SysctlDrift;
 
   constructor(options: OverlayOptions) {
     this.#options = options;
+    this.#sysctlDrift = new SysctlDrift(options.kernel);
     const listTable = createTableReader(options.kernel, ISOLATION_TABLE);
     const omitElements = memoLast(omitServiceSets);
     this.#listIsolationTable = () => omitElements(listTable());
@@ -157,13 +171,17 @@ class Reconciler implements OverlayReconciler {
   hasDrift(): boolean {
     const desired = this.#desiredCache?.desired;
     if (desired === undefined) return false;
-    const { kernel } = this.#options;
     if (this.#desiredCache?.narrow !== this.#readPathMtus().text) return true;
     if (this.#desiredCache.upstreams !== (this.#options.upstreams?.() ?? []).join()) return true;
-    if (desired.sysctls.some(({ path, value }) => kernel.sysctl(path) !== value)) return true;
+    if (this.#sysctlDrift.check(desired.sysctls)) return true;
     if (this.#isolationState(desired) !== (desired.isolation.length > 0 ? "fits" : "absent")) return true;
+    const fileInputs = [this.#options.cni?.changes?.revision(), desired, this.#options.services?.()];
+    if (fileInputs[0] !== undefined && fileInputs.every((input, index) => input === this.#syncedFileInputs[index]))
+      return false;
     const files = this.#planFileChanges(desired);
-    return files !== undefined && files.write.length + files.remove.length + files.superseded.length > 0;
+    const hasDrift = files !== undefined && files.write.length + files.remove.length + files.superseded.length > 0;
+    if (!hasDrift) this.#syncedFileInputs = fileInputs;
+    return hasDrift;
   }
 
   #runPass(cluster: Cluster, self: string, removing: boolean): OverlayReport {
@@ -238,7 +256,7 @@ class Reconciler implements OverlayReconciler {
    */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     if (desired.scope.isTunnelOnly) return "absent";
-    const wanted = desired.isolation.join("\n");
+    const wanted = joinCommands(desired.isolation);
     if (wanted === "") return this.#hasIsolationTable() ? "differs" : "absent";
     // A listing is expensive with hundreds of overlays, and cannot match if the commands have changed.
     if (this.#isolation?.commands !== wanted || this.#protectedTable !== this.#options.protectsTable?.())

@@ -7,7 +7,7 @@ import { contains, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import { memoLast } from "../../lib/memo.ts";
+import { memoLast, memoUntilChange } from "../../lib/memo.ts";
 import { forEachSliced, runSliced } from "../../lib/time-slice.ts";
 import { splitWords } from "../../lib/words.ts";
 import { overlayRange } from "../../overlay/subnet.ts";
@@ -45,6 +45,7 @@ export class ClientWatch {
     computeTableInput(this.#context.config, this.#context.kernel, overlay),
   );
   readonly #egress: EgressLinks;
+  readonly #hasContainers: () => boolean;
   #drops: DropWatch | undefined;
   #namespaces = { inodes: new Set<number>(), at: Number.NEGATIVE_INFINITY };
   #hasHadContainers = false;
@@ -57,6 +58,9 @@ export class ClientWatch {
     this.#scope = scope;
     this.#monitor = new ClientMonitor(context.clock);
     this.#egress = new EgressLinks(context.kernel);
+    this.#hasContainers = memoUntilChange(context.kernel, () =>
+      context.kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isCanaryLink(link)),
+    );
     this.#unsubscribe = context.get(trafficFeature).subscribeSamples(async (edges) => {
       const clients = edges.filter(({ client }) => !scope.isCanary(client));
       if (clients.length > 0) await forEachSliced(clients, (edge) => this.#monitor.count(edge));
@@ -119,9 +123,8 @@ export class ClientWatch {
   }
 
   async #watchDropsIfNeeded(): Promise<void> {
-    const { kernel, files, clock, log } = this.#context;
-    if (!kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isCanaryLink(link)))
-      return;
+    const { files, clock, log } = this.#context;
+    if (!this.#hasContainers()) return;
     this.#hasHadContainers = true;
     try {
       const { KERNEL_BTF, parseDropLayout } = await import("../../kernel/trace/drop-trace.ts");

@@ -35,9 +35,11 @@ export class AddressPools {
   findExhausted({ overlays, nodes }: Pick<Cluster, "overlays" | "nodes">, self: string, now: number): ExhaustedPool[] {
     const subnets = nodes.find(({ name }) => name === self)?.subnets;
     const scans = new Map<string, Scan>();
+    const directories = new Set(this.#files.list(this.#dataDir));
     const exhausted = overlays.flatMap(({ name: network, gateway }) => {
       const own = subnets?.get(network)?.v4;
       if (own === undefined || gateway !== undefined) return [];
+      if (!directories.has(network) && !directories.has(leaseNetwork(network, 4))) return [];
       const [lower, upper] = halves(own);
       const pools = [
         ["CNI", network, lower],

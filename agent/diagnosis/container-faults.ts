@@ -1,4 +1,5 @@
 import type { ContainerFault } from "../../diagnosis/observations.ts";
+import type { PortExhaustion } from "../../diagnosis/source-ports.ts";
 import { MAX_SERVERS, parseResolvConf, RESOLVER_PORT } from "../../dns/resolv-conf.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { inNamespace } from "../../kernel/in-namespace.ts";
@@ -15,7 +16,10 @@ import { EXHAUSTED_FRACTION, findPortExhaustion, hasUnusedPort, readPortRange } 
 const MAX_QUIET_SAMPLES = 10;
 /** With fewer TCP sockets, a container's port range is not read. */
 const MIN_SOCKETS = 64;
-/** A busy proxy can use every port without a fault. Its sockets are listed only once per this many inspections. */
+/**
+ * Listing tens of thousands of sockets blocks the agent. It happens only once per this many inspections, both for a
+ * confirmed fault and for a busy proxy that uses every port without a fault.
+ */
 const SAMPLES_PER_SOCKET_LIST = 10;
 const MAX_PROC_BYTES = 65_536;
 
@@ -48,7 +52,8 @@ class FailureCounter {
 interface History {
   readonly refusedDatagrams: FailureCounter;
   droppedFrames?: FailureCounter | undefined;
-  wasExhausted?: boolean;
+  /** The result of the last socket list, while the cheap checks still agree with it. */
+  exhaustion?: PortExhaustion | undefined;
   samplesUntilSocketList: number;
 }
 
@@ -150,22 +155,25 @@ function findMtuMismatch({ pid, link, mtu, port, isUp }: ContainerInspection, hi
 }
 
 function findExhaustedPorts({ pid }: ContainerInspection, history: History, kernel: Kernel): Problem {
-  const { wasExhausted } = history;
-  history.wasExhausted = false;
+  const previous = history.exhaustion;
+  history.exhaustion = undefined;
   history.samplesUntilSocketList -= 1;
   const [, open = 0, closed = 0] = /^TCP: inuse (\d+) .* tw (\d+)/m.exec(readProc(pid, "sockstat")) ?? [];
   const count = Number(open) + Number(closed);
-  if (count < MIN_SOCKETS || history.samplesUntilSocketList > 0) return undefined;
-  const exhaustion = inNamespace(kernel, `/proc/${pid}/ns/net`, (inside) => {
+  const isListDue = history.samplesUntilSocketList <= 0;
+  if (previous === undefined && (count < MIN_SOCKETS || !isListDue)) return undefined;
+  history.exhaustion = inNamespace(kernel, `/proc/${pid}/ns/net`, (inside) => {
     const range = readPortRange(inside);
     if (range === undefined || count < (range.high - range.low) * EXHAUSTED_FRACTION || hasUnusedPort(inside))
       return undefined;
+    if (!isListDue) return previous;
     const found = findPortExhaustion(inside);
-    if (found === undefined) history.samplesUntilSocketList = SAMPLES_PER_SOCKET_LIST;
+    if (found === undefined || previous !== undefined) history.samplesUntilSocketList = SAMPLES_PER_SOCKET_LIST;
     return found;
   });
-  history.wasExhausted = exhaustion !== undefined;
-  return wasExhausted && exhaustion ? { type: "ports", ...exhaustion } : undefined;
+  // A fault that returns after it has ended is reported as promptly as the first time.
+  if (!isListDue && history.exhaustion === undefined) history.samplesUntilSocketList = 0;
+  return previous && history.exhaustion && { type: "ports", ...history.exhaustion };
 }
 
 function countRefusedDatagrams(pid: number): number {

@@ -29,6 +29,8 @@ interface ContainerMonitors {
   readonly checks: BackendChecks;
   readonly changes: ContainerChanges;
   readonly faults: ContainerFaults;
+  /** Returns false if no container is attached to any bridge. */
+  readonly hasPorts: () => boolean;
 }
 
 /** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
@@ -37,13 +39,16 @@ export async function findContainerProblems(
   cluster: Cluster,
   state: Observed,
   { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
-  { checks, changes, faults }: ContainerMonitors,
+  { checks, changes, faults, hasPorts }: ContainerMonitors,
 ): Promise<Observations> {
   const networks = cluster.overlays.map(({ name }) => name);
   // On a migrated host, Mesos also runs tasks on Docker's own bridges.
   const kinds = migration_mode === "none" ? (["m"] as const) : (["m", "d"] as const);
-  const bridges = networks.flatMap((name) => kinds.map((kind) => bridgeName(kind, name)));
-  const inspect = async () => (await mapSliced(inspectContainers(kernel, bridges), (batch) => batch)).flat();
+  const inspect = async () => {
+    if (!hasPorts()) return [];
+    const bridges = networks.flatMap((name) => kinds.map((kind) => bridgeName(kind, name)));
+    return (await mapSliced(inspectContainers(kernel, bridges), (batch) => batch)).flat();
+  };
   const inspections = await inspect();
   // A runtime dismantles a container's link in several steps.
   const isSuspect = changes.update(inspections).length > 0;
@@ -66,6 +71,7 @@ function findOutdatedAddresses(
   { overlays, nodes }: Cluster,
   self: string,
 ): NonNullable<Observations["outdatedAddresses"]> {
+  if (inspections.length === 0) return [];
   const own = [...(nodes.find(({ name }) => name === self)?.subnets.values() ?? [])];
   const subnets = own.flatMap(({ v4, v6 }) => [v4, v6]).filter((subnet) => subnet !== undefined);
   return inspections.flatMap(({ id, addresses }) => {

@@ -24,6 +24,7 @@ export const diagnosisFeature: Feature = {
     const changes = new RunningHistory(
       source,
       context.state,
+      () => diagnosis.latestFindings(),
       new HistoryFile(context.files, context.config.run_dir, context.log),
     );
     return {

@@ -18,7 +18,8 @@ export class RunningHistory {
 
   constructor(
     source: Pick<ClusterSource, "facts" | "isSettled" | "self">,
-    state: LocalState & Pick<ApiState, "findings">,
+    state: LocalState,
+    findings: ApiState["findings"],
     file?: HistoryFile,
   ) {
     const { history } = this;
@@ -34,7 +35,7 @@ export class RunningHistory {
       }),
       every(systemClock, POLL_INTERVAL_MS, () => {
         for (const change of local.poll()) history.add(change);
-        history.recordFindings(state.findings());
+        history.recordFindings(findings());
       }),
       every(systemClock, SAVE_INTERVAL_MS, () => file?.save(history)),
     ];

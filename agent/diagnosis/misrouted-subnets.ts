@@ -27,6 +27,11 @@ interface OverlayPath {
   readonly packet: RoutedPacket;
 }
 
+/** Returns the number of polls that check every node once. */
+export function countBatches({ nodes }: Cluster): number {
+  return Math.ceil(nodes.length / NODES_PER_POLL);
+}
+
 /**
  * Uses kernel route lookups to find overlay traffic that bypasses the tunnel, for example because of policy routing, a
  * VPN or a more specific route.
@@ -41,7 +46,7 @@ export function findMisroutedSubnets(
   const tunnels = listTunnelDevices(cluster.vni, hasWireguard).flatMap((name) => kernel.link(name)?.index ?? []);
   if (tunnels.length === 0) return [];
   const isTunneled = (route: RouteLookupResult | undefined) => route !== undefined && tunnels.includes(route.link);
-  const batchCount = Math.ceil(cluster.nodes.length / NODES_PER_POLL);
+  const batchCount = countBatches(cluster);
   const nodes = cluster.nodes.filter(
     ({ name }, index) =>
       index % batchCount === pollCount % batchCount || name === self || previouslyMisrouted.has(name),

@@ -99,9 +99,14 @@ function observeCluster(
     ...(report !== undefined && { masters: report }),
     ...(rejection !== undefined && { rejection }),
     hasDuplicateNodeId: gossip()?.hasNameConflict === true,
-    others: [...members()].filter(({ id, status }) => id !== self.id && isCurrentMember(status)).length,
+    others: countOthers(members(), self.id),
   };
 }
+
+const countOthers = memoLast(
+  (members: Iterable<MemberState>, self: string) =>
+    [...members].filter(({ id, status }) => id !== self && isCurrentMember(status)).length,
+);
 
 /** Returns true unless the member has left or was forgotten. */
 export function isCurrentMember(status: MemberState["status"]): boolean {

@@ -5,6 +5,7 @@ import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { readLinkFlags } from "../../kernel/link-state.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
 
 const LOCAL_TABLE = 255;
 const LOOPBACK_INDEX = 1;
@@ -14,19 +15,25 @@ type Reception = Pick<Observations, "undeliveredAddresses" | "uplinkProgram">;
 /** Finds kernel state that keeps the host from receiving packets on its uplink, before any firewall sees them. */
 export class ReceptionCheck {
   readonly #kernel: Kernel;
+  readonly #readRouting;
   #last:
     | { readonly link: number; readonly id: number | undefined; readonly program: Reception["uplinkProgram"] }
     | undefined;
 
   constructor(kernel: Kernel) {
     this.#kernel = kernel;
+    this.#readRouting = memoUntilChange(kernel, (uplink: string | undefined, address: string) => {
+      const [link, ip] = [uplink === undefined ? undefined : kernel.link(uplink), tryParseIp(address)];
+      return link?.up && ip !== undefined ? { link, undelivered: this.#findUndelivered(link, ip) } : undefined;
+    });
   }
 
   /** `address` is the node's address, and `now` is Unix time in milliseconds. */
   read(uplink: string | undefined, address: string, now: number): Reception {
-    const [link, ip] = [uplink === undefined ? undefined : this.#kernel.link(uplink), tryParseIp(address)];
-    if (!link?.up || ip === undefined) return { undeliveredAddresses: [], uplinkProgram: undefined };
-    return { undeliveredAddresses: this.#findUndelivered(link, ip), uplinkProgram: this.#readProgram(link, now) };
+    const routing = this.#readRouting(uplink, address);
+    if (routing === undefined) return { undeliveredAddresses: [], uplinkProgram: undefined };
+    // The kernel sends no notification for an XDP program that is attached through a BPF link.
+    return { undeliveredAddresses: routing.undelivered, uplinkProgram: this.#readProgram(routing.link, now) };
   }
 
   /** Each address family has its own policy rules. */

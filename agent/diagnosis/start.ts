@@ -23,12 +23,13 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { isCanaryLink } from "../../lib/canary.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { memoLast } from "../../lib/memo.ts";
+import { memoLast, memoUntilChange } from "../../lib/memo.ts";
 import { readText } from "../../lib/text-file.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
@@ -44,7 +45,7 @@ import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
 import { KernelTables } from "./kernel-tables.ts";
-import { findMisroutedSubnets } from "./misrouted-subnets.ts";
+import { countBatches, findMisroutedSubnets } from "./misrouted-subnets.ts";
 import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findLocalPeerAddresses } from "./peer-addresses.ts";
@@ -108,11 +109,18 @@ export class RunningDiagnosis {
   readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
   #portHolders = new Map<string, BoundProcess | undefined>();
-  #checkResults: Observations & CapacityObservations = {};
+  readonly #checkResults: Observations & CapacityObservations = {};
   /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
   readonly #unboundEndpoints = new Set<string>();
   readonly #findingTracker: FindingTracker;
   readonly #stopPolling: () => void;
+  /** These checks run only after a change of the kernel's state or of an argument. */
+  readonly #inspectUplink;
+  readonly #inspectReception;
+  readonly #inspectFirewall;
+  readonly #startRouteRound;
+  readonly #readTunnelLink;
+  readonly #hasPorts;
   #pollCount = 0;
   /** Number of consecutive polls in which each node was misrouted. */
   #misroutedPolls = new Map<string, number>();
@@ -136,6 +144,27 @@ export class RunningDiagnosis {
     this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
     this.#foreignRules = new ForeignRules(kernel);
     this.#reception = new ReceptionCheck(kernel);
+    this.#inspectUplink = memoUntilChange(kernel, (address: string) => this.#readUplink(address));
+    this.#inspectReception = memoUntilChange(kernel, (address: string, _forcedPoll: number | undefined) =>
+      this.#record(this.#reception.read(this.#checkResults.uplink?.name, address, systemClock.now())),
+    );
+    this.#inspectFirewall = memoUntilChange(
+      kernel,
+      (cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined, _generation: number) =>
+        this.#readFirewall(cluster, gossip, encryption),
+    );
+    this.#startRouteRound = memoUntilChange(kernel, (cluster: Cluster, _hasWireguard: boolean) => ({
+      remaining: countBatches(cluster),
+    }));
+    // WireGuard has the smaller MTU.
+    this.#readTunnelLink = memoUntilChange(
+      kernel,
+      (vni: number, hasWireguard: boolean) =>
+        (hasWireguard ? kernel.link(WIREGUARD_DEVICE) : undefined) ?? kernel.link(vtepName(vni)),
+    );
+    this.#hasPorts = memoUntilChange(kernel, () =>
+      kernel.links().some((link) => link.master !== undefined && !isCanaryLink(link)),
+    );
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
       systemClock,
@@ -153,6 +182,11 @@ export class RunningDiagnosis {
   /** Returns the current findings, most severe first. */
   findings(): readonly Finding[] {
     return withAgentUnit(this.#findingTracker.findings(), this.#dependencies.config);
+  }
+
+  /** Like {@link findings}, but up to one poll old. */
+  latestFindings(): readonly Finding[] {
+    return withAgentUnit(this.#findingTracker.latest, this.#dependencies.config);
   }
 
   /** Invalidates cached findings, for example after an overlay reconciliation pass. */
@@ -201,55 +235,60 @@ export class RunningDiagnosis {
     const cluster = source.current()?.cluster;
     const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
     this.#pollCount += 1;
-    this.#runCheck("own address", () => {
-      this.#record({ uplink: readUplinkState(kernel, state.self.address, this.#checkResults.uplink?.name) });
-      this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
-    });
+    const isTroubled = !this.#tunnelPings.areAllHealthy || listMissingMembers(state).length > 0;
+    this.#runCheck("own address", () => this.#inspectUplink(state.self.address));
     this.#runCheck("reception", () =>
-      this.#record(this.#reception.read(this.#checkResults.uplink?.name, state.self.address, systemClock.now())),
+      this.#inspectReception(state.self.address, isTroubled || isSlowCheckDue ? this.#pollCount : undefined),
     );
     if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
     if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
     if (cluster !== undefined) {
       if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
-      const isGossiping = state.gossip() !== undefined;
       this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
       this.#runCheck("peer addresses", () => {
-        const isNeeded = !this.#tunnelPings.areAllHealthy || listMissingMembers(state).length > 0;
         const nameOf = createNameLookup(state.facts());
         this.#record({
-          localPeerAddresses: isNeeded ? findLocalPeerAddresses(kernel, cluster, source.self.id, nameOf) : [],
+          localPeerAddresses: isTroubled ? findLocalPeerAddresses(kernel, cluster, source.self.id, nameOf) : [],
         });
       });
-      this.#runCheck("routes", () => {
-        const pollState = {
-          pollCount: this.#pollCount,
-          previouslyMisrouted: new Set(this.#misroutedPolls.keys()),
-          hasWireguard: this.#hasWireguard(),
-        };
-        const misrouted = findMisroutedSubnets(
-          kernel,
-          cluster,
-          source.self.id,
-          createNameLookup(state.facts()),
-          pollState,
-        );
-        this.#record({ misroutedSubnets: this.#filterPersistentMisroutes(misrouted) });
-      });
+      this.#runCheck("routes", () => this.#inspectRoutes(cluster, state));
       this.#runCheck("firewall", () => {
         if (isDcosMode(config)) return;
-        const gossip = isGossiping ? config.gossip_port : undefined;
-        this.#record({
-          droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip, this.#dependencies.encryption?.()),
-        });
-        if (config.dns === "off") return;
-        this.#record({
-          dnsDroppers: this.#foreignRules.dnsDroppers(cluster, source.self.id, parseDnsSettings(config)),
-        });
+        const gossip = state.gossip() === undefined ? undefined : config.gossip_port;
+        this.#inspectFirewall(cluster, gossip, this.#dependencies.encryption?.(), kernel.nftables.generation());
       });
     }
     this.#runCheck("missing nodes", () => this.#probeMissing(state));
     source.publishProblems(problemsToPublish(this.findings()));
+  }
+
+  #readUplink(address: string): void {
+    const { kernel } = this.#dependencies;
+    this.#record({ uplink: readUplinkState(kernel, address, this.#checkResults.uplink?.name) });
+    this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
+  }
+
+  #readFirewall(cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined): void {
+    const { source, config } = this.#dependencies;
+    this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip, encryption) });
+    if (config.dns === "off") return;
+    this.#record({ dnsDroppers: this.#foreignRules.dnsDroppers(cluster, source.self.id, parseDnsSettings(config)) });
+  }
+
+  /** Checks every node once after each change, and continues while any subnet is misrouted. */
+  #inspectRoutes(cluster: Cluster, state: Observed): void {
+    const { kernel, source } = this.#dependencies;
+    const hasWireguard = this.#hasWireguard();
+    const round = this.#startRouteRound(cluster, hasWireguard);
+    if (round.remaining <= 0 && this.#misroutedPolls.size === 0) return;
+    const poll = {
+      pollCount: this.#pollCount,
+      previouslyMisrouted: new Set(this.#misroutedPolls.keys()),
+      hasWireguard,
+    };
+    const misrouted = findMisroutedSubnets(kernel, cluster, source.self.id, createNameLookup(state.facts()), poll);
+    this.#record({ misroutedSubnets: this.#filterPersistentMisroutes(misrouted) });
+    round.remaining -= 1;
   }
 
   /**
@@ -262,7 +301,7 @@ export class RunningDiagnosis {
   }
 
   #record(update: Observations & CapacityObservations): void {
-    this.#checkResults = { ...this.#checkResults, ...update };
+    Object.assign(this.#checkResults, update);
   }
 
   #inspectHost(): void {
@@ -298,7 +337,12 @@ export class RunningDiagnosis {
     this.#isInspectingContainers = true;
     try {
       const { kernel, config } = this.#dependencies;
-      const monitors = { checks: this.#backendChecks, changes: this.#containerChanges, faults: this.#containerFaults };
+      const monitors = {
+        checks: this.#backendChecks,
+        changes: this.#containerChanges,
+        faults: this.#containerFaults,
+        hasPorts: this.#hasPorts,
+      };
       this.#record(await findContainerProblems(kernel, cluster, state, config, monitors));
     } catch (error) {
       this.#logFailure("containers", error);
@@ -308,13 +352,11 @@ export class RunningDiagnosis {
   }
 
   #updateTunnelProbes(cluster: Cluster, state: Observed): void {
-    const { kernel, source, config } = this.#dependencies;
+    const { source, config } = this.#dependencies;
     const members = state.gossip() === undefined ? undefined : state.members();
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
     this.#pathMtus.retain(cluster.nodes);
-    // WireGuard has the smaller MTU.
-    const wireguard = this.#hasWireguard() ? kernel.link(WIREGUARD_DEVICE) : undefined;
-    const link = wireguard ?? kernel.link(vtepName(cluster.vni));
+    const link = this.#readTunnelLink(cluster.vni, this.#hasWireguard());
     if (own === undefined || link === undefined) return;
     this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
   }
@@ -328,11 +370,12 @@ export class RunningDiagnosis {
   }
 
   #describeUnreachableNodes(state: Observed): UnreachableNode[] {
+    if (listMissingMembers(state).length === 0) return [];
     const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
     const nameOf = createNameLookup(state.facts());
     const missing = listMissingMembers(state);
     const probed = new Set(selectProbedHosts(state).map(({ node }) => node));
-    const alive = missing.length === 0 ? [] : [...state.members()].filter(({ status }) => status === "alive");
+    const alive = [...state.members()].filter(({ status }) => status === "alive");
     const liveIds = new Map(alive.map(({ id, address }) => [parseEndpoint(address).host, id]));
     return missing.map(({ id, ip, since, gossipPort }) => {
       const address = ip === undefined ? "" : formatIp(ip);

@@ -1,5 +1,7 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
 import { clusterFeature } from "../cluster/feature.ts";
+import { DirectoryChanges } from "../directory-changes.ts";
 import { dockerFeature } from "../docker/feature.ts";
 import type { Feature, RunningFeature } from "../feature.ts";
 import { listPortMapperBridges } from "./mapped-bridges.ts";
@@ -14,16 +16,18 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
     const { source } = context.get(clusterFeature);
     const docker = context.find(dockerFeature);
     const { startHostFirewall } = await import("./start.ts");
+    const changes = new DirectoryChanges(context, config.cni_dir);
+    const listMappedBridges = memoUntilChange(changes, () => listPortMapperBridges(files, config.cni_dir));
     const firewall = startHostFirewall({
       ...context,
-      otherBridges: () => [...(docker?.bridges() ?? []), ...listPortMapperBridges(files, config.cni_dir)],
+      otherBridges: () => [...(docker?.bridges() ?? []), ...listMappedBridges()],
     });
     docker?.delayJoins(firewall.whenOpen);
     return {
       overlayApplied: ({ cluster, networks, encryption }) =>
         firewall.update(cluster, networks, source.self.addresses, encryption?.port),
       whenOpen: firewall.whenOpen,
-      stop: () => firewall.stop(),
+      stop: () => firewall.stop().finally(() => changes.close()),
     };
   },
   resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),

@@ -11,7 +11,9 @@ import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { startLoop } from "../../lib/loop.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
+import { splitWords } from "../../lib/words.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import type { LocalNetwork } from "../../overlay/cni-config.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
@@ -62,10 +64,14 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
   let appliedState = "";
   /** Set from a change of the overlays until the end of the first pass that starts after the change. */
   let pending: PromiseWithResolvers<void> | undefined;
+  const plan = memoUntilChange(kernel, (update: Parameters<HostFirewall["update"]>, others: string) => {
+    const opening = buildOpening(config, kernel, update, [...splitWords(others), ...bridges.scan()]);
+    return { opening, text: JSON.stringify(opening) };
+  });
   const runPass = async (): Promise<void> => {
     if (lastUpdate === undefined) return;
-    const opening = buildOpening(config, kernel, lastUpdate, [...otherBridges(), ...bridges.scan()]);
-    const state = () => `${kernel.nftables.generation()} ${JSON.stringify(opening)}`;
+    const { opening, text } = plan(lastUpdate, otherBridges().join(" "));
+    const state = () => `${kernel.nftables.generation()} ${text}`;
     if (state() === appliedState) return;
     if (openIptables(kernel, opening)) log.info("iptables opened for the overlays", { links: opening.links });
     if (hasFirewalld(kernel)) await reconcileFirewalld(files, log, firewalldMarkerDir(config.state_dir), opening);

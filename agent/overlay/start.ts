@@ -15,6 +15,7 @@ import type { GuardRequest } from "../../overlay/guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import type { ServiceSets } from "../../overlay/service-sets.ts";
+import { DirectoryChanges } from "../directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import type { RunningWireguard } from "../wireguard/feature.ts";
 import { ContainerMtus } from "./container-mtu.ts";
@@ -98,13 +99,16 @@ export class RunningOverlay implements RunningFeature {
   #repaired: AgentStatus["repaired"] = [];
   readonly #repairedSysctls = new Map<string, string>();
   #repairs = 0;
+  readonly #cniChanges: DirectoryChanges;
   #polls = 0;
 
   constructor(dependencies: OverlayOptions) {
     const { config, kernel, files, clock } = dependencies;
     this.#dependencies = dependencies;
     this.#containerMtus = new ContainerMtus(kernel, dependencies.log);
-    const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir };
+    const changes = new DirectoryChanges(dependencies, config.cni_dir);
+    this.#cniChanges = changes;
+    const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir, changes };
     this.#reconciler = createOverlayReconciler({
       kernel,
       files,
@@ -179,6 +183,7 @@ export class RunningOverlay implements RunningFeature {
 
   async stop(): Promise<void> {
     this.#stopPolling();
+    this.#cniChanges.close();
     await this.#loop?.stop();
     this.#reconciler.releaseTable();
   }

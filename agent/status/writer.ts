@@ -10,8 +10,10 @@ import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { buildVipStatus } from "../l4lb/status.ts";
 import type { RunningOverlay } from "../overlay/start.ts";
 
-/** Interval between periodic writes of the status file. Readers detect a hung agent by the age of the file. */
-const HEARTBEAT_MS = 2000;
+/** Interval between checks for changes that no feature has reported. */
+const POLL_MS = 2000;
+/** An unchanged status is written again at this age, because readers take a file of 20 seconds for a hung agent. */
+const HEARTBEAT_MS = 5000;
 /** Changes within this interval share one write. */
 const DEBOUNCE_MS = 250;
 
@@ -28,6 +30,7 @@ export class StatusWriter implements RunningFeature {
   readonly #startedAt: string;
   #cancelHeartbeat: Cancel | undefined;
   #cancelPendingWrite: Cancel | undefined;
+  #written: { readonly text: string; readonly at: number } | undefined;
 
   constructor(options: StatusOptions) {
     const agentProcess = identifyProcess(process.pid);
@@ -38,7 +41,7 @@ export class StatusWriter implements RunningFeature {
   }
 
   ready(): void {
-    this.#cancelHeartbeat = every(this.#options.clock, HEARTBEAT_MS, () => this.#write());
+    this.#cancelHeartbeat = every(this.#options.clock, POLL_MS, () => this.#write());
     this.#write();
   }
 
@@ -60,16 +63,20 @@ export class StatusWriter implements RunningFeature {
 
   #write(): void {
     if (this.#cancelHeartbeat === undefined) return;
-    const { config, files, log } = this.#options;
+    const { config, files, log, clock } = this.#options;
     try {
-      writeStatus(files, config.run_dir, this.#buildStatus());
+      const status = this.#buildStatus();
+      const [text, at] = [JSON.stringify(status), clock.monotonic()];
+      if (text === this.#written?.text && at - this.#written.at < HEARTBEAT_MS) return;
+      writeStatus(files, config.run_dir, { ...status, writtenAt: this.#now() });
+      this.#written = { text, at };
     } catch (error) {
       // A full disk must not stop the network.
       log.warn("can't write the status", { problem: messageOf(error) });
     }
   }
 
-  #buildStatus(): Omit<AgentStatus, "version"> {
+  #buildStatus(): Omit<AgentStatus, "version" | "writtenAt"> {
     const { source, state } = this.#options;
     const overlay = this.#options.overlay.status();
     const clusterProblem = source.problem();
@@ -81,7 +88,6 @@ export class StatusWriter implements RunningFeature {
       node: source.self.id,
       origin: source.origin,
       startedAt: this.#startedAt,
-      writtenAt: this.#now(),
       ...overlay,
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),

@@ -80,5 +80,5 @@ export const FNV_PRIME = 0x01000193;
 /** Maximum number of queries waiting for the main thread. Further queries are dropped. */
 export const MAX_WAITING = 4096;
 
-/** Maximum delay before a worker notices a stop request or a new socket. */
-export const POLL_INTERVAL_MS = 100;
+/** Timeout of a blocking receive, which is the maximum delay before a worker notices a stop request or a new socket. */
+export const RECEIVE_TIMEOUT_MS = 100;

@@ -1,8 +1,9 @@
 import { DatagramBatch } from "../../kernel/datagram.ts";
 import { DatagramPoll } from "../../kernel/datagram-poll.ts";
+import { clearWakeSignal } from "../../kernel/wake-signal.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { LARGE_BYTES, RateLimit } from "../rate.ts";
-import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
+import { CONTROL, IDLE, MAX_SOCKETS, MAX_WAITING, SOCKET_ROW } from "./layout.ts";
 import { QueryRing } from "./query-ring.ts";
 import { Responder } from "./responder.ts";
 
@@ -14,6 +15,8 @@ export interface WorkerStart {
   readonly recursion: boolean;
   /** Memory of the {@link QueryRing} that carries queries to the main thread. */
   readonly deferredQueryMemory: SharedArrayBuffer;
+  /** The main thread raises this signal after a stop request or a new socket. */
+  readonly wakeSignal: number;
 }
 
 /** Notifies the main thread that queries are queued or that the worker has stopped. */
@@ -46,43 +49,50 @@ class QueryWorker {
   readonly #responder: Responder;
   readonly #deferredQueries: QueryRing;
   readonly #batch = new DatagramBatch(BATCH, SLOT_BYTES);
-  readonly #poll = new DatagramPoll(MAX_SOCKETS);
+  /** The wake signal, followed by the sockets. */
+  readonly #poll = new DatagramPoll(1 + MAX_SOCKETS);
   readonly #rateLimit = new RateLimit(crypto.getRandomValues(new Int32Array(1))[0] ?? 0);
   #shouldPause = false;
 
-  constructor({ memory, worker, recursion, deferredQueryMemory }: WorkerStart) {
+  constructor({ memory, worker, recursion, deferredQueryMemory, wakeSignal }: WorkerStart) {
     this.#control = new Int32Array(memory);
     this.#worker = worker;
     this.#responder = new Responder(memory, recursion);
     this.#deferredQueries = new QueryRing(deferredQueryMemory);
+    this.#poll.add(wakeSignal);
   }
 
   serve(): void {
     const { fds } = this.#poll;
+    let isBusy = false;
     while (Atomics.load(this.#control, CONTROL.stop) === 0) {
       this.#addNewSockets();
-      // With a single socket, a blocking receive saves the poll call.
-      if (fds.length === 1) this.#answerBatch(fds[0] ?? -1, true);
-      else if (this.#poll.wait(POLL_INTERVAL_MS)) this.#answerReady();
+      // While queries arrive on a single socket, a blocking receive saves the poll call.
+      if (isBusy && fds.length === 2) isBusy = this.#answerBatch(fds[1] ?? -1, true) > 0;
+      else isBusy = this.#poll.wait() && this.#answerReady();
       if (this.#shouldPause) this.#poll.sleep(PAUSE_MICROSECONDS);
       this.#shouldPause = false;
     }
     // The sockets no longer receive queries. Answer the ones already queued.
     this.#addNewSockets();
-    for (const fd of fds) while (this.#answerBatch(fd, false) > 0);
+    for (const fd of fds.slice(1)) while (this.#answerBatch(fd, false) > 0);
   }
 
   /** Picks up new sockets. Sockets are never removed while workers run. */
   #addNewSockets(): void {
     const row = CONTROL.sockets + this.#worker * SOCKET_ROW;
     const count = Atomics.load(this.#control, row);
-    while (this.#poll.fds.length < count) this.#poll.add(this.#control[row + 1 + this.#poll.fds.length] ?? -1);
+    while (this.#poll.fds.length <= count) this.#poll.add(this.#control[row + this.#poll.fds.length] ?? -1);
   }
 
-  #answerReady(): void {
+  /** Returns true if there was a query. */
+  #answerReady(): boolean {
     const { fds } = this.#poll;
-    for (let index = 0; index < fds.length; index++)
-      if (this.#poll.isReady(index)) this.#answerBatch(fds[index] ?? -1, false);
+    if (this.#poll.isReady(0)) clearWakeSignal(fds[0] ?? -1);
+    let received = 0;
+    for (let index = 1; index < fds.length; index++)
+      if (this.#poll.isReady(index)) received += this.#answerBatch(fds[index] ?? -1, false);
+    return received > 0;
   }
 
   /** Returns the number of queries received. */

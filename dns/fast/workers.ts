@@ -1,7 +1,8 @@
 import { closeDatagram, openDatagram, readLocalPort, retireDatagram } from "../../kernel/datagram.ts";
+import { openWakeSignal, raiseWakeSignal } from "../../kernel/wake-signal.ts";
 import type { Ip } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { CONTROL, IDLE, MAX_SOCKETS, POLL_INTERVAL_MS, SOCKET_ROW } from "./layout.ts";
+import { CONTROL, IDLE, MAX_SOCKETS, RECEIVE_TIMEOUT_MS, SOCKET_ROW } from "./layout.ts";
 import { type DeferredQuery, QueryRing } from "./query-ring.ts";
 import type { SharedTable } from "./table.ts";
 import type { WorkerEvent, WorkerStart } from "./worker.ts";
@@ -44,6 +45,8 @@ export class Workers {
   /** Each promise resolves when its worker has answered its last query. */
   readonly #ended: Promise<void>[] = [];
   readonly #sockets: { readonly fd: number; readonly ip: Ip }[] = [];
+  /** Descriptors by worker index. */
+  readonly #wakeSignals: number[] = [];
 
   constructor(options: WorkersOptions) {
     this.#options = options;
@@ -51,6 +54,7 @@ export class Workers {
     for (let worker = 0; worker < options.count; worker++) {
       const { promise, resolve } = Promise.withResolvers<void>();
       this.#ended.push(promise);
+      this.#wakeSignals.push(openWakeSignal());
       this.#start(worker, resolve);
     }
   }
@@ -66,7 +70,7 @@ export class Workers {
       for (let worker = 0; worker < this.#options.count; worker++) {
         const first = opened[0];
         const requestedPort = first === undefined ? port : readLocalPort(first);
-        opened.push(openDatagram({ ip, port: requestedPort, receiveBytes: RECEIVE_BYTES, waitMs: POLL_INTERVAL_MS }));
+        opened.push(openDatagram({ ip, port: requestedPort, receiveBytes: RECEIVE_BYTES, waitMs: RECEIVE_TIMEOUT_MS }));
       }
     } catch (error) {
       for (const fd of opened) closeDatagram(fd);
@@ -100,6 +104,7 @@ export class Workers {
   async end(): Promise<void> {
     for (const { fd, ip } of this.#sockets) retireDatagram(fd, ip);
     Atomics.store(this.#control, CONTROL.stop, 1);
+    for (const fd of this.#wakeSignals) raiseWakeSignal(fd);
     await Promise.all(this.#ended);
     for (const thread of this.#threads.values()) thread.terminate();
   }
@@ -107,6 +112,7 @@ export class Workers {
   /** Closes the sockets. Call after `end`. */
   close(): void {
     for (const { fd } of this.#sockets) closeDatagram(fd);
+    for (const fd of this.#wakeSignals.splice(0)) closeDatagram(fd);
   }
 
   #start(worker: number, onEnded: () => void): void {
@@ -133,7 +139,14 @@ export class Workers {
       // The sockets keep receiving queries, which the replacement thread will answer.
       systemClock.schedule(RESTART_MS, () => this.#start(worker, onEnded));
     });
-    const start: WorkerStart = { memory: table.memory, worker, recursion, deferredQueryMemory: ring.memory };
+    const wakeSignal = this.#wakeSignals[worker] ?? -1;
+    const start: WorkerStart = {
+      memory: table.memory,
+      worker,
+      recursion,
+      deferredQueryMemory: ring.memory,
+      wakeSignal,
+    };
     thread.postMessage(start);
     this.#threads.set(worker, thread);
   }
@@ -143,5 +156,6 @@ export class Workers {
     const count = this.#control[row] ?? 0;
     this.#control[row + 1 + count] = fd;
     Atomics.store(this.#control, row, count + 1);
+    raiseWakeSignal(this.#wakeSignals[worker] ?? -1);
   }
 }

@@ -1,4 +1,5 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
+import { every } from "../../lib/every.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import type { Log } from "../../lib/log.ts";
 import { EXTENDED_ERROR, FLAG, RCODE, TYPE } from "../codes.ts";
@@ -139,7 +140,7 @@ export class Forwarder implements Forwarding {
     const { network, clock, random } = options;
     this.#probes = new Probes({ network, clock, random, onChange: this.#onChange });
     this.#routes = this.#configureRoutes(options.zones);
-    this.#scheduleTick();
+    this.#startTicking();
   }
 
   publishTo(table: AnswerTable): void {
@@ -315,8 +316,8 @@ export class Forwarder implements Forwarding {
     return { ageSeconds, ttl: STALE_TTL, extendedError: { code, text } };
   }
 
-  #scheduleTick(): void {
-    this.#cancelTick = this.#options.clock.schedule(1000, () => {
+  #startTicking(): void {
+    this.#cancelTick = every(this.#options.clock, 1000, () => {
       for (const question of this.#cache.takeDue(this.#seconds())) {
         const route = this.#routes.routeOf(question.name);
         if (route === undefined) continue;
@@ -327,7 +328,6 @@ export class Forwarder implements Forwarding {
       if (this.#tickCount % PROBE_INTERVAL_SECONDS === 0) this.#probeHealthy();
       if (this.#tickCount % FAULT_PROBE_INTERVAL_SECONDS === 0)
         for (const upstream of this.#upstreams.values()) this.#probes.probeFaults(upstream);
-      this.#scheduleTick();
     });
   }
 

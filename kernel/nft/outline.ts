@@ -1,6 +1,6 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "../attribute.ts";
-import { type Message, type Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { NftOutline } from "./nftables.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
@@ -28,10 +28,15 @@ const FAMILY_HEADER = 4;
 
 /** Reads the current ruleset generation. */
 export function readGeneration(socket: Netlink): number {
-  const message = new MessageWriter(GETGEN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
-  const tried = () => "read the nftables ruleset generation";
-  return socket.get({ message, tried }, decodeGeneration);
+  generationRequest ??= {
+    message: new MessageWriter(GETGEN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish(),
+    tried: () => "read the nftables ruleset generation",
+  };
+  return socket.get(generationRequest, decodeGeneration);
 }
+
+/** An idle agent sends this request several times per second. Sending sets its sequence number. */
+let generationRequest: Request | undefined;
 
 /** Returns the generation in a message, or 0 if it has none. */
 export function decodeGeneration(message: Message): number {

@@ -11,6 +11,8 @@ import { addressKey } from "./nftables-elements.ts";
 export class SharedAddresses {
   /** The addresses that are not exclusive, by address key. */
   readonly #addresses = new Map<string, { readonly ip: Ip; readonly isReachable: boolean }>();
+  /** The kernel's revision at the last successful check. */
+  #currentRevision: number | undefined;
 
   constructor(
     private readonly kernel: Kernel,
@@ -37,8 +39,12 @@ export class SharedAddresses {
   /** Returns false if a route change has made an address reachable or unreachable. */
   isCurrent(): boolean {
     if (this.#addresses.size === 0) return true;
+    const revision = this.kernel.revision();
+    if (revision === this.#currentRevision) return true;
     const isReachable = this.#readReachability();
-    return this.#addresses.values().every((each) => each.isReachable === isReachable(each.ip));
+    const isCurrent = this.#addresses.values().every((each) => each.isReachable === isReachable(each.ip));
+    if (isCurrent) this.#currentRevision = revision;
+    return isCurrent;
   }
 
   #readReachability(): (ip: Ip) => boolean {

@@ -214,6 +214,7 @@ export class FakeKernel implements Kernel {
     }
     if (present === value) return;
     this.failures.perform("sysctl", tried, () => {
+      if (/(?:forward|forwarding|rp_filter)$/.test(path)) this.stack.sysctlWrites++;
       for (const changed of this.stack.sysctl.set(path, value)) this.afterSysctl(changed);
     });
   }
@@ -274,6 +275,10 @@ export class FakeKernel implements Kernel {
     const before = this.seen;
     this.seen = this.stack.version;
     return before !== this.seen;
+  }
+
+  revision(): number {
+    return this.stack.version + this.stack.sysctlWrites;
   }
 
   close(): void {

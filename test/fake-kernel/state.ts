@@ -128,6 +128,8 @@ export class FakeStack {
   private lastIndex = 0;
   /** Counts changes, for `changed()`. */
   version = 0;
+  /** Counts the sysctl changes that the kernel reports in notifications. */
+  sysctlWrites = 0;
   /** Handles and kernels that keep the namespace alive, besides mounts. */
   users = 0;
 

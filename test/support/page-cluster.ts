@@ -126,7 +126,9 @@ export class PageCluster {
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
     };
-    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state);
+    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state, () =>
+      this.state.findings(),
+    );
     const journal = new FindingTracker(() => observeState(this.state), systemClock, RULES);
   }
 

@@ -7,9 +7,9 @@ describe("event loop delay", () => {
     const clock = fakeClock();
     const delays = createLoopDelayHistogram();
     const stop = watchLoop(clock, delays);
-    await clock.advance(625);
+    await clock.advance(2500);
     expect([delays.sum, delays.cumulative.at(-1)]).to.deep.equal([0, 5]);
-    clock.spend(425);
+    clock.spend(800);
     await clock.advance(0);
     expect(delays.sum).to.equal(0.3);
     stop();

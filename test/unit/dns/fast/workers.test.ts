@@ -42,13 +42,17 @@ describe("UDP workers", () => {
 
   it("restart after an unexpected exit and resume answering", async () => {
     threads[0]?.terminate();
-    while (threads.length < 2) await Bun.sleep(5);
-    expect(failures).to.deep.equal(["worker failed, another takes its place"]);
     const { promise, resolve } = Promise.withResolvers<void>();
     const socket = await Bun.udpSocket({
       connect: { hostname: "127.0.0.1", port: server.bound()[0]?.udpPort ?? 0 },
       socket: { data: () => resolve() },
     });
+    // A thread that waits in a system call ends only after a datagram wakes it.
+    while (threads.length < 2) {
+      socket.send("x");
+      await Bun.sleep(5);
+    }
+    expect(failures).to.deep.equal(["worker failed, another takes its place"]);
     socket.send(queryBytes(NAME, "A"));
     await promise;
     socket.close();

@@ -1,0 +1,70 @@
+import { type Clock, systemClock } from "../lib/clock.ts";
+import { linkOfNeighbor } from "./neighbor.ts";
+import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
+
+/**
+ * Multicast groups for links, neighbors, and IPv4 and IPv6 addresses, routes and rules. Group n is bit n − 1
+ * (linux/rtnetlink.h, RTNLGRP_*).
+ */
+const OBJECT_GROUPS = 0x1 | 0x4 | 0x10 | 0x40 | 0x80 | 0x100 | 0x400 | 0x40000;
+/** The groups for IPv4 and IPv6 link sysctls, and for next hops. They affect route lookups. */
+const ROUTING_GROUPS = (1 << 23) | (1 << 24) | (1 << 31);
+/** RTM_NEWNETCONF, RTM_DELNETCONF, RTM_NEWNEXTHOP and RTM_DELNEXTHOP. */
+const ROUTING_TYPES: ReadonlySet<number> = new Set([80, 81, 104, 105]);
+/** The kernel omits a few notifications, such as some for links that are down. This interval limits their effect. */
+export const MAX_REVISION_AGE_MS = 60_000;
+
+/** Implements `Kernel.changed` and `Kernel.revision` with one subscription, in the current namespace. */
+export class ChangeWatch {
+  readonly #socket = Netlink.open(NETLINK_ROUTE, OBJECT_GROUPS | ROUTING_GROUPS);
+  readonly #isTunnel: (link: number) => boolean;
+  readonly #clock: Pick<Clock, "monotonic">;
+  readonly #tunnels = new Map<number, boolean>();
+  #hasChanged = true;
+  #changes = 0;
+
+  constructor(isTunnel: (link: number) => boolean, clock: Pick<Clock, "monotonic"> = systemClock) {
+    this.#isTunnel = isTunnel;
+    this.#clock = clock;
+  }
+
+  changed(): boolean {
+    this.#drain();
+    const hasChanged = this.#hasChanged;
+    this.#hasChanged = false;
+    return hasChanged;
+  }
+
+  revision(): number {
+    this.#drain();
+    return this.#changes + Math.floor(this.#clock.monotonic() / MAX_REVISION_AGE_MS);
+  }
+
+  close(): void {
+    this.#socket.close();
+  }
+
+  /** A lost notification or a failed read counts as a change. */
+  #drain(): void {
+    let hasChanged = true;
+    try {
+      hasChanged = this.#socket.drain(this.#isObjectChange);
+    } finally {
+      if (hasChanged) {
+        this.#hasChanged = true;
+        this.#changes++;
+        this.#tunnels.clear();
+      }
+    }
+  }
+
+  readonly #isObjectChange = (message: Message): boolean => {
+    if (ROUTING_TYPES.has(message.type)) {
+      this.#changes++;
+      return false;
+    }
+    // Ignore neighbors on links other than tunnels, because normal traffic changes them constantly.
+    const link = linkOfNeighbor(message);
+    return link === undefined || this.#tunnels.getOrInsertComputed(link, this.#isTunnel);
+  };
+}
