@@ -165,6 +165,8 @@ export class IpamDriver {
     const { leaseLocation: location, clock, isInUse } = this.#dependencies;
     return ([4, 6] as const).flatMap((family) => {
       const store = openLeaseStore(location, overlay, family);
+      // A scan under the lock rewrites the index, which an idle agent must not do every few seconds.
+      if (store.listed().every(({ ip }) => isInUse(overlay, ip))) return [];
       const freed = store.lockedIfPresent((leases) => {
         const stale = leases
           .all()

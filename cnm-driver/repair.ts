@@ -17,6 +17,9 @@ import { buildBridgeSpec } from "./network.ts";
 import { type DockerOverlay, hasLostOverlay, resolveOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
+/** Limits the cost of a pass that follows no change. */
+const BRIDGES_PER_QUIET_PASS = 8;
+
 export interface RepairDependencies {
   readonly kernel: Kernel;
   readonly files: Files;
@@ -36,6 +39,9 @@ export class Repairer {
   readonly #dependencies: RepairDependencies;
   /** The ranges that are currently exempt from masquerading, by network ID. */
   #exemptRanges: ReadonlyMap<string, string> = new Map();
+  /** The inputs of the last pass, if it succeeded. */
+  #syncedInputs: readonly unknown[] | undefined;
+  #nextTurn = 0;
 
   constructor(dependencies: RepairDependencies) {
     this.#dependencies = dependencies;
@@ -43,6 +49,41 @@ export class Repairer {
 
   /** Attempts every repair, then throws the first error. */
   pass(overlays: readonly DockerOverlay[]): void {
+    const inputs = this.#readInputs(overlays);
+    const previous = this.#syncedInputs;
+    this.#syncedInputs = undefined;
+    if (previous?.length === inputs?.length && inputs?.every((input, index) => input === previous?.[index]))
+      this.#repairBridgesInTurn(overlays);
+    else this.#repairAll(overlays);
+    this.#syncedInputs = inputs;
+  }
+
+  /** Returns the inputs of a complete pass, or undefined if their changes cannot be detected. */
+  #readInputs(overlays: readonly DockerOverlay[]): readonly unknown[] | undefined {
+    const { kernel, driver } = this.#dependencies;
+    const networks = driver.store.networks();
+    if (networks.length === 0 || networks.some(({ id }) => driver.network.isSaving(id))) return undefined;
+    try {
+      return [kernel.revision(), kernel.nftables.generation(), overlays, ...networks, ...driver.store.endpoints()];
+    } catch {
+      return undefined;
+    }
+  }
+
+  /** A bridge's sysctls and reserved leases can change without a notification. */
+  #repairBridgesInTurn(overlays: readonly DockerOverlay[]): void {
+    const networks = this.#dependencies.driver.store.networks();
+    const start = this.#nextTurn < networks.length ? this.#nextTurn : 0;
+    this.#nextTurn = start + BRIDGES_PER_QUIET_PASS;
+    try {
+      for (const network of networks.slice(start, this.#nextTurn))
+        if (!hasLostOverlay(overlays, network)) this.#repairNetwork(network, overlays);
+    } catch {
+      this.#repairAll(overlays);
+    }
+  }
+
+  #repairAll(overlays: readonly DockerOverlay[]): void {
     const { kernel, driver } = this.#dependencies;
     const problems: string[] = [];
     const attempt = (what: string, action: () => void): void => {

@@ -289,7 +289,7 @@ export class AgentDns {
       aliases: this.#aliases,
       // The standby responder cannot bind a discovered address that another program uses.
       listen: this.#listen.filter((each) => !this.#interfaceEndpoints.current.includes(each) || this.#isBound(each)),
-      forwardZones: this.#buildForwardZones(),
+      forwardZones: this.#appliedZones ?? this.#buildForwardZones(),
       cacheBytes: this.#settings.cacheBytes,
       workers: this.#settings.workers,
       ...(this.#isLoading() && { isPartial: true }),

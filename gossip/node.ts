@@ -470,7 +470,7 @@ export class GossipNode {
    * members have received a rumor after its first few rounds.
    */
   #flush(now: number, outgoing: Outgoing[]): void {
-    const { fanout, gossipDelayMs, gossipIntervalMs, datagramBytes } = this.#settings;
+    const { fanout, gossipDelayMs, gossipIntervalMs, joinIntervalMs, datagramBytes } = this.#settings;
     const limit = timesToSend(this.#members.present);
     const availableBytes = datagramBytes - this.#headSize;
     const recipients = new Set([this.self.name]);
@@ -491,7 +491,7 @@ export class GossipNode {
       outgoing.push({ via: "datagram", to: member.address, packet, size, version: COMMON_VERSION });
     }
     const gapMs = Math.min(gossipIntervalMs, gossipDelayMs * 2 ** (this.#rumors.minSendCount() / fanout));
-    this.#flushAt = this.#rumors.size > 0 ? now + gapMs : Number.POSITIVE_INFINITY;
+    this.#flushAt = now + (this.#rumors.size === 0 ? Infinity : this.#members.present > 1 ? gapMs : joinIntervalMs);
   }
 
   /** Contacts a seed or a remembered member for as long as no other member is present. */

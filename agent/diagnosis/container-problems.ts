@@ -10,14 +10,15 @@ import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { memoLast } from "../../lib/memo.ts";
 import { readText } from "../../lib/text-file.ts";
-import { mapSliced } from "../../lib/time-slice.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../overlay/subnet.ts";
 import type { BackendChecks, TaskSocket } from "./backend-checks.ts";
 import type { ContainerChanges } from "./container-changes.ts";
 import type { ContainerFaults } from "./container-faults.ts";
-import { type ContainerInspection, inspectContainers } from "./containers.ts";
+import type { ContainerInspector } from "./container-inspector.ts";
+import type { ContainerInspection } from "./containers.ts";
 import type { Observed } from "./observe.ts";
 
 /** Grace period for a new task to start listening. */
@@ -29,8 +30,7 @@ interface ContainerMonitors {
   readonly checks: BackendChecks;
   readonly changes: ContainerChanges;
   readonly faults: ContainerFaults;
-  /** Returns false if no container is attached to any bridge. */
-  readonly hasPorts: () => boolean;
+  readonly inspector: ContainerInspector;
 }
 
 /** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
@@ -39,22 +39,18 @@ export async function findContainerProblems(
   cluster: Cluster,
   state: Observed,
   { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
-  { checks, changes, faults, hasPorts }: ContainerMonitors,
+  { checks, changes, faults, inspector }: ContainerMonitors,
+  hadProblems: boolean,
 ): Promise<Observations> {
   const networks = cluster.overlays.map(({ name }) => name);
-  // On a migrated host, Mesos also runs tasks on Docker's own bridges.
-  const kinds = migration_mode === "none" ? (["m"] as const) : (["m", "d"] as const);
-  const inspect = async () => {
-    if (!hasPorts()) return [];
-    const bridges = networks.flatMap((name) => kinds.map((kind) => bridgeName(kind, name)));
-    return (await mapSliced(inspectContainers(kernel, bridges), (batch) => batch)).flat();
-  };
-  const inspections = await inspect();
+  const bridges = listBridges(cluster.overlays, migration_mode !== "none");
+  // A repair need not cause any traffic.
+  const inspections = await inspector.inspect(bridges, hadProblems);
   // A runtime dismantles a container's link in several steps.
   const isSuspect = changes.update(inspections).length > 0;
   if (isSuspect) await Bun.sleep(RECHECK_MS);
   return {
-    disconnectedContainers: isSuspect ? changes.update(await inspect()) : [],
+    disconnectedContainers: isSuspect ? changes.update(await inspector.inspect(bridges, true)) : [],
     containerFaults: await faults.update(kernel, inspections),
     missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
     overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
@@ -62,6 +58,12 @@ export async function findContainerProblems(
     outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
   };
 }
+
+/** On a migrated host, Mesos also runs tasks on Docker's own bridges. */
+const listBridges = memoLast((overlays: Cluster["overlays"], isMigrated: boolean) => {
+  const kinds = isMigrated ? (["m", "d"] as const) : (["m"] as const);
+  return overlays.flatMap(({ name }) => kinds.map((kind) => bridgeName(kind, name)));
+});
 
 /**
  * Finds containers that have no overlay address within this node's subnets. This happens after the node is renumbered.

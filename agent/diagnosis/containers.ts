@@ -38,11 +38,7 @@ export function* inspectContainers(
   kernel: Kernel,
   bridges: readonly string[],
 ): Generator<readonly ContainerInspection[]> {
-  const links = kernel.links().filter((link) => !isCanaryLink(link));
-  const masters = new Set(links.filter(({ name }) => bridges.includes(name)).map(({ index }) => index));
-  const ports = new Map(
-    links.filter(({ master }) => master !== undefined && masters.has(master)).map((port) => [port.index, port]),
-  );
+  const ports = listBridgePorts(kernel, bridges);
   if (ports.size === 0) return;
   const hostIdentity = netnsIdentity("/proc/self/ns/net");
   const hostNetns = kernel.netns();
@@ -51,6 +47,27 @@ export function* inspectContainers(
     for (const { identity, path, pid } of listActiveNetns()) {
       if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports, inspected });
     }
+  } finally {
+    hostNetns.close();
+  }
+}
+
+/** Returns the ports of the bridges by interface index, except the canary's. */
+export function listBridgePorts(kernel: Kernel, bridges: readonly string[]): Map<number, Link> {
+  const links = kernel.links().filter((link) => !isCanaryLink(link));
+  const names = new Set(bridges);
+  const masters = new Set(links.filter(({ name }) => names.has(name)).map(({ index }) => index));
+  return new Map(
+    links.filter(({ master }) => master !== undefined && masters.has(master)).map((port) => [port.index, port]),
+  );
+}
+
+/** Inspects a known container whose port is unchanged. Returns nothing if the process is no longer in the container. */
+export function reinspectContainer(kernel: Kernel, { pid, port }: ContainerInspection): ContainerInspection[] {
+  const hostNetns = kernel.netns();
+  try {
+    const ports = new Map([[port.index, port]]);
+    return inspectNamespace(kernel, hostNetns, { path: `/proc/${pid}/ns/net`, pid, ports, inspected: new Set() });
   } finally {
     hostNetns.close();
   }

@@ -23,7 +23,6 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
-import { isCanaryLink } from "../../lib/canary.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -40,6 +39,7 @@ import { AddressPools } from "./address-pools.ts";
 import { BackendChecks } from "./backend-checks.ts";
 import { ContainerChanges } from "./container-changes.ts";
 import { ContainerFaults } from "./container-faults.ts";
+import { ContainerInspector } from "./container-inspector.ts";
 import { findContainerProblems } from "./container-problems.ts";
 import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
@@ -105,6 +105,7 @@ export class RunningDiagnosis {
   readonly #failedAdds: FailedAdds;
   readonly #backendChecks: BackendChecks;
   readonly #containerChanges = new ContainerChanges();
+  readonly #containerInspector: ContainerInspector;
   readonly #containerFaults = new ContainerFaults();
   readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
@@ -120,11 +121,11 @@ export class RunningDiagnosis {
   readonly #inspectFirewall;
   readonly #startRouteRound;
   readonly #readTunnelLink;
-  readonly #hasPorts;
   #pollCount = 0;
   /** Number of consecutive polls in which each node was misrouted. */
   #misroutedPolls = new Map<string, number>();
   #isInspectingContainers = false;
+  #hasContainerProblems = false;
   #hasDefaultRoute = false;
 
   constructor(dependencies: DiagnosisDependencies) {
@@ -162,9 +163,7 @@ export class RunningDiagnosis {
       (vni: number, hasWireguard: boolean) =>
         (hasWireguard ? kernel.link(WIREGUARD_DEVICE) : undefined) ?? kernel.link(vtepName(vni)),
     );
-    this.#hasPorts = memoUntilChange(kernel, () =>
-      kernel.links().some((link) => link.master !== undefined && !isCanaryLink(link)),
-    );
+    this.#containerInspector = new ContainerInspector(kernel);
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
       systemClock,
@@ -341,9 +340,18 @@ export class RunningDiagnosis {
         checks: this.#backendChecks,
         changes: this.#containerChanges,
         faults: this.#containerFaults,
-        hasPorts: this.#hasPorts,
+        inspector: this.#containerInspector,
       };
-      this.#record(await findContainerProblems(kernel, cluster, state, config, monitors));
+      const problems = await findContainerProblems(
+        kernel,
+        cluster,
+        state,
+        config,
+        monitors,
+        this.#hasContainerProblems,
+      );
+      this.#hasContainerProblems = Object.values(problems).some((list) => list.length > 0);
+      this.#record(problems);
     } catch (error) {
       this.#logFailure("containers", error);
     } finally {

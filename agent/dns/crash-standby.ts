@@ -49,8 +49,9 @@ export class CrashStandby {
   #lastUpdate = { endedAt: 0, durationMs: 0 };
   #savedRevision: number | undefined;
   #guard: SocketGuard | undefined;
-  /** Identify the content of the saved file, and the guard's settings. `#saved` is empty if there is no file. */
-  #saved = "unknown";
+  /** Identifies the content of the saved file. Empty if that is unknown, and undefined if there is no file. */
+  #saved: readonly unknown[] | undefined = [];
+  /** Identifies the guard's settings. */
   #guarded = "";
   #problem: string | undefined;
 
@@ -111,9 +112,9 @@ export class CrashStandby {
 
   async #disarm(): Promise<void> {
     await this.#releaseGuard();
-    if (this.#saved === "") return;
+    if (this.#saved === undefined) return;
     for (const path of [this.#path, `${this.#path}.part`]) this.#options.files.remove(path);
-    this.#saved = "";
+    this.#saved = undefined;
   }
 
   async #releaseGuard(): Promise<void> {
@@ -136,10 +137,12 @@ export class CrashStandby {
   async #save(shortNamesRevision: number | undefined): Promise<void> {
     const { dns, files, buildHandover } = this.#options;
     const { zones } = dns.names;
-    const version = `${zones.revision} ${shortNamesRevision} ${Bun.inspect(dns.handover(), { depth: 8 })}`;
-    if (version === this.#saved) return;
+    const version = [zones.revision, shortNamesRevision, dns.handover()];
+    if (Bun.deepEquals(version, this.#saved)) return;
+    // Parts of the configuration change in place.
+    const snapshot = structuredClone(version);
     const part = `${this.#path}.part`;
-    this.#saved = "unknown";
+    this.#saved = [];
     files.write(part, "");
     await writeHandover(buildHandover(), zones, async (text) => {
       files.append(part, text);
@@ -147,7 +150,7 @@ export class CrashStandby {
       await Bun.sleep(0);
     });
     files.rename(part, this.#path);
-    this.#saved = version;
+    this.#saved = snapshot;
   }
 
   async #renewGuard(hangSeconds: number): Promise<void> {

@@ -14,6 +14,7 @@ import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { findPortHolder } from "../diagnosis/port-holder.ts";
 import type { AppliedOverlay, RunningFeature } from "../feature.ts";
@@ -123,6 +124,7 @@ class Service implements DockerService {
       forgetNeighbors({ kernel, log, store: driver.store }, overlay, addresses);
     const repairer = new Repairer({ kernel, files, log, driver });
     const containerMtus = new ContainerMtus(kernel, log);
+    const listLinks = memoUntilChange(kernel, () => kernel.links());
     const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
     this.#reconciler = reconciler;
     const isInstalled = createDockerDetector(config.docker_socket);
@@ -134,7 +136,7 @@ class Service implements DockerService {
         // The overlays may change during a write, so each call uses the current list.
         for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
         repairer.pass(driver.overlays.current() ?? overlays);
-        if (driver.store.endpoints().length > 0) containerMtus.raise(kernel.links());
+        if (driver.store.endpoints().length > 0) containerMtus.raise(listLinks());
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {

@@ -8,6 +8,7 @@ import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
 import { GROWTH, LOAD } from "../bench/growth.ts";
+import { IDLE } from "../bench/idle.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
 import { LABELS } from "../bench/labels.ts";
@@ -54,6 +55,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   POLICY,
   TRAFFIC,
   TRAFFIC_CACHED,
+  IDLE,
   AGENT,
   SCALE,
   GROWTH,

@@ -30,6 +30,25 @@ describe("the agent", () => {
   let kernel: FakeKernel;
   let clock: FakeClock;
   let agent: Agent;
+  /** The calls that the agent has made to the kernel and the file system, and its expired timers. */
+  let calls: Record<string, number> = {};
+
+  function count(name: string): void {
+    calls[name] = (calls[name] ?? 0) + 1;
+  }
+
+  function withCounts<T extends object>(label: string, target: T): T {
+    return new Proxy(target, {
+      get(_, key) {
+        const value: unknown = Reflect.get(target, key);
+        if (typeof value !== "function") return value;
+        return (...args: unknown[]) => {
+          count(`${label}.${String(key)}`);
+          return value.apply(target, args);
+        };
+      },
+    });
+  }
 
   beforeEach(async () => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-agent-"));
@@ -56,10 +75,17 @@ describe("the agent", () => {
     const environment = {
       config: settings.config,
       settings,
-      kernel,
-      files: linuxFiles,
+      kernel: withCounts("kernel", kernel),
+      files: withCounts("files", linuxFiles),
       log: QUIET,
-      clock,
+      clock: {
+        ...clock,
+        schedule: (delayMs: number, action: () => void) =>
+          clock.schedule(delayMs, () => {
+            count("timers");
+            action();
+          }),
+      },
       random: seededRandom(SEED),
       retries,
       isStatic: true,
@@ -75,8 +101,8 @@ describe("the agent", () => {
     ]);
   }
 
-  const writeNodes = (nodes: readonly object[]) =>
-    writeFileSync(join(directory, "nodes.json"), JSON.stringify({ overlays: OVERLAYS, nodes }));
+  const writeNodes = (nodes: readonly object[], overlays: readonly object[] = OVERLAYS) =>
+    writeFileSync(join(directory, "nodes.json"), JSON.stringify({ overlays, nodes }));
 
   function status(): AgentStatus {
     const found = readStatus(linuxFiles, join(directory, "run"));
@@ -97,6 +123,36 @@ describe("the agent", () => {
   it("applies the overlay at startup", () => {
     expect(kernel.link("vtep1024")).to.include({ up: true });
     expect(status().counts).to.include({ passes: 1, peers: 1, repairs: 0 });
+  });
+
+  for (const networks of [1, 40]) {
+    it(`does little work between two full passes, with ${networks} networks`, async () => {
+      const overlays = Array.from({ length: networks }, (_, index) => ({
+        name: `net${index}`,
+        subnet: `9.${index}.0.0/16`,
+        prefix: 24,
+      }));
+      writeNodes(NODES, overlays);
+      await clock.advance(10_000);
+      const { passes } = status().counts;
+      while (status().counts.passes === passes) await clock.advance(500);
+      await clock.advance(4000);
+      calls = {};
+      await clock.advance(24_000);
+      const { "files.stat": stats = 0, ...others } = calls;
+      // Two wake-ups per second, and no request to the kernel other than for queued notifications.
+      const expected = { timers: 48, "kernel.changed": 48, "kernel.revision": 12, "files.list": 5, "files.replace": 4 };
+      expect(others).to.deep.equal(expected);
+      // The containers of each network are counted every 10 seconds.
+      expect(stats).to.be.at.most(46 + 9 * networks);
+    });
+  }
+
+  it("renews an unchanged status file long before readers suspect a hung agent", async () => {
+    for (let second = 0; second < 60; second++) {
+      await clock.advance(1000);
+      expect(clock.now() - Date.parse(status().writtenAt)).to.be.below(7000);
+    }
   });
 
   it("limits the reconciliation rate during neighbor churn", async () => {

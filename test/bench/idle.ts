@@ -1,0 +1,98 @@
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { assessHealth, readStatus } from "../../host/status-file.ts";
+import { linuxFiles } from "../../kernel/file.ts";
+import { labLayout, nodeLayout } from "../../lab/layout.ts";
+import { EXECUTABLE } from "../support/lab.ts";
+import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
+import { cpuTimeMs } from "./dns-tools.ts";
+import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
+import { memoryOf } from "./single-agent.ts";
+
+const NODES = ["n1", "n2", "n3"];
+/** Covers the start-up and most JIT compilation. */
+const WARM_UP_MS = 60_000;
+/** A multiple of the agent's usual intervals, including the full reconciliation of the overlay. */
+const RUN_MS = 30_000;
+
+interface Usage {
+  readonly cpuPercent: number;
+  readonly wakeUps: number;
+  readonly anonymousMb: number;
+}
+
+/** Measures idle agents with default settings in two three-node labs at once: this build and the latest release. */
+export const IDLE: Benchmark = {
+  name: "idle",
+  runs: 2,
+  whyNot() {
+    if (process.getuid?.() !== 0) return "needs root";
+    return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
+  },
+  async run(runs) {
+    const labs = { current: EXECUTABLE, released: await releasedExecutable(LATEST_RELEASE) };
+    const root = mkdtempSync(join(tmpdir(), "dcos-net-idle-"));
+    const env = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: root };
+    try {
+      for (const [name, executable] of Object.entries(labs))
+        await Bun.$`${executable} lab up --nodes ${NODES.length} --lab ${name}`.env(env).quiet();
+      await Bun.sleep(WARM_UP_MS);
+      const [current, released] = await Promise.all([measure(root, "current", runs), measure(root, "released", runs)]);
+      const compare = (name: string, unit: string, figure: keyof Usage) => ({
+        name,
+        unit,
+        dcosNet: summarize(current.map((usage) => usage[figure])),
+        reference: `release ${LATEST_RELEASE}`,
+        baseline: summarize(released.map((usage) => usage[figure])),
+      });
+      return [
+        { ...compare("CPU, share of one core", "%", "cpuPercent"), budget: { max: 0.5 } },
+        compare("Wake-ups", "/s", "wakeUps"),
+        compare("Anonymous RSS", "MB", "anonymousMb"),
+      ] satisfies Measurement[];
+    } finally {
+      for (const [name, executable] of Object.entries(labs))
+        await Bun.$`${executable} lab down --lab ${name}`.env(env).quiet().nothrow();
+      rmSync(root, { recursive: true, force: true });
+    }
+  },
+};
+
+/** Returns one sample for each agent and run. */
+async function measure(root: string, lab: string, runs: number): Promise<Usage[]> {
+  const runDirs = NODES.map((node) => nodeLayout(labLayout(root, lab), node).runDir);
+  const samples: Usage[] = [];
+  for (let run = 0; run < runs; run++) samples.push(...(await Promise.all(runDirs.map(measureAgent))));
+  return samples;
+}
+
+/** Throws if the agent is unhealthy, because a failing agent's resource usage would be meaningless. */
+async function measureAgent(runDir: string): Promise<Usage> {
+  const pid = readStatus(linuxFiles, runDir)?.process.pid;
+  if (pid === undefined) throw new Error(`${runDir} has no status file`);
+  const [usedMs, before] = [cpuTimeMs(pid), readWakeUps(pid)];
+  await Bun.sleep(RUN_MS);
+  const wakeUps = [...readWakeUps(pid)].reduce((sum, [thread, count]) => sum + count - (before.get(thread) ?? 0), 0);
+  const { healthy, news } = assessHealth(readStatus(linuxFiles, runDir), runDir);
+  if (!healthy) throw new Error(`the agent in ${runDir} is unhealthy: ${news.join("; ")}`);
+  return {
+    cpuPercent: ((cpuTimeMs(pid) - usedMs) / RUN_MS) * 100,
+    wakeUps: (wakeUps * 1000) / RUN_MS,
+    anonymousMb: memoryOf(pid, "RssAnon") / 1e6,
+  };
+}
+
+/** Returns the voluntary context switches by thread. */
+function readWakeUps(pid: number): Map<string, number> {
+  const counts = new Map<string, number>();
+  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+    try {
+      const status = readFileSync(`/proc/${pid}/task/${thread}/status`, "utf8");
+      counts.set(thread, Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(status)?.[1]));
+    } catch {
+      // The thread has just ended.
+    }
+  }
+  return counts;
+}
