@@ -15,6 +15,7 @@ import { dockerFeature } from "./docker/feature.ts";
 import { encryptionFeature } from "./encryption/feature.ts";
 import { evidenceFeature } from "./evidence/feature.ts";
 import type { Feature } from "./feature.ts";
+import { flowCacheFeature } from "./flow-cache/feature.ts";
 import { guardFeature } from "./guard/feature.ts";
 import { hostFirewallFeature } from "./host-firewall/feature.ts";
 import { hostMetadataFeature } from "./host-metadata/feature.ts";
@@ -22,6 +23,7 @@ import { isolationFeature } from "./isolation/feature.ts";
 import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
+import { memoryFeature } from "./memory/feature.ts";
 import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
 import { peerProbeFeature } from "./peer-probe/feature.ts";
@@ -66,8 +68,10 @@ export const FEATURES: readonly Feature[] = [
   dcosUnitsFeature,
   evidenceFeature,
   trafficFeature,
+  flowCacheFeature,
   peerProbeFeature,
   serviceMapFeature,
+  memoryFeature,
   // These features report on the features above.
   listenersFeature,
   canaryFeature,

@@ -37,6 +37,8 @@ const MAX_REPAIR_HISTORY = 10;
  * often if the table is larger.
  */
 export const TABLE_BYTES = 1 << 26;
+/** A task has four names or more, and clients query few of them. Further names enter the table on demand. */
+const PRELOADED_NAMES = 10_000;
 
 /** Interval between reconciliation passes, which bounds the time to repair drift. */
 const POLL_INTERVAL_MS = 2000;
@@ -108,6 +110,7 @@ export class AgentDns {
   readonly #clusterAddresses = memoLast((nodes: Snapshot["nodes"], _dcosMasters: unknown) =>
     deriveClusterAddresses({ nodes }, this.#namesOptions),
   );
+  #appliedZones: readonly ForwardZone[] | undefined;
   #hasReconciled = false;
   #repairs: readonly DnsRepair[] = [];
   #hasMesosNames = false;
@@ -286,7 +289,7 @@ export class AgentDns {
       aliases: this.#aliases,
       // The standby responder cannot bind a discovered address that another program uses.
       listen: this.#listen.filter((each) => !this.#interfaceEndpoints.current.includes(each) || this.#isBound(each)),
-      forwardZones: this.#buildForwardZones(),
+      forwardZones: this.#appliedZones ?? this.#buildForwardZones(),
       cacheBytes: this.#settings.cacheBytes,
       workers: this.#settings.workers,
       ...(this.#isLoading() && { isPartial: true }),
@@ -315,6 +318,7 @@ export class AgentDns {
       forward: this.forwarder,
       workers,
       tableBytes: TABLE_BYTES,
+      preloadedNames: PRELOADED_NAMES,
       clock: systemClock,
       log: this.#log,
     });
@@ -385,8 +389,10 @@ export class AgentDns {
   #syncUpstreams(): void {
     const zones = this.#buildForwardZones();
     rejectSelfForwarding(zones, this.#interfaceEndpoints.all);
+    if (Bun.deepEquals(zones, this.#appliedZones)) return;
     this.forwarder.setZones(zones);
     this.#upstreams = [...new Set(zones.flatMap(({ upstreams }) => upstreams.map(({ ip }) => formatIp(ip))))].sort();
+    this.#appliedZones = zones;
   }
 
   /**

@@ -25,8 +25,8 @@ import type { Zones } from "./zones.ts";
 
 /** Interval between attempts to bind an address that is in use or not assigned yet. */
 const RETRY_MS = 2000;
-/** Interval between updates of the workers' clock. */
-const CLOCK_UPDATE_MS = 250;
+/** Interval between updates of the workers' clock, which counts whole seconds. */
+const CLOCK_UPDATE_MS = 1000;
 /** Number of names published per event loop iteration, so that queries are not delayed. */
 const PUBLISH_BATCH_SIZE = 1000;
 
@@ -59,6 +59,8 @@ export interface DnsServerOptions {
   readonly workers: number;
   /** Memory reserved for the workers' shared table. */
   readonly tableBytes: number;
+  /** Once the table has this many entries, a name enters it only with its first query. Default: no limit. */
+  readonly preloadedNames?: number;
   /** A 16-byte secret, random by default. Servers that share it accept each other's cookies. */
   readonly cookieSecret?: Uint8Array;
   readonly clock: Clock;
@@ -148,7 +150,8 @@ export class DnsServer {
    * and workers serve a name's previous records until it is published.
    */
   publish(): void {
-    this.#unpublished.push(this.#options.zones.settle());
+    const { zones, preloadedNames = Number.POSITIVE_INFINITY } = this.#options;
+    this.#unpublished.push(zones.settle(() => this.#table.size < preloadedNames));
     this.#publishBatch();
   }
 
@@ -170,7 +173,8 @@ export class DnsServer {
   /** Keeps the workers' clock current so that they can age cached responses. */
   #startWorkerClock(): void {
     const { clock } = this.#options;
-    const updateClock = (): void => this.#table.setSeconds(Math.floor(clock.monotonic() / 1000));
+    // A timer can fire a fraction of a millisecond before the second begins.
+    const updateClock = (): void => this.#table.setSeconds(Math.floor((clock.monotonic() + 1) / 1000));
     updateClock();
     this.#cancels.add(every(clock, CLOCK_UPDATE_MS, updateClock));
   }
@@ -187,6 +191,11 @@ export class DnsServer {
       this.#publishing = false;
       this.#publishBatch();
     });
+  }
+
+  #publishOnDemand(name: Name): void {
+    const { zones, preloadedNames } = this.#options;
+    if (preloadedNames !== undefined && zones.follow(name)) this.#table.put(name, zones.outline(name));
   }
 
   #takeUnpublishedName(): Name | undefined {
@@ -299,6 +308,7 @@ export class DnsServer {
       if (typeof own === "object")
         return this.#applyRateLimit(encode(query, own, transport, this.#authority), query, source);
       if ((isProvisional || own === "pending") && canHold) return this.#hold(message, transport, query, from);
+      if (!isUnknown) this.#publishOnDemand(query.name);
       if (outcome.outcome === "reply") return this.#applyRateLimit(outcome.message, query, source);
       const forwarded = this.#forwardAndEncode(query, transport).then((reply) =>
         this.#applyRateLimit(reply, query, source),

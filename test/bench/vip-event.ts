@@ -13,7 +13,7 @@ const MEGABYTE = 1e6;
 
 /**
  * Measures the delay from a task file change to the kernel, including the 30 ms debounce, and the agent's memory. Runs
- * with few and with many virtual IPs, each with three backends.
+ * with few and with many virtual IPs, each with three backends. All features have their default settings.
  */
 export const VIP_EVENT: Benchmark = {
   name: "vip-event",
@@ -38,7 +38,7 @@ export const VIP_EVENT: Benchmark = {
         dcosNet: many.middle,
         baseline: few.middle,
       },
-      { name: `Agent RSS, ${formatNumber(MANY)} VIPs × 3`, unit: "MB", dcosNet: many.resident, budget: { max: 160 } },
+      { name: `Agent RSS, ${formatNumber(MANY)} VIPs × 3`, unit: "MB", dcosNet: many.resident, budget: { max: 190 } },
       { name: "Agent peak RSS", unit: "MB", dcosNet: many.peak },
     ];
   },

@@ -8,6 +8,7 @@ import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
 import { GROWTH, LOAD } from "../bench/growth.ts";
+import { IDLE } from "../bench/idle.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
 import { L7_ROLLING } from "../bench/l7-rolling.ts";
 import { LABELS } from "../bench/labels.ts";
@@ -22,7 +23,7 @@ import { formatMeasurement, HEAD, writeResults } from "../bench/report.ts";
 import { SHORT_NAMES, SHORT_NAMES_NEWER } from "../bench/short-names.ts";
 import { STARTUP } from "../bench/startup.ts";
 import { TRAFFIC } from "../bench/traffic.ts";
-import { TUNNEL, TUNNEL_FLOWS, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
+import { TRAFFIC_CACHED, TUNNEL, TUNNEL_FLOWS, TUNNEL_FRAMES, TUNNEL_IPERF } from "../bench/tunnel.ts";
 import { VIP_EVENT } from "../bench/vip-event.ts";
 import { VIP_IPVS } from "../bench/vip-ipvs.ts";
 import { VIP_LARGE } from "../bench/vip-large.ts";
@@ -53,6 +54,8 @@ const BENCHMARKS: readonly Benchmark[] = [
   ENCRYPTION_CPU,
   POLICY,
   TRAFFIC,
+  TRAFFIC_CACHED,
+  IDLE,
   AGENT,
   SCALE,
   GROWTH,

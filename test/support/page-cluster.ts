@@ -126,7 +126,9 @@ export class PageCluster {
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
     };
-    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state);
+    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state, () =>
+      this.state.findings(),
+    );
     const journal = new FindingTracker(() => observeState(this.state), systemClock, RULES);
   }
 
@@ -273,7 +275,7 @@ function dnsOf(names: Names, view: FactView): DnsState {
       traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
     explain: () => undefined,
     lookUp: async () => ({ status: "REFUSED", records: [] }),
-    report: () => ({ ...REPORT, fastNames: [...zones.counts().values()].reduce((sum, { names }) => sum + names, 0) }),
+    report: () => REPORT,
     zoneCounts: () => zones.counts(),
     upstreams: () => [],
     times: () => new Map(),
