@@ -8,6 +8,7 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { runOnOneCore } from "./cpu-time.ts";
 import { measureMs, runTool, serve } from "./host.ts";
 import { linesOf } from "./lines.ts";
 import { openMemoryGroup } from "./memory-group.ts";
@@ -115,7 +116,13 @@ function targetService(port: number, backendPort: number): Service {
   return { ...serviceNumber(0), ip: parseIp(VIP), port, backends };
 }
 
-const nodes = { direct: await openNode("direct"), dcosNet: await openNode("dcosNet"), rule: await openNode("rule") };
+// A connection takes far longer between two cores than on one. If the scheduler placed the clients and servers, a
+// comparison would mostly measure their placement.
+const nodes = await runOnOneCore(async () => ({
+  direct: await openNode("direct"),
+  dcosNet: await openNode("dcosNet"),
+  rule: await openNode("rule"),
+}));
 /** Pairs of virtual IP port and backend port. */
 const reached = [
   [80, SERVER.port],

@@ -17,7 +17,7 @@ export const VIP_NFT: Benchmark = {
   runs: 20,
   whyNot: () => {
     if (process.getuid?.() !== 0) return "needs root";
-    const missing = ["nft", "iperf3"].filter((program) => Bun.which(program) === null);
+    const missing = ["nft", "iperf3", "taskset", "chrt"].filter((program) => Bun.which(program) === null);
     return missing.length === 0 ? undefined : `not installed: ${missing.join(", ")}`;
   },
   run: measure,
