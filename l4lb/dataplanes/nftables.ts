@@ -184,6 +184,7 @@ class NftablesDataplane implements Dataplane {
     removeVipRoutes(this.kernel);
     removeVipDevice(this.kernel);
     deleteFlows(this.kernel.conntrack, services);
+    this.#cleanups.close();
     this.#state = undefined;
   }
 
