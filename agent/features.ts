@@ -10,6 +10,7 @@ import { dcosRulesFeature } from "./dcos-rules/feature.ts";
 import { dcosUnitsFeature } from "./dcos-units/feature.ts";
 import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
+import { directFeature } from "./direct/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
 import { encryptionFeature } from "./encryption/feature.ts";
@@ -45,6 +46,7 @@ export const FEATURES: readonly Feature[] = [
   // Host processes can send plaintext until these two features have started.
   encryptionFeature,
   bootBarrierFeature,
+  directFeature,
   settingsFeature,
   networkFeature,
   definitionFeature,

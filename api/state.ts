@@ -20,6 +20,7 @@ import type { TlsReport } from "../l7lb/tls/report.ts";
 import type { ListenerReport } from "../lib/listeners/stats.ts";
 import type { LoopStatus } from "../lib/loop.ts";
 import type { PendingRetry } from "../lib/retries.ts";
+import type { DirectReport } from "../overlay/direct/report.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
@@ -140,6 +141,12 @@ export interface FeatureState {
   readonly canary?: () => CanaryState | undefined;
   /** The paths that traffic has verified, and the reasons for the others. */
   readonly canaryReport?: () => CanaryReport;
+  readonly directRouting?: {
+    /** Returns undefined while direct routing is off. */
+    report(): DirectReport | undefined;
+    /** Returns true if this node's probes have used the address. */
+    isProbe(address: string): boolean;
+  };
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
   /** The current findings, most severe first. */

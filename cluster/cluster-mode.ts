@@ -402,6 +402,10 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.publishReserved(reserved);
   }
 
+  publishNextHops(addresses: readonly string[] | undefined): void {
+    this.#ownFacts.publishNextHops(addresses);
+  }
+
   publishTunnelSources(sources: readonly string[] | undefined): void {
     this.#ownFacts.publishTunnelSources(sources);
   }

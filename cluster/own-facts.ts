@@ -20,6 +20,7 @@ export interface NodeInfo {
   /** Canonical addresses in order of preference. */
   readonly addresses: readonly string[];
   readonly tunnelSources?: readonly string[];
+  readonly nextHops?: readonly string[];
   readonly wish: OverlayRequest;
   readonly allocated?: boolean;
   readonly versions: Readonly<Record<string, string>>;
@@ -70,6 +71,13 @@ export class OwnFacts {
     const { tunnelSources, ...info } = this.#info;
     if (Bun.deepEquals(tunnelSources, sources)) return;
     this.#info = { ...info, ...(sources && { tunnelSources: sources }) };
+    this.#publishNode();
+  }
+
+  publishNextHops(addresses: readonly string[] | undefined): void {
+    const { nextHops, ...info } = this.#info;
+    if (Bun.deepEquals(nextHops, addresses)) return;
+    this.#info = { ...info, ...(addresses && { nextHops: addresses }) };
     this.#publishNode();
   }
 

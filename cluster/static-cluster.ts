@@ -197,6 +197,10 @@ export class StaticCluster implements ClusterSource {
     this.#ownFacts.publishReserved(reserved);
   }
 
+  publishNextHops(addresses: readonly string[] | undefined): void {
+    this.#ownFacts.publishNextHops(addresses);
+  }
+
   publishTunnelSources(sources: readonly string[] | undefined): void {
     this.#ownFacts.publishTunnelSources(sources);
   }

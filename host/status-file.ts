@@ -8,6 +8,7 @@ import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
 import type { FlowCacheReport, FlowCacheTraffic } from "../flow-cache/report.ts";
 import type { Files } from "../lib/files.ts";
+import type { DirectReport } from "../overlay/direct/report.ts";
 import { type ProcessId, readProcessState } from "./process.ts";
 import type { SettingsStatus } from "./settings-status.ts";
 
@@ -43,6 +44,8 @@ export interface AgentStatus {
   readonly flowCacheTraffic?: Readonly<FlowCacheTraffic>;
   /** The paths that traffic has verified. Older releases omit this field. */
   readonly canary?: CanaryReport;
+  /** Absent while direct routing is off. */
+  readonly directRouting?: DirectReport;
   /** The settings in effect. Older releases omit this field. */
   readonly settings?: SettingsStatus;
   /** Sorted by severity, most severe first. */

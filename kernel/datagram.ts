@@ -248,7 +248,7 @@ function attachIovecs(headers: Uint32Array, vectors: Uint32Array, count: number)
   }
 }
 
-function encodeSocketAddress(ip: Ip, port: number): Uint8Array {
+export function encodeSocketAddress(ip: Ip, port: number): Uint8Array {
   const bytes = new Uint8Array(ip.family === 4 ? 16 : SOCKADDR_BYTES);
   bytes[0] = ip.family === 4 ? AF_INET : AF_INET6;
   bytes[2] = port >> 8;

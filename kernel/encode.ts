@@ -121,10 +121,10 @@ function describeFdb({ mac, dev, remote }: FdbEntry): string {
 }
 
 /** Formats a route like `ip route`. */
-export function describeRoute({ dst, gateway, dev, table, local, unreachable }: Route): string {
+export function describeRoute({ dst, gateway, dev, table, local, unreachable, throws }: Route): string {
   const via = gateway === undefined ? "" : ` via ${formatIp(gateway)}`;
   const tableSuffix = table === undefined || table === RT_TABLE_MAIN ? "" : ` table ${table}`;
-  const type = `${local === true ? "local " : ""}${unreachable === true ? "unreachable " : ""}`;
+  const type = `${local === true ? "local " : ""}${unreachable === true ? "unreachable " : ""}${throws ? "throw " : ""}`;
   return `${type}${formatPrefix(dst)}${via}${dev === undefined ? "" : ` dev ${dev}`}${tableSuffix}`;
 }
 

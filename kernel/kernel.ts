@@ -148,7 +148,7 @@ export interface AddressSpec {
   readonly noDad?: boolean;
 }
 
-/** A unicast, local or unreachable route. The kernel keys routes by family, destination, table, priority and TOS. */
+/** A unicast, local, unreachable or throw route. Its key is the family, destination, table, priority and TOS. */
 export interface Route {
   /** `0.0.0.0/0` or `::/0` for the default route. */
   readonly dst: Prefix;
@@ -165,6 +165,8 @@ export interface Route {
   readonly local?: boolean;
   /** Rejects packets with an ICMP error (RTN_UNREACHABLE). Such a route has no link and no gateway. */
   readonly unreachable?: boolean;
+  /** Continues the lookup with the next routing rule (RTN_THROW). Such a route has no link and no gateway. */
+  readonly throws?: boolean;
   /** Preferred source address. */
   readonly source?: Ip;
   /** Gateway need not be on a connected network (RTNH_F_ONLINK). */
@@ -186,6 +188,8 @@ export interface Rule {
   readonly family: 4 | 6;
   readonly from?: Prefix;
   readonly to?: Prefix;
+  /** The name of the input link, which need not exist. */
+  readonly incoming?: string;
   /** Matches one destination port. Kernels before Linux 4.17 ignore this selector. */
   readonly toPort?: { readonly protocol: "tcp" | "udp"; readonly port: number };
   readonly table: number;
@@ -282,7 +286,7 @@ export interface Kernel {
   addresses(dev?: string): LinkAddress[];
   /**
    * Lists the unicast routes in a table (default 254, main). With `local`, lists local routes instead, excluding the
-   * routes that the kernel creates for interface addresses. With `unreachable`, lists unreachable routes instead.
+   * routes that the kernel creates for interface addresses. With `unreachable` or `throws`, lists that type instead.
    */
   routes(filter?: {
     readonly table?: number;
@@ -290,6 +294,7 @@ export interface Kernel {
     readonly dev?: string;
     readonly local?: boolean;
     readonly unreachable?: boolean;
+    readonly throws?: boolean;
   }): Route[];
   rules(family: 4 | 6): Rule[];
   /** Lists a link's neighbor entries. */

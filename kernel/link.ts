@@ -322,7 +322,7 @@ function readNested(attributes: Attributes, type: number, wanted?: readonly numb
   return bytes === undefined ? new Map() : readAttributes(bytes, 0, wanted);
 }
 
-function optionalString(bytes: Uint8Array | undefined): string | undefined {
+export function optionalString(bytes: Uint8Array | undefined): string | undefined {
   return bytes === undefined ? undefined : fromCString(bytes);
 }
 

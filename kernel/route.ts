@@ -30,6 +30,7 @@ const RTAX_ADVMSS = 8;
 const RTN_UNICAST = 1;
 const RTN_LOCAL = 2;
 const RTN_UNREACHABLE = 7;
+const RTN_THROW = 9;
 const RTM_F_CLONED = 0x200;
 const RTPROT_UNSPEC = 0;
 const RTPROT_KERNEL = 2;
@@ -83,10 +84,11 @@ function writeRouteMetrics(writer: MessageWriter, { mtu, lockedMtu, advmss }: Ro
   if (advmss !== undefined) writer.attributeU32(RTAX_ADVMSS, advmss);
 }
 
-type RouteKind = Pick<Route, "local" | "unreachable">;
+type RouteKind = Pick<Route, "local" | "unreachable" | "throws">;
 
 /** Returns the RTN_* value. */
-export function routeType({ local, unreachable }: RouteKind): number {
+export function routeType({ local, unreachable, throws }: RouteKind): number {
+  if (throws === true) return RTN_THROW;
   if (unreachable === true) return RTN_UNREACHABLE;
   return local === true ? RTN_LOCAL : RTN_UNICAST;
 }
@@ -94,7 +96,7 @@ export function routeType({ local, unreachable }: RouteKind): number {
 /** IPv4 routes without a gateway need link scope. IPv6 routes have no scope. */
 function routeScope(route: Route): Scope {
   if (route.scope !== undefined) return route.scope;
-  if (route.unreachable === true) return "global";
+  if (route.unreachable === true || route.throws === true) return "global";
   if (route.local === true && route.dst.ip.family === 4) return "host";
   return route.gateway === undefined && route.dst.ip.family === 4 ? "link" : "global";
 }
@@ -112,7 +114,7 @@ type NextHop = Pick<Route, "gateway" | "onlink"> & { readonly index: number | un
 
 /**
  * Decodes an RTM_NEWROUTE message into one route per next hop. IPv6 merges appended gateway routes into a multipath
- * route. Returns only unicast, local and unreachable routes, excluding the kernel's own routes for local addresses.
+ * route. Returns only the types of {@link Route}, excluding the kernel's own routes for local addresses.
  */
 export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHop)[] {
   const family = readU8(payload, 0);
@@ -141,8 +143,8 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
     ...(mtu === undefined ? {} : { mtu }),
     ...(advmss === undefined ? {} : { advmss }),
   };
-  // IPv6 reports the loopback interface as the link of an unreachable route.
-  if (kind.unreachable) return [{ ...common, index: undefined, onlink: false }];
+  // IPv6 reports the loopback interface as the link of an unreachable or throw route.
+  if (kind.unreachable || kind.throws) return [{ ...common, index: undefined, onlink: false }];
   const multipath = attributes.get(RTA_MULTIPATH);
   const single = () => [decodeNextHop(numberAt(attributes, RTA_OIF), readU32(payload, 8), attributes)];
   return (multipath === undefined ? single() : decodeMultipath(multipath)).map((hop) => ({ ...common, ...hop }));
@@ -151,6 +153,7 @@ export function decodeRoutes({ payload }: Message): (Omit<Route, "dev"> & NextHo
 function decodeKind(family: number, type: number, protocol: number): RouteKind | undefined {
   if (type === RTN_UNICAST) return {};
   if (isKernelRoute(family, protocol)) return undefined;
+  if (type === RTN_THROW) return { throws: true };
   if (type === RTN_LOCAL) return { local: true };
   return type === RTN_UNREACHABLE ? { unreachable: true } : undefined;
 }

@@ -2,6 +2,7 @@ import { ipBytes, ipFromBytes, type Prefix } from "../lib/address.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
 import type { Rule } from "./kernel.ts";
+import { optionalString } from "./link.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h and linux/fib_rules.h. */
@@ -10,6 +11,7 @@ const RTM_DELRULE = 33;
 const RTM_GETRULE = 34;
 const FRA_DST = 1;
 const FRA_SRC = 2;
+const FRA_IIFNAME = 3;
 const FRA_PRIORITY = 6;
 const FRA_TABLE = 15;
 const FRA_PROTOCOL = 21;
@@ -22,7 +24,7 @@ const FIB_RULE_HEADER_LENGTH = 12;
 /** Encodes `ip rule add|delete`. `add` fails if the rule exists. */
 export function encodeRuleMessage(
   verb: "add" | "delete",
-  { family, from, to, toPort, table, priority, protocol }: Rule,
+  { family, from, to, incoming, toPort, table, priority, protocol }: Rule,
 ): Uint8Array {
   const writer = new MessageWriter(
     verb === "add" ? RTM_NEWRULE : RTM_DELRULE,
@@ -40,6 +42,7 @@ export function encodeRuleMessage(
     .u32(0);
   if (to !== undefined) writer.attribute(FRA_DST, ipBytes(to.ip));
   if (from !== undefined) writer.attribute(FRA_SRC, ipBytes(from.ip));
+  if (incoming !== undefined) writer.attributeText(FRA_IIFNAME, incoming);
   if (priority !== undefined) writer.attributeU32(FRA_PRIORITY, priority);
   if (table >= 256) writer.attributeU32(FRA_TABLE, table);
   if (protocol !== undefined) writer.attributeU8(FRA_PROTOCOL, protocol);
@@ -63,6 +66,7 @@ export function decodeRule({ payload }: Message): Rule | undefined {
   const attributes = readAttributes(payload, FIB_RULE_HEADER_LENGTH);
   const to = decodePrefix(attributes.get(FRA_DST), readU8(payload, 1));
   const from = decodePrefix(attributes.get(FRA_SRC), readU8(payload, 2));
+  const incoming = optionalString(attributes.get(FRA_IIFNAME));
   const table = attributes.get(FRA_TABLE);
   const priority = attributes.get(FRA_PRIORITY);
   const toPort = decodePort(attributes.get(FRA_IP_PROTO), attributes.get(FRA_DPORT_RANGE));
@@ -72,6 +76,7 @@ export function decodeRule({ payload }: Message): Rule | undefined {
     priority: priority === undefined ? 0 : readU32(priority),
     ...(to === undefined ? {} : { to }),
     ...(from === undefined ? {} : { from }),
+    ...(incoming === undefined ? {} : { incoming }),
     ...(toPort === undefined ? {} : { toPort }),
   };
 }

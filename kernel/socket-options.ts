@@ -10,6 +10,7 @@ const SOCK_CLOEXEC = 0o2000000;
 const SOL_SOCKET = 1;
 const SO_ATTACH_FILTER = 26;
 const SO_DETACH_FILTER = 27;
+const SO_RCVBUFFORCE = 33;
 const SO_MARK = 36;
 const EINPROGRESS = 115;
 
@@ -19,6 +20,11 @@ const DROP_ALL = new Uint8Array(new ArrayBuffer(8)).fill(0x06, 0, 1);
 /** Sets the firewall mark of a socket's packets. */
 export function setSocketMark(fd: number, mark: number): void {
   systemCall("mark a socket", "setsockopt", fd, SOL_SOCKET, SO_MARK, new Uint8Array(Uint32Array.of(mark).buffer), 4);
+}
+
+/** Sets the receive buffer regardless of net.core.rmem_max. Has no effect in a user namespace. */
+export function forceReceiveBuffer(fd: number, bytes: number): void {
+  trySystemCall("setsockopt", fd, SOL_SOCKET, SO_RCVBUFFORCE, new Uint8Array(Uint32Array.of(bytes).buffer), 4);
 }
 
 /** Makes the kernel discard or deliver new packets for a socket. Packets that are already queued remain readable. */

@@ -42,7 +42,7 @@ function rankRestriction({ closed, internal, isolated }: Overlay): number {
 }
 
 /** IPAM never allocates the first address of an IPv4 range. In IPv6, that address is the router's anycast address. */
-function findSpareAddress(subnet: Prefix | undefined): Ip | undefined {
+export function findSpareAddress(subnet: Prefix | undefined): Ip | undefined {
   if (subnet === undefined) return undefined;
   const [range] = halves(subnet);
   if (range.ip.family === 4) return range.length <= MAX_IPV4_LENGTH ? firstAddress(range) : undefined;

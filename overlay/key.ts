@@ -3,6 +3,8 @@ import type { Ip, Prefix } from "../lib/address.ts";
 
 /** Routing table for traffic from containers to other nodes' underlay addresses. DC/OS uses the same number. */
 export const AGENT_TABLE = 42;
+/** Routing table for the routes that bypass the tunnel. */
+export const DIRECT_TABLE = 4171;
 export const MAIN_TABLE = 254;
 
 /**

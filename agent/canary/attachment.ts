@@ -1,10 +1,4 @@
-import { readBridgeConfig } from "../../cni/bridge-config.ts";
-import { asObject } from "../../cni/config.ts";
-import { configureInterface, joinBridge, notifyNeighbors } from "../../cni/container-link.ts";
-import { readRuntimeRequest } from "../../cni/request.ts";
-import { EMPTY_RESULT } from "../../cni/result.ts";
 import { addFirewall } from "../../firewall/firewall.ts";
-import { containerMac, hostMac } from "../../firewall/mac.ts";
 import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
 import { isCanaryOwner, type Owner } from "../../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../../firewall/portmap-rules.ts";
@@ -12,23 +6,17 @@ import { FirewallRecords } from "../../firewall/records.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import type { OpenNetns } from "../../kernel/link.ts";
 import { inNewNetns, openCurrentNetns } from "../../kernel/netns.ts";
-import { formatIp, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, type Ip, type Prefix } from "../../lib/address.ts";
 import { CANARY_NAME } from "../../lib/canary.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { FeatureContext } from "../feature.ts";
 import { CANARY_PORT, serveEcho } from "./echo.ts";
-import { removeCanaryFirewall, removeCanaryLink } from "./resources.ts";
-
-const INTERFACE = "eth0";
-const DEFAULT_ROUTE = { 4: parsePrefix("0.0.0.0/0"), 6: parsePrefix("::/0") } as const;
+import { connectNamespace, INTERFACE, isBridgePort, type NamespaceLink } from "./link.ts";
+import { removeCanaryFirewall, removeLink } from "./resources.ts";
 
 /** The desired attachment. Any change replaces the namespace. */
-export interface AttachmentSpec {
-  readonly network: string;
-  readonly bridge: string;
-  readonly mtu: number;
-  readonly ips: readonly { readonly address: Prefix; readonly gateway: Ip }[];
+export interface AttachmentSpec extends Omit<NamespaceLink, "link"> {
   readonly unmasqueraded: readonly Prefix[];
   /** The address of the host port. The tunnel endpoint keeps the port inside the cluster. */
   readonly hostIp: Ip;
@@ -64,9 +52,9 @@ export class CanaryAttachment {
     this.path = `/proc/${process.pid}/fd/${netns.descriptor}`;
     this.kernel = host.kernel.within(netns);
     try {
-      removeCanaryLink(host);
+      removeLink(host.kernel, CANARY_NAME);
       removeCanaryFirewall(host);
-      this.#connect();
+      connectNamespace(host.kernel, this.kernel, netns, { ...spec, link: CANARY_NAME });
       const masquerade = { owner: this.#owner, addresses: this.#prefixes, excludes: spec.unmasqueraded };
       addFirewall(host.kernel, host.files, buildMasqueradeEntries(masquerade));
       this.ensureHostPort();
@@ -84,10 +72,7 @@ export class CanaryAttachment {
 
   /** Returns false if another program has changed the canary's own link, which says nothing about containers. */
   isIntact(): boolean {
-    const port = this.#host.kernel.link(CANARY_NAME);
-    return (
-      port?.up === true && port.master !== undefined && port.master === this.#host.kernel.link(this.spec.bridge)?.index
-    );
+    return isBridgePort(this.#host.kernel, CANARY_NAME, this.spec.bridge);
   }
 
   /** Publishes the host port if necessary. Returns false if a container has the port, which takes precedence. */
@@ -118,7 +103,7 @@ export class CanaryAttachment {
     this.#stopServer?.();
     try {
       removeCanaryFirewall(this.#host);
-      removeCanaryLink(this.#host);
+      removeLink(this.#host.kernel, CANARY_NAME);
     } finally {
       this.kernel.close();
       this.#netns.close();
@@ -131,24 +116,5 @@ export class CanaryAttachment {
 
   get #prefixes(): Prefix[] {
     return this.spec.ips.map(({ address }) => address);
-  }
-
-  #connect(): void {
-    const { kernel } = this.#host;
-    const { bridge: name, mtu, ips } = this.spec;
-    const bridge = kernel.link(name);
-    if (bridge === undefined)
-      throw new NetError("not-found", { tried: "attach the canary", said: `bridge ${name} does not exist` });
-    const plugin = asObject({ bridge: name, hairpinMode: true }, "");
-    const config = readBridgeConfig(plugin, readRuntimeRequest(plugin), "");
-    // A stable MAC address keeps the host's neighbor entry valid across restarts.
-    const mac = containerMac(`${CANARY_NAME} ${this.addresses[0]}`);
-    const peer = { name: INTERFACE, mtu, mac, netns: this.#netns };
-    kernel.apply([{ do: "link.add", link: { kind: "veth", name: CANARY_NAME, mac: hostMac(CANARY_NAME), mtu, peer } }]);
-    joinBridge(kernel, CANARY_NAME, this.#owner, bridge, config, CANARY_NAME);
-    this.kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
-    const routes = ips.map(({ gateway }) => ({ dst: DEFAULT_ROUTE[gateway.family] }));
-    configureInterface(this.kernel, INTERFACE, { ...EMPTY_RESULT, ips, routes }, config);
-    notifyNeighbors(this.kernel, INTERFACE, mac);
   }
 }

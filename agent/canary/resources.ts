@@ -16,7 +16,7 @@ export function listCanaryResources(host: Host): ManagedResource[] {
   if (hasFirewallEntries(host))
     resources.push({ what: "firewall entries of the canary", remove: () => removeCanaryFirewall(host) });
   if (host.kernel.link(CANARY_NAME) !== undefined)
-    resources.push({ what: `link ${CANARY_NAME}`, remove: () => removeCanaryLink(host) });
+    resources.push({ what: `link ${CANARY_NAME}`, remove: () => removeLink(host.kernel, CANARY_NAME) });
   return resources;
 }
 
@@ -25,9 +25,10 @@ export function removeCanaryFirewall({ kernel, files }: Pick<Host, "kernel" | "f
   removeFirewallWhere(kernel, files, CONTAINER_TABLES, ({ comment }) => isCanaryOwner(comment));
 }
 
-export function removeCanaryLink({ kernel }: Pick<Host, "kernel">): void {
-  if (kernel.link(CANARY_NAME) === undefined) return;
-  const [error] = kernel.attempt([{ do: "link.delete", dev: CANARY_NAME }]);
+/** Removes the link of a namespace that the kernel may be destroying at the same time. */
+export function removeLink(kernel: Host["kernel"], dev: string): void {
+  if (kernel.link(dev) === undefined) return;
+  const [error] = kernel.attempt([{ do: "link.delete", dev }]);
   if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 

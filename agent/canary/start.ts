@@ -2,6 +2,7 @@ import { release } from "node:os";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { CanaryMonitor } from "../../diagnosis/canary/monitor.ts";
 import type { CanaryReport, CanaryState } from "../../diagnosis/canary/report.ts";
+import { MIN_CANARY_KERNEL } from "../../lib/canary.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -24,8 +25,6 @@ const ROUND_MS = 6000;
 const POLL_MS = 2000;
 /** Attaching blocks the agent for several milliseconds, which must not delay its start. */
 const FIRST_ROUND_MS = 500;
-/** Older kernels treat the first address of a subnet as a broadcast address. */
-const MIN_KERNEL = [5, 14] as const;
 
 /** Keeps the canary attached and runs its checks. */
 export class RunningCanary implements CanaryState {
@@ -51,7 +50,7 @@ export class RunningCanary implements CanaryState {
     this.#monitor.reset("the agent is starting");
     this.#clients = new ClientWatch(context, {
       overlay: () => this.#overlay,
-      isCanary: (address) => this.#addresses.has(address),
+      isCanary: (address) => this.#addresses.has(address) || context.state.directRouting?.isProbe(address) === true,
       isUnreachable: (node) =>
         this.#current?.checks.isAlive(node) === false ||
         this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
@@ -163,7 +162,8 @@ export class RunningCanary implements CanaryState {
 
   /** Returns the reason if the node cannot have a canary. */
   #plan(): Plan | string {
-    if (!isReleaseAtLeast(release(), MIN_KERNEL)) return `the canary needs Linux ${MIN_KERNEL.join(".")} or later`;
+    if (!isReleaseAtLeast(release(), MIN_CANARY_KERNEL))
+      return `the canary needs Linux ${MIN_CANARY_KERNEL.join(".")} or later`;
     if (this.#overlay === undefined) return "the overlay is not set up yet";
     const { cluster, node, networks } = this.#overlay;
     const self = cluster.nodes.find(({ name }) => name === node);

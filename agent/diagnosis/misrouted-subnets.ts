@@ -3,6 +3,7 @@ import type { Kernel, Route } from "../../kernel/kernel.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
+import { DIRECT_TABLE } from "../../overlay/key.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
 
@@ -55,7 +56,7 @@ export function findMisroutedSubnets(
   const lookup = kernel.enter(() => lookUpRoutes(paths.map(({ packet }) => packet)));
   const misrouted = paths.flatMap((path, index) => {
     const route = lookup[index];
-    return isTunneled(route) ? [] : [{ path, route }];
+    return isTunneled(route) || route?.table === DIRECT_TABLE ? [] : [{ path, route }];
   });
   if (misrouted.length === 0) return [];
   // If no container has run yet, the kernel may reject the source address. Repeat the lookups without a source.

@@ -66,6 +66,7 @@ export class PolicyReconciler {
   /** True until the overlay's next pass has applied the requested guards. */
   #areGuardsPending = false;
   #cluster: Cluster | undefined;
+  #directRouting: string | undefined;
   #topology: Topology | undefined;
   /** Undefined after a change of the workloads. */
   #workloads: readonly Workload[] | undefined;
@@ -182,7 +183,9 @@ export class PolicyReconciler {
     const cluster = this.#source.current()?.cluster;
     const { config, kernel } = this.#options.context;
     const hasIpvs = detectIpvs(kernel);
-    if (cluster !== undefined && (cluster !== this.#cluster || hasIpvs !== this.#topology?.site.hasIpvs)) {
+    const isCurrent = cluster === this.#cluster && config.direct_routing === this.#directRouting;
+    if (cluster !== undefined && (!isCurrent || hasIpvs !== this.#topology?.site.hasIpvs)) {
+      this.#directRouting = config.direct_routing;
       this.#topology = describeTopology(cluster, this.#source.self.id, config, this.#topology, hasIpvs);
     }
     this.#cluster = cluster;

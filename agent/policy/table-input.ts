@@ -4,6 +4,7 @@ import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
 import { splitWords } from "../../lib/words.ts";
 import { placeCanary } from "../../overlay/canary.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import { selectRanges } from "../../overlay/direct/ranges.ts";
 import { listRanges } from "../../overlay/ranges.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
@@ -19,12 +20,13 @@ export interface Topology {
 export function describeTopology(
   cluster: Cluster,
   self: string,
-  config: Pick<Config, "dns_addresses">,
+  config: Pick<Config, "dns_addresses"> & Partial<Pick<Config, "direct_routing">>,
   previous: Topology | undefined,
   hasIpvs = false,
 ): Topology {
   const own = cluster.nodes.find(({ name }) => name === self);
   const canary = own && placeCanary(cluster, own);
+  const direct = own && config.direct_routing === "on" ? selectRanges(cluster.overlays, own).ranges : [];
   const site: Site = {
     node: self,
     networks: cluster.overlays.map((overlay) => ({
@@ -35,7 +37,7 @@ export function describeTopology(
     tunnels: listTunnelDevices(cluster.vni),
     hasIpvs,
     dns: splitWords(config.dns_addresses).map(parseIp),
-    canary: [canary?.v4, canary?.v6].filter((ip) => ip !== undefined),
+    canary: [canary?.v4, canary?.v6, ...direct.map(({ probe }) => probe)].filter((ip) => ip !== undefined),
   };
   const nodes = cluster.nodes.map(
     (node) => [node.name, reuse(previous?.nodes.get(node.name), describeNode(cluster, node))] as const,

@@ -82,6 +82,7 @@ export class StatusWriter implements RunningFeature {
     const clusterProblem = source.problem();
     const cluster = source.summary();
     const vips = state.vips();
+    const directRouting = state.directRouting?.report();
     const encryption = state.encryption?.status();
     return {
       process: this.#process,
@@ -95,6 +96,7 @@ export class StatusWriter implements RunningFeature {
       ...(encryption && { encryption: buildEncryptionSummary(encryption) }),
       ...(state.flowCache && { flowCache: state.flowCache.report(), flowCacheTraffic: state.flowCache.totals.traffic }),
       ...(state.canaryReport && { canary: state.canaryReport() }),
+      ...(directRouting && { directRouting }),
       settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),
       warnings: [...overlay.warnings, ...listSourceProblems(source)],

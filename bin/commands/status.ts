@@ -17,6 +17,7 @@ import {
   readStatus,
   type VipStatus,
 } from "../../host/status-file.ts";
+import { formatDirectReport } from "../../overlay/direct/report.ts";
 import { type App, EXIT } from "../app.ts";
 import { readTolerantSettings } from "../tolerant-config.ts";
 
@@ -101,6 +102,7 @@ export function formatStatus(
     ...(agent.flowCache === undefined || isInactive
       ? []
       : [`flow cache      ${formatFlowCacheReport(agent.flowCache)}`]),
+    ...formatDirectReport(agent.directRouting, isInactive),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,

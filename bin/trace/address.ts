@@ -9,6 +9,7 @@ import { formatIp, type Ip } from "../../lib/address.ts";
 import { diagnoseClosedNetwork } from "./closed.ts";
 import { explainConnection, traceIngress } from "./connect.ts";
 import type { TraceContext } from "./context.ts";
+import { buildDirectHops } from "./direct.ts";
 import { buildEncryptionHops } from "./encryption.ts";
 import { type Hop, isClean } from "./hop.ts";
 import { acceptsLargeRequest, traceLargeRequest } from "./large-request.ts";
@@ -56,7 +57,7 @@ export async function traceTarget(context: TraceContext, origin: TraceOrigin, ta
     ...buildEncryptionHops(context, origin, address),
   ];
   if (route === undefined) return [...hops, blocked ?? (await buildNoRouteHop(context, origin, ip))];
-  hops.push(buildRouteHop(origin, route));
+  hops.push(buildRouteHop(origin, route), ...buildDirectHops(context.kernel, origin, ip));
   const attempts = await Promise.all(
     ports
       .map((port) => toConnection(target, port))

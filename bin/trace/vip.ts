@@ -15,6 +15,7 @@ import type { QueryAgent } from "./capture.ts";
 import { diagnoseClosedNetwork, diagnoseUnsharedBackend } from "./closed.ts";
 import { explainConnection } from "./connect.ts";
 import { type TraceContext, takeFirst } from "./context.ts";
+import { buildDirectHops } from "./direct.ts";
 import { buildEncryptionHops } from "./encryption.ts";
 import { asWarning, type Hop, isClean } from "./hop.ts";
 import { traceLargeRequest } from "./large-request.ts";
@@ -99,7 +100,10 @@ async function probeServices(
   const usable = matching.length > 0 ? matching : services;
   const probes = (await Promise.all(usable.map((service) => probeBackends(context, service)))).flat();
   const backendHops = await buildBackendHops(context, probes);
-  const tunnels = probes.flatMap(({ backend }) => buildEncryptionHops(context, origin, backend.ip));
+  const tunnels = probes.flatMap(({ backend }) => [
+    ...buildEncryptionHops(context, origin, backend.ip),
+    ...buildDirectHops(context.kernel, origin, parseIp(backend.ip)),
+  ]);
   const all = [...new Map(tunnels.map((hop) => [hop.text, hop])).values(), ...backendHops];
   for (const service of services.filter((each) => !usable.includes(each))) {
     const text = `${nameService(service)} is skipped: ${origin.name} has no IPv${service.family} address`;

@@ -26,6 +26,8 @@ export interface NodeBody extends NodeMetadata {
   readonly addresses: readonly string[];
   /** Every address from which the node can send tunnel packets. Absent in older releases, or if there are too many. */
   readonly tunnelSources?: readonly string[];
+  /** The addresses at which the node accepts directly routed packets. Absent unless `direct_routing` is on. */
+  readonly nextHops?: readonly string[];
   /** The node's allocation request to the overlay leader. The name is part of the released format. */
   readonly wish: OverlayRequest;
   /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
@@ -183,6 +185,7 @@ const nodeBody = object<NodeBody>({
   role: oneOf("master", "agent"),
   addresses: list(ipText, LIMIT.addresses, 1),
   tunnelSources: maybe(list(ipText, LIMIT.addresses)),
+  nextHops: maybe(list(ipText, LIMIT.addresses)),
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   allocated: maybe(flag),
   versions: textRecord(label, LIMIT.versions),

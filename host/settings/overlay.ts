@@ -70,6 +70,11 @@ export const OVERLAY_SETTINGS = {
     "auto",
     "Forward busy connections between nodes with eBPF. auto does so if a trial with real traffic succeeds.",
   ),
+  direct_routing: choice(
+    ["on", "off"],
+    "off",
+    "Route open networks without VXLAN to peers on the same segment that have this setting, while probes succeed.",
+  ),
   protect_tables: choice(
     ["on", "off"],
     "on",

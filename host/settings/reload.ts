@@ -44,6 +44,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   overlay_mtu: "live",
   vxlan_vni: "live",
   vxlan_port: "live",
+  direct_routing: "live",
   vxlan_filter: "live",
   vxlan_extra_sources: "live",
   flow_cache: "live",

@@ -21,6 +21,7 @@ const CLUSTER_DEFAULT_KEYS: readonly Key[] = [
   "vxlan_filter",
   "vxlan_extra_sources",
   "canary",
+  "direct_routing",
 ];
 
 export const CLUSTER_KEYS: readonly Key[] = [...UNIFORM_KEYS, ...CLUSTER_DEFAULT_KEYS];

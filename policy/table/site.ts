@@ -11,7 +11,7 @@ export interface Site {
   readonly hasIpvs: boolean;
   /** The addresses at which containers reach this node's DNS server. */
   readonly dns: readonly Ip[];
-  /** The addresses of this node's canary, which counts as a workload that no policy selects. */
+  /** The addresses of this node's canary and direct routing probes, which count as workloads that no policy selects. */
   readonly canary?: readonly Ip[];
 }
 

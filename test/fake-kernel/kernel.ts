@@ -174,6 +174,8 @@ export class FakeKernel implements Kernel {
   }
 
   routes(filter: Parameters<Kernel["routes"]>[0] = {}): Route[] {
+    // Throw routes are not modeled.
+    if (filter.throws === true) return [];
     const { table = 254, family, dev, local = false, unreachable = false } = filter;
     return [...allRoutes(this.stack)]
       .filter((route) => route.table === table && route.local === local && (route.link === undefined) === unreachable)

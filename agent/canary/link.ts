@@ -1,0 +1,47 @@
+import { readBridgeConfig } from "../../cni/bridge-config.ts";
+import { asObject } from "../../cni/config.ts";
+import { configureInterface, joinBridge, notifyNeighbors } from "../../cni/container-link.ts";
+import { readRuntimeRequest } from "../../cni/request.ts";
+import { EMPTY_RESULT } from "../../cni/result.ts";
+import { containerMac, hostMac } from "../../firewall/mac.ts";
+import type { Kernel, Netns } from "../../kernel/kernel.ts";
+import { formatIp, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+
+/** The name of the link inside the namespace. */
+export const INTERFACE = "eth0";
+const DEFAULT_ROUTE = { 4: parsePrefix("0.0.0.0/0"), 6: parsePrefix("::/0") } as const;
+
+export interface NamespaceLink {
+  /** The name and alias of the host's end. */
+  readonly link: string;
+  readonly network: string;
+  readonly bridge: string;
+  readonly mtu: number;
+  readonly ips: readonly { readonly address: Prefix; readonly gateway: Ip }[];
+}
+
+/** Attaches a namespace of the agent to a bridge with the steps of a CNI ADD. `inner` is the namespace's kernel. */
+export function connectNamespace(host: Kernel, inner: Kernel, netns: Netns, spec: NamespaceLink): void {
+  const { link, network, bridge: name, mtu, ips } = spec;
+  const bridge = host.link(name);
+  if (bridge === undefined)
+    throw new NetError("not-found", { tried: `attach ${link}`, said: `bridge ${name} does not exist` });
+  const plugin = asObject({ bridge: name, hairpinMode: true }, "");
+  const config = readBridgeConfig(plugin, readRuntimeRequest(plugin), "");
+  // A stable MAC address keeps the host's neighbor entry valid across restarts.
+  const mac = containerMac(`${link} ${ips[0] && formatIp(ips[0].address.ip)}`);
+  const peer = { name: INTERFACE, mtu, mac, netns };
+  host.apply([{ do: "link.add", link: { kind: "veth", name: link, mac: hostMac(link), mtu, peer } }]);
+  joinBridge(host, link, { network, containerId: link, ifname: INTERFACE }, bridge, config, link);
+  inner.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+  const routes = ips.map(({ gateway }) => ({ dst: DEFAULT_ROUTE[gateway.family] }));
+  configureInterface(inner, INTERFACE, { ...EMPTY_RESULT, ips, routes }, config);
+  notifyNeighbors(inner, INTERFACE, mac);
+}
+
+/** Returns true if `link` is up and a port of `bridge`. */
+export function isBridgePort(kernel: Kernel, link: string, bridge: string): boolean {
+  const port = kernel.link(link);
+  return port?.up === true && port.master !== undefined && port.master === kernel.link(bridge)?.index;
+}

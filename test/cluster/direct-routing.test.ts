@@ -1,0 +1,266 @@
+import { writeFileSync } from "node:fs";
+import { expect } from "chai";
+import { DirectCluster, findIpv6 } from "../support/direct-cluster.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { IS_FULL } from "../support/level.ts";
+import type { VipContainer } from "../support/vip-lab.ts";
+import { BACKEND_PORT } from "../support/vip-network.ts";
+import type { PeerConnection } from "../support/vip-peers.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const TUNNEL = "vtep1024";
+const UPLINK = "eth0";
+const SILENT = "no probe arrives";
+
+describeLab("direct routing", function () {
+  this.timeout(TEST_LIMIT_MS);
+  this.bail(true);
+  const lab = new DirectCluster();
+  const { cluster } = lab;
+  let client: VipContainer;
+  let server: VipContainer;
+  const connections: PeerConnection[] = [];
+  const openConnections = async (...addresses: string[]) => {
+    for (const address of addresses) connections.push(await client.peer.open("tcp", { address, port: BACKEND_PORT }));
+  };
+  const expectConnections = async () => {
+    for (const connection of connections) expect(await connection.exchange("hello")).to.include("hello");
+  };
+  const expectHealthy = () =>
+    retry(async () => {
+      for (const host of [1, 2]) expect((await lab.status(host)).findings).to.deep.equal([]);
+    });
+  /** Also forgets earlier failures, whose hold times would add up. */
+  const restartProbes = async () => {
+    await lab.turn(2, "off");
+    await lab.expectPeer(1, 2, "direct_routing is off there");
+    await lab.turn(2, "on");
+    await lab.expectDirect(1, 2);
+  };
+
+  before(async () => {
+    await sweepLabs();
+    await lab.up(2);
+    [client, server] = [await lab.container("client", 1), await lab.container("server", 2)];
+    await server.peer.serve({ protocol: "tcp", address: findIpv6(server), port: BACKEND_PORT });
+    lab.declare(server, { vips: { tcp: [`/web:${BACKEND_PORT}`] } });
+    const vip = await retry(async () => {
+      const address = (await lab.addressOf(1, "web")) ?? "";
+      expect(Object.keys(lab.inKernel(1))).to.include(`tcp ${address}:${BACKEND_PORT}`);
+      return address;
+    });
+    await openConnections(server.address, findIpv6(server), vip);
+  });
+  printsLogsOfFailures(() => cluster.labs.logs());
+  after(() => lab.clear());
+
+  it("stays in the tunnel while only one node has the setting", async () => {
+    expect(await lab.report(1)).to.equal(undefined);
+    await lab.turn(1, "on");
+    await lab.expectPeer(1, 2, "direct_routing is off there");
+    expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]);
+  });
+
+  it("bypasses the tunnel in both families, and keeps open connections", async () => {
+    await lab.turn(2, "on");
+    await lab.expectDirect(1, 2);
+    await lab.expectLinks(client, server, UPLINK);
+    await expectConnections();
+    await openConnections(server.address, findIpv6(server), (await lab.addressOf(1, "web")) ?? "");
+    for (const { greeting } of connections)
+      expect([client.address, findIpv6(client)]).to.include(greeting.split(" ")[1]);
+    await retry(async () =>
+      expect(await lab.run(1, "status")).to.match(/^direct routing +1 of 1 peer\n +direct +n2$/m),
+    );
+  });
+
+  it("falls back while the underlay filters source addresses", async () => {
+    await lab.filterUnderlay("iifname n1 ip saddr != 10.77.0.1", "iifname n1 ip6 saddr fd01::/16");
+    await expectConnections();
+    await lab.expectPeer(1, 2, "those of this node are lost");
+    await lab.expectPeer(2, 1, SILENT);
+    await lab.expectLinks(client, server, TUNNEL);
+    const metrics = await lab.shell(1, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    expect(metrics).to.include('dcos_net_direct_peers{state="tunnel"} 1');
+    expect(metrics).to.match(/^dcos_net_direct_fallbacks_total [1-9]/m);
+  });
+
+  if (IS_FULL) {
+    it("returns after a hold time when the underlay stops filtering", async () => {
+      await expectHealthy();
+      await lab.filterUnderlay();
+      await lab.expectPeer(1, 2, "have failed recently");
+      await lab.expectDirect(1, 2);
+      await lab.expectLinks(client, server, UPLINK);
+      await expectConnections();
+    });
+
+    it("is followed by `trace`, and is neither a finding nor traffic of the service map", async () => {
+      const netns = await cluster.netnsOf("client");
+      const trace = (to: string) => lab.run(1, `trace --from ${netns} ${to}`);
+      await retry(async () => {
+        for (const to of [`${server.address}:${BACKEND_PORT}`, `web.lab:${BACKEND_PORT}`])
+          expect(await trace(to)).to.include("routes the packets directly to 10.77.0.2 on eth0");
+        expect(await trace(findIpv6(server))).to.match(/directly to fe80:/);
+      });
+      await expectHealthy();
+      expect(await lab.run(1, "traffic --json")).not.to.include("62511");
+    });
+
+    it("keeps the traffic of hosts in the tunnel", async () => {
+      const gateway = server.address.replace(/\d+$/, "1");
+      expect(await lab.findLinks(client, 2, gateway)).to.deep.equal([TUNNEL, TUNNEL]);
+      expect(await lab.shell(1, "ip", "route", "get", server.address)).to.include(TUNNEL);
+    });
+
+    it("decides for each family, and needs full-size packets", async () => {
+      await restartProbes();
+      await lab.filterUnderlay("ip6 saddr fd01::/16 meta length > 1400");
+      await retry(async () => expect((await lab.report(1))?.peers.partial).to.equal(1));
+      await lab.expectLinks(client, server, TUNNEL, [6]);
+      await lab.expectLinks(client, server, UPLINK, [4]);
+      await lab.filterUnderlay();
+    });
+
+    for (const [name, chain, rule] of [
+      ["a stateful firewall", "filter hook forward priority 0", "iifname eth0 ct state new drop"],
+      ["masquerading", "nat hook postrouting priority 0", "oifname eth0 masquerade"],
+    ]) {
+      it(`falls back behind ${name} on the uplink`, async () => {
+        await restartProbes();
+        const table = `add table inet other; add chain inet other all { type ${chain}; }`;
+        await lab.shell(2, "nft", `${table}; add rule inet other all ${rule}`);
+        await retry(async () => expect((await lab.report(1))?.peers.tunnel).to.equal(1));
+        await lab.expectLinks(client, server, TUNNEL);
+        await expectConnections();
+        await lab.shell(2, "nft", "delete table inet other");
+      });
+    }
+
+    it("leaves IPv4 in the tunnel while an uplink has strict reverse path filtering", async () => {
+      await restartProbes();
+      lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
+      lab.kernel(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
+      await lab.expectPeer(1, 2, "not possible there");
+      await retry(async () => expect(await lab.run(2, "status")).to.include("network dcos (IPv4): eth0 has strict"));
+      await lab.expectLinks(client, server, TUNNEL, [4]);
+      lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "2");
+      await lab.expectDirect(1, 2);
+    });
+
+    it("repairs its routes, rules and links", async () => {
+      for (const command of [
+        `ip route flush table 4171`,
+        "ip rule delete priority 32041",
+        "ip link delete dcos-net-probe0",
+        "ip link set dcos-net-probe1 nomaster",
+      ]) {
+        await lab.shell(1, ...command.split(" "));
+        await retry(async () =>
+          expect(await lab.shell(1, "ip", "link", "show", "master", "m-dcos")).to.match(
+            /probe0[\s\S]*probe1|probe1[\s\S]*probe0/,
+          ),
+        );
+        await lab.expectLinks(client, server, UPLINK);
+      }
+    });
+
+    it("is subject to network policies", async () => {
+      const target = { address: server.address, port: BACKEND_PORT };
+      const path = cluster.path(1, "policy.json");
+      const apply = (from: string) => {
+        const ingress = [{ from: [{ name: from }] }];
+        writeFileSync(path, JSON.stringify({ name: "server", tasks: { name: "server" }, ingress }));
+        return lab.run(1, `policy apply ${path}`);
+      };
+      lab.declare(client, { vips: {} });
+      await apply("client");
+      await restartProbes();
+      await lab.expectLinks(client, server, UPLINK, [4]);
+      for (const address of [server.address, (await lab.addressOf(1, "web")) ?? ""])
+        expect(await client.peer.probe({ ...target, address }, 1)).to.deep.equal({ [server.address]: 1 });
+      await apply("other");
+      expect(await client.peer.probe(target, 1)).to.deep.equal({ refused: 1 });
+      await lab.expectDirect(1, 2);
+      await lab.run(1, "policy rm server");
+      connections.length = 0;
+      await openConnections(server.address, findIpv6(server));
+    });
+
+    it("keeps closed and isolated networks in the tunnel, and closed to the uplink", async () => {
+      await lab.run(1, "network create shop --subnet 10.90.0.0/16");
+      await lab.run(1, "network update dcos --isolated");
+      await retry(async () => expect(await lab.run(1, "status")).to.include("network dcos, network shop: closed and"));
+      await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
+      await lab.expectLinks(client, server, TUNNEL);
+      await expectConnections();
+      const route = [server.address, "via", "10.77.0.2", "dev", UPLINK];
+      await lab.shell(1, "ip", "route", "add", ...route);
+      expect(await lab.reaches(client, server.address)).to.equal(false);
+      await lab.shell(1, "ip", "route", "delete", ...route);
+      await lab.run(1, "network update dcos --no-isolated");
+      await lab.expectDirect(1, 2);
+      await lab.expectLinks(client, server, UPLINK);
+    });
+
+    it("has no direct route once encryption is enabled", async () => {
+      await lab.run(1, "encryption set preferred");
+      expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]);
+      await lab.expectLinks(client, server, "dcos-wg");
+      await retry(async () => expect((await lab.report(1))?.problem).to.equal("encryption is enabled"));
+      await lab.run(1, "encryption set off");
+      await lab.expectDirect(1, 2);
+      await expectConnections();
+    });
+
+    it("keeps connections while a killed agent's node disagrees with its peer", async () => {
+      await retry(async () => {
+        await lab.expectDirect(1, 2);
+        await cluster.signal(2, "SIGSTOP");
+        const isDirect = (await lab.listObjects(2)).some((line) => /^9\.0\.\d+\.0\/24 /.test(line));
+        await cluster.signal(2, isDirect ? "SIGKILL" : "SIGCONT");
+        expect(isDirect).to.equal(true);
+      });
+      await lab.expectPeer(1, 2, SILENT);
+      expect(await lab.findLinks(client, 2, server.address)).to.deep.equal([TUNNEL, UPLINK]);
+      await expectConnections();
+      await openConnections(server.address, findIpv6(server));
+      expect((await cluster.tryCommand(2, "status")).stdout).to.include("direct routing  not probed");
+      expect((await cluster.tryCommand(2, "cleanup", "--dry-run")).stdout).to.include("direct routes in table 4171");
+    });
+
+    it("removes a killed agent's routes at the next start, even if the setting is off", async () => {
+      cluster.configure(2, { ...cluster.config(2), direct_routing: "off" });
+      await cluster.start(2);
+      expect(await lab.listObjects(2)).to.deep.equal([]);
+      await restartProbes();
+    });
+
+    it("returns to the tunnel when the agent stops", async () => {
+      await cluster.signal(2, "SIGTERM");
+      expect(await lab.listObjects(2)).to.deep.equal([]);
+      await lab.expectLinks(client, server, TUNNEL);
+      await expectConnections();
+      await cluster.start(2);
+      await lab.expectDirect(1, 2);
+    });
+  }
+
+  it("removes everything from both nodes when one turns it off", async () => {
+    await lab.turn(2, "off");
+    await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
+    await expectConnections();
+  });
+
+  if (IS_FULL) {
+    it("leaves nothing after `cleanup`, nor on the peer once the node is forgotten", async () => {
+      await restartProbes();
+      await cluster.signal(2, "SIGKILL");
+      await cluster.command(2, "cleanup", "--force");
+      expect(await lab.listObjects(2)).to.deep.equal([]);
+      await retry(() => lab.run(1, "node forget n2"));
+      await retry(async () => expect(await lab.listObjects(1)).to.deep.equal([]));
+    });
+  }
+});
