@@ -31,6 +31,8 @@ import { type DirectPlan, hasStrictFilter, planDirectRouting, planNothing } from
 const OPERATION = "set up direct routing";
 const IMPACT = "traffic between containers stays in the tunnel";
 const RETRY_TICKS = 5;
+/** Routes must also be repaired while the passes of the overlay fail. */
+const RESYNC_TICKS = 30;
 const MAX_LOGGED = 20;
 const NOT_SET_UP = "the overlay is not set up yet";
 const REASONS: Readonly<Record<PathState, string | undefined>> = {
@@ -148,7 +150,8 @@ export class DirectRouter {
       this.#giveUp(error);
     }
     this.#source.publishNextHops(this.#plan.nextHops.map(formatIp));
-    if (this.#plan.problem === undefined || this.#dueIn !== undefined) {
+    if (this.#plan.problem === undefined) this.#dueIn ??= RESYNC_TICKS;
+    if (this.#dueIn !== undefined) {
       this.#stopTicking ??= every(clock, PROBE_INTERVAL_MS, () => this.#tick());
     } else {
       this.#stopTicking?.();
@@ -206,6 +209,7 @@ export class DirectRouter {
       routes: [...ranges.flatMap(({ routes }) => routes), ...owners.keys()],
     };
     const operations = planDirectObjects(desired, readDirectObjects(kernel));
+    if (operations.length === 0) return;
     const errors = kernel.attempt(operations);
     for (const [index, operation] of operations.entries()) {
       const error = errors[index];

@@ -129,8 +129,8 @@ describeLab("direct routing", function () {
     ]) {
       it(`falls back behind ${name} on the uplink`, async () => {
         await restartProbes();
-        const table = `add table inet other; add chain inet other all { type ${chain}; }`;
-        await lab.shell(2, "nft", `${table}; add rule inet other all ${rule}`);
+        const table = `add table inet other; add chain inet other checks { type ${chain}; }`;
+        await lab.shell(2, "nft", `${table}; add rule inet other checks ${rule}`);
         await retry(async () => expect((await lab.report(1))?.peers.tunnel).to.equal(1));
         await lab.expectLinks(client, server, TUNNEL);
         await expectConnections();

@@ -11,10 +11,10 @@ const MARKED_LENGTHS = `{ ${MARKED_PING_BYTES + 28}, ${MARKED_PING_BYTES + 48} }
 const LINKS = ["eth0", "vtep1024", "dcos-wg"];
 const COUNT_ARRIVALS = [
   "add table inet arrivals; delete table inet arrivals; add table inet arrivals",
-  "add chain inet arrivals all { type filter hook prerouting priority -400; }",
+  "add chain inet arrivals checks { type filter hook prerouting priority -400; }",
   ...LINKS.map(
     (link) =>
-      `add rule inet arrivals all iifname ${link} meta l4proto { icmp, icmpv6 } meta length ${MARKED_LENGTHS} counter`,
+      `add rule inet arrivals checks iifname ${link} meta l4proto { icmp, icmpv6 } meta length ${MARKED_LENGTHS} counter`,
   ),
 ].join("; ");
 
@@ -74,8 +74,8 @@ export class DirectCluster extends EncryptionCluster {
   async filterUnderlay(...matches: string[]): Promise<void> {
     const commands = [
       "add table bridge switch; delete table bridge switch; add table bridge switch",
-      "add chain bridge switch all { type filter hook forward priority 0; }",
-      ...matches.map((match) => `add rule bridge switch all ${match} drop`),
+      "add chain bridge switch checks { type filter hook forward priority 0; }",
+      ...matches.map((match) => `add rule bridge switch checks ${match} drop`),
     ];
     await Bun.$`nsenter --net=${this.cluster.labs.root}/lab/underlay nft ${commands.join("; ")}`;
   }
