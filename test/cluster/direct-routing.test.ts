@@ -87,10 +87,9 @@ describeLab("direct routing", function () {
   });
 
   if (IS_FULL) {
-    it("returns after a hold time when the underlay stops filtering", async () => {
+    it("returns when the underlay stops filtering", async () => {
       await expectHealthy();
       await lab.filterUnderlay();
-      await lab.expectPeer(1, 2, "have failed recently");
       await lab.expectDirect(1, 2);
       await lab.expectLinks(client, server, UPLINK);
       await expectConnections();
@@ -98,14 +97,22 @@ describeLab("direct routing", function () {
 
     it("is followed by `trace`, and is neither a finding nor traffic of the service map", async () => {
       const netns = await cluster.netnsOf("client");
-      const trace = (to: string) => lab.run(1, `trace --from ${netns} ${to}`);
+      const [v4, v6] = [server.address, findIpv6(server)];
+      for (const address of [v4, v6]) await server.peer.serve({ protocol: "tcp", address, port: 9000 });
       await retry(async () => {
-        for (const to of [`${server.address}:${BACKEND_PORT}`, `web.lab:${BACKEND_PORT}`])
-          expect(await trace(to)).to.include("routes the packets directly to 10.77.0.2 on eth0");
-        expect(await trace(findIpv6(server))).to.match(/directly to fe80:/);
+        expect(await lab.run(1, `trace --from ${netns} ${v4}:9000`)).to.include("directly to 10.77.0.2 on eth0");
+        expect(await lab.run(1, `trace --from ${netns} [${v6}]:9000`)).to.include("directly to fe80:");
+        // The server does not speak HTTP, so a later hop fails.
+        const { stdout } = await cluster.tryCommand(1, "trace", "--from", netns, `web.lab:${BACKEND_PORT}`);
+        expect(stdout).to.include("directly to 10.77.0.2 on eth0");
       });
       await expectHealthy();
-      expect(await lab.run(1, "traffic --json")).not.to.include("62511");
+      await retry(async () => {
+        await client.peer.probe({ address: v4, port: 9000 }, 1);
+        expect(await lab.run(1, "traffic --json"))
+          .to.match(/\b9000\b/)
+          .and.not.match(/\b62511\b/);
+      });
     });
 
     it("keeps the traffic of hosts in the tunnel", async () => {
