@@ -7,7 +7,7 @@ import { IS_FULL } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
-import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const TUNNEL = "vtep1024";
 const UPLINK = "eth0";
@@ -113,6 +113,27 @@ describeLab("direct routing", function () {
           .to.match(/\b9000\b/)
           .and.not.match(/\b62511\b/);
       });
+    });
+
+    it("takes over busy connections from the flow cache, and hands them back", async () => {
+      const keepBusy = (isDone: () => Promise<boolean>) =>
+        until(async () => {
+          for (let round = 0; round < 50; round++) await expectConnections();
+          return isDone();
+        }, "a change of the path");
+      const isCached = async () => (await lab.status(1)).flowCache?.state === "active";
+      const counter = "add rule inet plain checks iifname eth0 tcp sport 8080 counter";
+      const chain = "add chain inet plain checks { type filter hook prerouting priority -400; }";
+      await lab.turn(2, "off");
+      await keepBusy(isCached);
+      await lab.shell(1, "nft", `add table inet plain; ${chain}; ${counter}`);
+      await lab.turn(2, "on");
+      await keepBusy(async () => /packets \d{4}/.test(await lab.shell(1, "nft", "list table inet plain")));
+      await lab.shell(1, "nft", "delete table inet plain");
+      await lab.filterUnderlay("ip saddr 9.0.0.0/8", "ip6 saddr fd01::/16");
+      await keepBusy(async () => (await lab.report(1))?.peers.tunnel === 1);
+      await lab.filterUnderlay();
+      await lab.expectDirect(1, 2);
     });
 
     it("keeps the traffic of hosts in the tunnel", async () => {
