@@ -1,8 +1,5 @@
-import { Command, CommanderError } from "commander";
-import { guardOutput, hasLostOutput, terminal } from "../host/output.ts";
-import { VERSION } from "../lib/version.ts";
-import { type App, createApp, EXIT } from "./app.ts";
-import { UsageError } from "./checked.ts";
+import type { Command } from "commander";
+import type { App } from "./app.ts";
 import { addAgent } from "./commands/agent.ts";
 import { addBinding } from "./commands/binding.ts";
 import { addCleanup } from "./commands/cleanup.ts";
@@ -44,8 +41,7 @@ import { addUi } from "./commands/ui.ts";
 import { addVersion } from "./commands/version.ts";
 import { addVip } from "./commands/vip.ts";
 import { addExamples } from "./examples.ts";
-import { formatFailure, toErrorJson } from "./failure.ts";
-import { wantsJson, withSuggestion } from "./usage.ts";
+import { createProgram, runProcess, runProgram } from "./program.ts";
 import { addCommonAliases } from "./verbs.ts";
 
 const AFTER_HELP = `
@@ -72,24 +68,7 @@ Examples:
  * determine whether usage errors are printed as JSON, and which commands those errors suggest.
  */
 export function buildCommandTree(app: App, args: readonly string[] = []): Command {
-  const isJson = wantsJson(args);
-  const program = new Command("dcos-net")
-    .description("Container networking for Mesos, Docker and CNI hosts.")
-    .version(VERSION, "-v, --version", "print the version")
-    .helpOption("-h, --help", "show help")
-    .option("--config <file>", "read settings from this file")
-    .on("option:config", (file: string) => {
-      app.configFile = file;
-    })
-    .exitOverride()
-    .configureOutput({
-      writeOut: (text) => app.out.line(text.trimEnd()),
-      // In JSON mode, runCommandLine prints the thrown error as a single document instead.
-      writeErr: (text) => (isJson ? undefined : app.out.note(text.trimEnd())),
-      outputError: (text, write) => write(withSuggestion(text, args)),
-    })
-    .showHelpAfterError("(add --help for usage information)")
-    .addHelpText("after", AFTER_HELP);
+  const program = createProgram(app, args).addHelpText("after", AFTER_HELP);
   addInit(program, app);
   addJoin(program, app);
   addToken(program, app);
@@ -134,26 +113,11 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
 }
 
 /** Runs one command line (without the program's name) and returns its exit status. */
-export async function runCommandLine(args: readonly string[], app: App): Promise<number> {
-  const program = buildCommandTree(app, args);
-  try {
-    await program.parseAsync(args, { from: "user" });
-    return app.exitCode;
-  } catch (error) {
-    if (error instanceof CommanderError && error.exitCode === 0) return EXIT.good;
-    const isUsage = error instanceof CommanderError || error instanceof UsageError;
-    if (wantsJson(args)) app.out.note(JSON.stringify(toErrorJson(error, args)));
-    // Commander has already printed its own errors.
-    else if (!(error instanceof CommanderError)) app.out.note(formatFailure(error));
-    return isUsage ? EXIT.usage : EXIT.bad;
-  }
+export function runCommandLine(args: readonly string[], app: App): Promise<number> {
+  return runProgram(buildCommandTree(app, args), args, app);
 }
 
 /** Runs the CLI with this process's arguments and environment. */
-export async function main(): Promise<void> {
-  // The executable starts with a JIT policy tuned for short plugin calls. Restore the normal policy.
-  Bun.unsafe.setJITPolicy(1);
-  guardOutput();
-  const status = await runCommandLine(process.argv.slice(2), createApp(terminal, process.env));
-  process.exitCode = hasLostOutput() && status === EXIT.good ? EXIT.bad : status;
+export function main(): Promise<void> {
+  return runProcess(buildCommandTree);
 }

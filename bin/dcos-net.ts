@@ -50,5 +50,11 @@ if (isPluginName(name)) servePlugin(name);
 if (process.env["CNI_COMMAND"] !== undefined) servePlugin("dcos");
 
 if (process.argv.includes("agent")) (await import("./runtime-settings.ts")).restartWithRuntimeSettings();
-const { main } = await (name === SERVER_NAME ? import("../agent/cni-server/main.ts") : import("./cli.ts"));
+const { main } = await loadMain(process.argv.slice(2));
 await main();
+
+function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
+  if (name === SERVER_NAME) return import("../agent/cni-server/main.ts");
+  const isAgent = args[args[0] === "--config" ? 2 : 0] === "agent" && !args.includes("-h") && !args.includes("--help");
+  return isAgent ? import("./agent-main.ts") : import("./cli.ts");
+}

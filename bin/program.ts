@@ -1,0 +1,53 @@
+import { Command, CommanderError } from "commander";
+import { guardOutput, hasLostOutput, terminal } from "../host/output.ts";
+import { VERSION } from "../lib/version.ts";
+import { type App, createApp, EXIT } from "./app.ts";
+import { UsageError } from "./checked.ts";
+import { formatFailure, toErrorJson } from "./failure.ts";
+import { wantsJson, withSuggestion } from "./usage.ts";
+
+/** Creates the root command with the global options, but without subcommands. */
+export function createProgram(app: App, args: readonly string[]): Command {
+  const isJson = wantsJson(args);
+  return new Command("dcos-net")
+    .description("Container networking for Mesos, Docker and CNI hosts.")
+    .version(VERSION, "-v, --version", "print the version")
+    .helpOption("-h, --help", "show help")
+    .option("--config <file>", "read settings from this file")
+    .on("option:config", (file: string) => {
+      app.configFile = file;
+    })
+    .exitOverride()
+    .configureOutput({
+      writeOut: (text) => app.out.line(text.trimEnd()),
+      // In JSON mode, runProgram prints the thrown error as a single document instead.
+      writeErr: (text) => (isJson ? undefined : app.out.note(text.trimEnd())),
+      outputError: (text, write) => write(withSuggestion(text, args)),
+    })
+    .showHelpAfterError("(add --help for usage information)");
+}
+
+/** Runs one command line (without the program's name) and returns its exit status. */
+export async function runProgram(program: Command, args: readonly string[], app: App): Promise<number> {
+  try {
+    await program.parseAsync(args, { from: "user" });
+    return app.exitCode;
+  } catch (error) {
+    if (error instanceof CommanderError && error.exitCode === 0) return EXIT.good;
+    const isUsage = error instanceof CommanderError || error instanceof UsageError;
+    if (wantsJson(args)) app.out.note(JSON.stringify(toErrorJson(error, args)));
+    // Commander has already printed its own errors.
+    else if (!(error instanceof CommanderError)) app.out.note(formatFailure(error));
+    return isUsage ? EXIT.usage : EXIT.bad;
+  }
+}
+
+/** Builds a command tree and runs it with this process's arguments and environment. */
+export async function runProcess(build: (app: App, args: readonly string[]) => Command): Promise<void> {
+  // The executable starts with a JIT policy tuned for short plugin calls. Restore the normal policy.
+  Bun.unsafe.setJITPolicy(1);
+  guardOutput();
+  const [args, app] = [process.argv.slice(2), createApp(terminal, process.env)];
+  const status = await runProgram(build(app, args), args, app);
+  process.exitCode = hasLostOutput() && status === EXIT.good ? EXIT.bad : status;
+}
