@@ -6,6 +6,7 @@ import { backendName, serviceName } from "../../l4lb/service.ts";
 import { formatIp } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
+import { memoLast } from "../../lib/memo.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { buildVipTraceBody } from "../vip-trace.ts";
@@ -27,8 +28,8 @@ import {
 } from "./verdicts.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
 
-/** Connection counters, keyed by service and backend. */
-type CounterMap = ReadonlyMap<string, BackendCounters>;
+/** Returns the connection counters of a service, keyed by backend. */
+type CounterLookup = (service: string) => ReadonlyMap<string, BackendCounters>;
 
 /** A virtual IP with one row per address. */
 interface Group {
@@ -168,12 +169,10 @@ function traceBackends(serving: readonly Assessment[]): Hop[] {
   return condition === "failing" ? [{ hop: "backend", ok: false, text: state }] : [];
 }
 
-function readCounters(vips: VipReport): CounterMap {
-  return new Map(
-    vips
-      .cachedCounters()
-      .flatMap(({ key, backends }) => backends.map((each) => [`${serviceName(key)} ${backendName(each)}`, each])),
-  );
+/** Indexes a service's backends only on demand, because a page shows few of the services. */
+function readCounters(vips: VipReport): CounterLookup {
+  const byService = new Map(vips.cachedCounters().map(({ key, backends }) => [serviceName(key), backends]));
+  return memoLast((service: string) => new Map(byService.get(service)?.map((each) => [backendName(each), each])));
 }
 
 /** Returns the row's backends, plus task endpoints that are currently excluded from load balancing. */
@@ -190,11 +189,11 @@ function listEndpoints(row: VipRow): readonly VipBackend[] {
   return [...endpoints.values()];
 }
 
-function getActiveConnections({ service }: VipRow, backend: VipBackend, counters: CounterMap): number | undefined {
-  return counters.get(`${serviceName(service)} ${backendName(backend)}`)?.active;
+function getActiveConnections({ service }: VipRow, backend: VipBackend, counters: CounterLookup): number | undefined {
+  return counters(serviceName(service)).get(backendName(backend))?.active;
 }
 
-function toVipRow(vip: ListedVip, counters: CounterMap): VipRowView {
+function toVipRow(vip: ListedVip, counters: CounterLookup): VipRowView {
   const { name, protocol, rows, serving } = vip;
   const backends = rows.flatMap((row) => listEndpoints(row).map((backend) => ({ row, backend })));
   const connections = backends.flatMap(({ row, backend }) => getActiveConnections(row, backend, counters) ?? []);
@@ -249,7 +248,7 @@ function toBackendRow(
   row: VipRow,
   state: ApiState,
   verdicts: Verdicts,
-  counters: CounterMap,
+  counters: CounterLookup,
 ): BackendRow {
   const snapshot = state.facts();
   const connections = getActiveConnections(row, backend, counters);
