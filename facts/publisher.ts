@@ -20,6 +20,14 @@ export interface PublisherOptions {
   readonly write: (values: readonly GossipedValue[]) => void;
 }
 
+/** Like `Bun.deepEquals`, but skips the fields that validation has reused, which are most of a task's fields. */
+function hasEqualFields(a: object, b: object): boolean {
+  const names = Object.keys(a);
+  if (names.length !== Object.keys(b).length) return false;
+  const [left, right] = [a as Record<string, unknown>, b as Record<string, unknown>];
+  return names.every((name) => left[name] === right[name] || Bun.deepEquals(left[name], right[name], true));
+}
+
 /** Publishes this node's facts. Repeating an unchanged statement causes no write and keeps its timestamp. */
 export class Publisher {
   /** Merges task reports from multiple sources. */
@@ -59,7 +67,7 @@ export class Publisher {
       } as Fact);
       if (before !== undefined && Bun.deepEquals(before.body, fact.body, true)) return;
       // Share the caller's body object to save memory.
-      const isCanonical = Bun.deepEquals(fact.body, statement.body, true);
+      const isCanonical = hasEqualFields(fact.body, statement.body);
       const shared = isCanonical ? ({ ...fact, body: statement.body } as Fact) : fact;
       this.#statements.set(name, shared);
       this.#pending.set(name, { fact: shared, bytes });

@@ -5,6 +5,7 @@ import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
 import { asList, type JsonObject, readId, readLabels, readMember, stringOrUndefined } from "./task-mesos-json.ts";
 import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-mesos-ports.ts";
+import { createFieldSharer } from "./task-sharing.ts";
 
 /** The network mode declared in the task definition. */
 export type Attachment = "host" | "bridge" | "container";
@@ -47,6 +48,18 @@ export interface MesosStatus {
 
 const NO_STATUS: MesosStatus = { timestamp: 0, healthy: undefined, addresses: [], mappings: [] };
 
+const shareFields = createFieldSharer<MesosTask>([
+  "name",
+  "frameworkId",
+  "discovery",
+  "mappings",
+  "labelled",
+  "published",
+  "agentPorts",
+  "l7",
+  "identity",
+]);
+
 const FINAL_STATES = new Set([
   "TASK_FINISHED",
   "TASK_FAILED",
@@ -74,7 +87,7 @@ export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask
   const newest = newestStatus(task["statuses"]);
   const agentPorts = resourcePorts(task["resources"]);
   const type = stringOrUndefined(readMember(task, "container", "type"));
-  return {
+  return shareFields({
     id,
     frameworkId,
     agentId,
@@ -95,7 +108,7 @@ export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask
     hasHealthCheck: task["health_check"] !== undefined,
     state: toTaskState(stringOrUndefined(task["state"]) ?? stringOrUndefined(readMember(newest, "state"))),
     status: newest === undefined ? NO_STATUS : readStatus(newest),
-  };
+  });
 }
 
 /**
@@ -150,11 +163,12 @@ function readTimestamp(status: unknown): number {
 function readStatus(status: unknown): MesosStatus {
   const infos = asList(readMember(status, "container_status", "network_infos"));
   const healthy = readMember(status, "healthy");
+  const mappings = infos.flatMap((info) => parsePortMappings(readMember(info, "port_mappings")));
   return {
     timestamp: readTimestamp(status),
     healthy: typeof healthy === "boolean" ? healthy : undefined,
     addresses: infos.flatMap(readAddresses),
-    mappings: infos.flatMap((info) => parsePortMappings(readMember(info, "port_mappings"))),
+    mappings: mappings.length === 0 ? NO_STATUS.mappings : mappings,
   };
 }
 

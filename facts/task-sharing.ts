@@ -1,23 +1,38 @@
 import type { Task } from "./task.ts";
 
-/** The fields that the instances of a service usually have in common. */
-const SHARED_FIELDS = ["name", "framework", "discovery", "ports", "agentPorts", "l7", "identity"] as const;
 const MAX_SERVICES = 1024;
 
-/** The latest instance of each recently seen service, by task name. */
-const recent = new Map<string, Task>();
-
 /**
- * Replaces the fields of a new task with the equal fields of an earlier instance, which halves the task's memory.
- * Modifies and returns `task`, so the caller must have created that object and not yet have published it.
+ * Returns a function that replaces these fields of a new task with the equal fields of a recent task with the same
+ * name, which halves the task's memory. The function modifies and returns its argument, so the caller must have created
+ * that object and not yet have published it.
  */
-export function shareTaskFields(task: Task): Task {
-  const earlier = recent.get(task.name);
-  if (earlier !== undefined) {
-    const fields: Partial<Record<keyof Task, unknown>> = task;
-    for (const name of SHARED_FIELDS)
-      if (earlier[name] !== undefined && Bun.deepEquals(earlier[name], task[name], true)) fields[name] = earlier[name];
-  } else if (recent.size >= MAX_SERVICES) recent.clear();
-  recent.set(task.name, task);
-  return task;
+export function createFieldSharer<T extends { readonly name: string }>(fields: readonly (keyof T)[]): (task: T) => T {
+  const recent = new Map<string, T>();
+  return (task) => {
+    const earlier = recent.get(task.name);
+    if (earlier !== undefined) {
+      for (const field of fields) {
+        const value = earlier[field];
+        if (value !== undefined && isEqual(value, task[field])) task[field] = value;
+      }
+    } else if (recent.size >= MAX_SERVICES) recent.clear();
+    recent.set(task.name, task);
+    return task;
+  };
 }
+
+function isEqual(a: unknown, b: unknown): boolean {
+  return a === b || Bun.deepEquals(a, b, true);
+}
+
+/** Shares the fields that the instances of a service usually have in common. */
+export const shareTaskFields = createFieldSharer<Task>([
+  "name",
+  "framework",
+  "discovery",
+  "ports",
+  "agentPorts",
+  "l7",
+  "identity",
+]);
