@@ -1,6 +1,7 @@
 import { BpfMap } from "../../kernel/bpf/map.ts";
 import { closeProgram, loadProgram, programInfo } from "../../kernel/bpf/program.ts";
 import { RingReader } from "../../kernel/bpf/ring.ts";
+import type { Direction } from "../../kernel/clsact.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { NetError } from "../../lib/error.ts";
 import { readKernelClockNs, STOPPED, type Terms, toNanoseconds, writeTerms } from "./control.ts";
@@ -27,18 +28,26 @@ import { assembleLearn } from "./learn.ts";
 import { assembleTake } from "./take.ts";
 import { assembleWatch } from "./watch.ts";
 
+/** Only tests and the trial set these options. */
+export interface DatapathOptions {
+  readonly leaseMs?: number;
+  /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
+  readonly gsoDecapFlag?: bigint;
+}
+
 const PROGRAMS = {
   dcos_fc_watch: assembleWatch,
-  dcos_fc_take: (maps) => assembleTake(maps, "plain"),
+  dcos_fc_take: (maps) => assembleTake(maps, "container"),
   dcos_fc_learn: (maps) => assembleLearn(maps, "plain"),
-  dcos_fc_take_w: (maps) => assembleTake(maps, "wire"),
+  dcos_fc_take_w: (maps, { gsoDecapFlag }) => assembleTake(maps, "uplink", gsoDecapFlag),
   dcos_fc_learn_w: (maps) => assembleLearn(maps, "wire"),
-} as const satisfies Record<string, (maps: MapDescriptors) => Uint8Array>;
+  dcos_fc_take_t: (maps) => assembleTake(maps, "tunnel"),
+} as const satisfies Record<string, (maps: MapDescriptors, options: DatapathOptions) => Uint8Array>;
 
 type ProgramName = keyof typeof PROGRAMS;
 
-const ROLES: Readonly<Record<LinkRole, { readonly ingress?: ProgramName; readonly egress: ProgramName }>> = {
-  tunnel: { egress: "dcos_fc_watch" },
+const ROLES: Readonly<Record<LinkRole, Readonly<Record<Direction, ProgramName>>>> = {
+  tunnel: { ingress: "dcos_fc_take_t", egress: "dcos_fc_watch" },
   container: { ingress: "dcos_fc_take", egress: "dcos_fc_learn" },
   uplink: { ingress: "dcos_fc_take_w", egress: "dcos_fc_learn_w" },
 };
@@ -49,12 +58,17 @@ export class BpfDatapath implements Datapath {
   readonly #maps = new Map<MapName, BpfMap>();
   readonly #programs = new Map<ProgramName, LoadedProgram>();
   readonly #events: RingReader;
+  readonly #options: DatapathOptions;
+  readonly #tunnels = new Map<number, Link>();
+  /** Tunnels get their take program only with the first uplink, because it needs the flow maps. */
+  #hasUplink = false;
   #terms: Terms;
   #isClosed = false;
 
-  constructor(kernel: Kernel, leaseMs = LEASE_MS) {
+  constructor(kernel: Kernel, options: DatapathOptions = {}) {
+    this.#options = options;
     this.#kernel = kernel;
-    this.#terms = { deadlineNs: 0n, leaseNs: toNanoseconds(leaseMs), generation: 1 };
+    this.#terms = { deadlineNs: 0n, leaseNs: toNanoseconds(options.leaseMs ?? LEASE_MS), generation: 1 };
     try {
       this.programsFor("tunnel");
       this.#setTerms({});
@@ -67,7 +81,8 @@ export class BpfDatapath implements Datapath {
 
   /** Loads the programs for a role, unless they are loaded already. */
   programsFor(role: LinkRole): LinkPrograms {
-    return Object.fromEntries(Object.entries(ROLES[role]).map(([direction, name]) => [direction, this.#program(name)]));
+    const egress = this.#program(ROLES[role].egress);
+    return role === "tunnel" && !this.#hasUplink ? { egress } : { egress, ingress: this.#program(ROLES[role].ingress) };
   }
 
   attach(index: number, role: LinkRole): boolean {
@@ -77,7 +92,13 @@ export class BpfDatapath implements Datapath {
       throw new NetError("not-found", { tried, said: "the link does not exist", errno: "ENODEV" });
     }
     if (role === "tunnel" && !this.#canBypass(link)) return false;
-    return attachFilters(this.#kernel, link, this.programsFor(role));
+    if (role === "uplink" && !this.#hasUplink) {
+      this.#hasUplink = true;
+      for (const tunnel of this.#tunnels.values()) attachFilters(this.#kernel, tunnel, this.programsFor("tunnel"));
+    }
+    const isAttached = attachFilters(this.#kernel, link, this.programsFor(role));
+    if (isAttached && role === "tunnel") this.#tunnels.set(index, link);
+    return isAttached;
   }
 
   isAttached(index: number, role: LinkRole): boolean {
@@ -87,6 +108,7 @@ export class BpfDatapath implements Datapath {
   }
 
   detach(index: number): void {
+    this.#tunnels.delete(index);
     detachFilters(this.#kernel, index);
   }
 
@@ -177,7 +199,7 @@ export class BpfDatapath implements Datapath {
   #program(name: ProgramName): LoadedProgram {
     const loaded = this.#programs.get(name);
     if (loaded !== undefined) return loaded;
-    const instructions = PROGRAMS[name]((map) => this.#map(map).descriptor);
+    const instructions = PROGRAMS[name]((map) => this.#map(map).descriptor, this.#options);
     const descriptor = loadProgram({ name, hook: "traffic", instructions });
     const program = { name, descriptor, id: programInfo(descriptor).id };
     this.#programs.set(name, program);

@@ -65,7 +65,7 @@ export interface LeaseClock {
 
 export function decodeEntry(entry: Uint8Array, { generation, nowNs }: LeaseClock): FlowEntry {
   const view = viewOf(entry);
-  const ended = END_REASONS.get(view.getUint32(ENTRY.ended.offset, true));
+  const ended = END_REASONS.get(view.getUint16(ENTRY.ended.offset, true));
   const isCurrent = view.getUint32(ENTRY.generation.offset, true) === generation;
   return {
     id: view.getUint32(ENTRY.id.offset, true),

@@ -40,7 +40,9 @@ export const ENTRY = defineStruct({
   /** The next identification of the outer IPv4 header. */
   nextOuterId: 4,
   /** 0, or a value of {@link END}. */
-  ended: 4,
+  ended: 2,
+  /** 1 if the VXLAN driver decapsulates this entry's packets. See `handOver`. */
+  isHandedOver: 2,
 
   // Written by the agent when it creates the entry.
   id: 4,
@@ -72,13 +74,15 @@ export const NOTE = defineStruct({
   arrival: ARRIVAL_BYTES,
 });
 
-/** The last hook that a noted packet has passed. */
-export const STAGE = { container: 1, tunnel: 2, uplink: 3 } as const;
+/** A note starts as `sent` by a container or `received` from a peer. The watch program turns `sent` into `tunneled`. */
+export const STAGE = { sent: 1, tunneled: 2, received: 3 } as const;
 
 /** Notes per CPU. The low bits of a token select the note. */
 export const NOTES = 128;
 /** Set in every token. */
 export const TOKEN_FLAG = 0x8000;
+/** The `tc_index` of a packet that the uplink's take program leaves to the tunnel's. */
+export const HANDED_OVER = 0x7dc0;
 
 export const CONTROL = defineStruct({
   /** No lease lasts beyond this time. */

@@ -14,7 +14,7 @@ export function assembleLearn(maps: MapDescriptors, side: Side): Uint8Array {
   return Program.assemble(maps, (p) => {
     claimNote(p);
     // A mark asks for treatment that the cache would not repeat.
-    p.require(inNote(NOTE.stage), side === "wire" ? STAGE.tunnel : STAGE.uplink).require(SKB.mark, 0);
+    p.require(inNote(NOTE.stage), side === "wire" ? STAGE.tunneled : STAGE.received).require(SKB.mark, 0);
     forEachFamily(p, side, (frame) => {
       requireNotedPacket(p, frame);
       p.lookUp(R.entry, `flows${frame.family}`, inNote(NOTE.key)).require(inEntry(ENTRY.ended), 0);

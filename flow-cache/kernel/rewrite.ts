@@ -7,6 +7,7 @@ import {
   ENCAPSULATION,
   ETHER_TYPE,
   type Frame,
+  frameOffset,
   OUTER,
   PROTOCOL,
   type Side,
@@ -30,6 +31,7 @@ const BPF_CSUM_LEVEL_DEC = 2;
 const BPF_F_PSEUDO_HDR = 1 << 4;
 const BPF_F_MARK_MANGLED_0 = 1 << 5;
 const TC_ACT_SHOT = 2;
+const MAX_IP_LENGTH = 0xffff;
 
 /** Leaves 0 in r0 on success. On failure, the packet is unchanged. */
 function adjustRoom(p: Program, bytes: number, flags: bigint): void {
@@ -38,6 +40,7 @@ function adjustRoom(p: Program, bytes: number, flags: bigint): void {
 
 /** Makes room for the outer headers, and tells the offloads about them. */
 export function addRoom(p: Program, otherwise: string): void {
+  p.get("r0", onStack(LOCAL.length)).jumpIf("r0", ">", MAX_IP_LENGTH - ENCAPSULATION.bytes, otherwise);
   // Each segment gets its own identification, and the helper resets the segment count.
   p.get("r1", SKB.gsoSegments);
   p.block((done) => p.jumpIf("r1", "!=", 0, done).move("r1", 1));
@@ -48,13 +51,13 @@ export function addRoom(p: Program, otherwise: string): void {
 }
 
 /**
- * Removes the outer headers. Older kernels cannot clear the tunnel state of a GSO packet, which would break its
- * segmentation if the container forwards it. They reject the flag, and such packets take the kernel's path.
+ * Removes the outer headers. Kernels without `gsoFlag` cannot clear the tunnel state of a GSO packet, which would break
+ * its segmentation if the container forwards it. Before Linux 6.3, they cannot change the protocol to IPv6 either.
  */
-export function decapsulate(p: Program, family: Family, otherwise: string): void {
-  const flags = ROOM.fixedGso | ROOM.keepChecksum;
+export function decapsulate(p: Program, family: Family, otherwise: string, gsoFlag: bigint = ROOM.decapUdp): void {
+  const flags = ROOM.fixedGso | ROOM.keepChecksum | (family === 6 ? ROOM.decapToIpv6 : 0n);
   p.block((done) => {
-    adjustRoom(p, -ENCAPSULATION.bytes, flags | ROOM.decapUdp | (family === 6 ? ROOM.decapToIpv6 : 0n));
+    adjustRoom(p, -ENCAPSULATION.bytes, flags | gsoFlag);
     p.jumpIf("r0", "==", 0, done).require(SKB.gsoSize, 0, otherwise);
     adjustRoom(p, -ENCAPSULATION.bytes, flags);
     p.jumpIf("r0", "!=", 0, otherwise);
@@ -63,12 +66,9 @@ export function decapsulate(p: Program, family: Family, otherwise: string): void
   p.move("r1", R.skb).move("r2", BPF_CSUM_LEVEL_DEC).call("csum_level");
 }
 
-/**
- * Applies NAT and the TTL step. `arrival` is the side on which the packet arrived; its headers have already been
- * resized for the other side, whose link-layer headers are written too.
- */
-export function rewritePacket(p: Program, arrival: Side, family: Family): void {
-  const frame = defineFrame(family, arrival === "wire" ? 0 : ENCAPSULATION.bytes);
+/** Applies NAT and the TTL step, and writes the headers for `departure`, for which the packet has been resized. */
+export function rewritePacket(p: Program, departure: Side, family: Family): void {
+  const frame = defineFrame(family, frameOffset(departure));
   p.block((done) => {
     p.require(inEntry(ENTRY.isTranslated), 1, done);
     translate(p, frame);
@@ -84,7 +84,7 @@ export function rewritePacket(p: Program, arrival: Side, family: Family): void {
     p.get("r0", inEntry(ENTRY.addressDelta)).compute("add", "r2", "r0");
     p.fold("r2").compute("xor", "r2", 0xffff).put(inPacket(frame.ipv4.checksum), "r2");
   }
-  if (arrival === "wire") {
+  if (departure === "plain") {
     p.copy(inPacket(frame.ethernet.macs), onStack(slice(LOCAL_DEPARTURE.headers, 0, frame.ethernet.macs.bytes)), 8);
     p.put(inPacket(frame.ethernet.type), ETHER_TYPE[family]);
   } else {

@@ -1,51 +1,74 @@
 import type { Register } from "../../kernel/bpf/assembler.ts";
-import { slice, span } from "../../kernel/bpf/struct.ts";
-import { ECN, ENCAPSULATION, type Frame, OUTER, PROTOCOL, type Side, TCP_FLAG } from "./headers.ts";
-import { CONTROL, ENTRY, type MapDescriptors, NOTE, STAGE, TOKEN_FLAG } from "./layout.ts";
+import { type Operand, slice, span } from "../../kernel/bpf/struct.ts";
+import type { LinkRole } from "./datapath.ts";
+import { ECN, type Frame, OUTER, PROTOCOL, type Side, TCP_FLAG } from "./headers.ts";
+import { CONTROL, ENTRY, HANDED_OVER, type MapDescriptors, NOTE, STAGE, TOKEN_FLAG } from "./layout.ts";
 import { arrivalSlot, forEachFamily, listArrivalWords, loadFingerprint } from "./parse.ts";
 import { inEntry, inNote, inPacket, LOCAL, localKey, onStack, PASS, Program, R, SKB } from "./program.ts";
 import { addRoom, decapsulate, redirect, rewritePacket } from "./rewrite.ts";
 
 /** The cache forwards an RST for this long after the lease. The agent releases an idle connection sooner. */
 const RESET_GRACE_NS = 30_000_000_000n;
-const MAX_IP_LENGTH = 0xffff;
 const BPF_CSUM_LEVEL_QUERY = 0;
 const MAX_CSUM_LEVEL = 3;
 
 /**
- * The program for the ingress of a container's veth (`plain`) or of the uplink (`wire`). It forwards a packet itself
- * if the packet's entry has a lease. Otherwise it notes the packet for the learn program and leaves it to the kernel.
+ * The program for the ingress of a link. It forwards a packet itself if the packet's entry has a lease. Otherwise it
+ * notes the packet for the learn program and leaves it to the kernel.
  */
-export function assembleTake(maps: MapDescriptors, side: Side): Uint8Array {
+export function assembleTake(maps: MapDescriptors, role: LinkRole, gsoDecapFlag?: bigint): Uint8Array {
   return Program.assemble(maps, (p) => {
-    forEachFamily(p, side, (frame) => {
-      const [miss, unsuitable] = [p.uniqueLabel("miss"), p.uniqueLabel("unsuitable")];
-      p.lookUp(R.entry, `flows${frame.family}`, onStack(LOCAL.key)).require(inEntry(ENTRY.ended), 0);
-      p.require(SKB.mark, 0);
-      if (side === "wire") requireIpChecksum(p, OUTER);
-      if (frame.family === 4) requireIpChecksum(p, frame);
-      p.call("ktime_get_coarse_ns").put(onStack(LOCAL.now), "r0");
-
-      readLease(p, side, frame, miss);
-      if (side === "wire") {
-        requireUnchangedEcn(p, unsuitable);
-        requireOuterUdpChecksum(p, frame, unsuitable);
-        decapsulate(p, frame.family, unsuitable);
-      } else {
-        p.get("r0", onStack(LOCAL.length)).jumpIf("r0", ">", MAX_IP_LENGTH - ENCAPSULATION.bytes, unsuitable);
-        addRoom(p, unsuitable);
-      }
-      rewritePacket(p, side, frame.family);
-      p.block((done) => p.require(onStack(LOCAL.flags), TCP_FLAG.rst, done).endEntry("reset"));
-      redirect(p);
-
-      // The packets that follow must not overtake this one, so they take the kernel's path until one is learned.
-      p.label(unsuitable).put(inEntry(ENTRY.maxSegment), 0);
-      p.label(miss);
-      leaveToKernel(p, side, frame);
-      p.jump(PASS);
-    });
+    if (role === "tunnel") p.require(SKB.tcIndex, HANDED_OVER).move("r0", 0).put(SKB.tcIndex, "r0");
+    forEachFamily(p, sideOf(role), (frame) => takePacket(p, role, frame, gsoDecapFlag));
   });
+}
+
+function sideOf(role: LinkRole): Side {
+  return role === "uplink" ? "wire" : "plain";
+}
+
+function takePacket(p: Program, role: LinkRole, frame: Frame, gsoDecapFlag: bigint | undefined): void {
+  const arrival = listArrivalWords(sideOf(role), frame);
+  const [miss, unsuitable] = [p.uniqueLabel("miss"), p.uniqueLabel("unsuitable")];
+  p.lookUp(R.entry, `flows${frame.family}`, onStack(LOCAL.key)).require(inEntry(ENTRY.ended), 0);
+  p.require(SKB.mark, 0);
+  if (role === "uplink") {
+    p.require(inEntry(ENTRY.isHandedOver), 0, unsuitable);
+    requireIpChecksum(p, OUTER);
+  }
+  if (frame.family === 4) requireIpChecksum(p, frame);
+  p.call("ktime_get_coarse_ns").put(onStack(LOCAL.now), "r0");
+  readLease(p, role, arrival, miss);
+
+  if (role === "container") addRoom(p, unsuitable);
+  if (role === "uplink") {
+    requireUnchangedEcn(p, unsuitable);
+    requireOuterUdpChecksum(p, frame, unsuitable);
+    decapsulate(p, frame.family, unsuitable, gsoDecapFlag);
+  }
+  rewritePacket(p, role === "container" ? "wire" : "plain", frame.family);
+  p.block((done) => p.require(onStack(LOCAL.flags), TCP_FLAG.rst, done).endEntry("reset"));
+  redirect(p);
+
+  p.label(unsuitable);
+  if (role === "uplink") handOver(p);
+  if (role === "container") holdBackFollowers(p);
+  p.label(miss);
+  leaveToKernel(p, role, arrival, frame);
+  p.jump(PASS);
+}
+
+/**
+ * Lets the VXLAN driver decapsulate the packet, and the tunnel's take program continue from there. That is slower, but
+ * still skips routing, netfilter and the bridge. The entry keeps to this way so that its packets stay in order.
+ */
+function handOver(p: Program): void {
+  p.put(inEntry(ENTRY.isHandedOver), 1).move("r0", HANDED_OVER).put(SKB.tcIndex, "r0").jump(PASS);
+}
+
+/** Later packets must not overtake one that takes the kernel's path, so they follow it until one has been learned. */
+function holdBackFollowers(p: Program): void {
+  p.put(inEntry(ENTRY.maxSegment), 0);
 }
 
 function requireIpChecksum(p: Program, { ip }: Frame): void {
@@ -53,17 +76,17 @@ function requireIpChecksum(p: Program, { ip }: Frame): void {
 }
 
 /** Copies the departure to the stack if the lease covers this packet. This is the reader of the sequence lock. */
-function readLease(p: Program, side: Side, frame: Frame, miss: string): void {
+function readLease(p: Program, role: LinkRole, arrival: readonly Operand[], miss: string): void {
   const sequence = "r5";
   loadSequence(p, sequence);
   p.move("r0", sequence).compute("and", "r0", 1).jumpIf("r0", "!=", 0, miss);
-  listArrivalWords(side, frame).forEach((word, index) => {
+  arrival.forEach((word, index) => {
     p.get("r0", word).get("r1", inEntry(arrivalSlot(ENTRY.arrival, index)));
     p.jumpIf("r0", "!=", "r1", miss);
   });
   requireValidLease(p, miss);
   const linkAndMacs = slice(ENTRY.departure, 0, 24);
-  p.copy(onStack(LOCAL.departure), inEntry(side === "wire" ? linkAndMacs : ENTRY.departure), 8);
+  p.copy(onStack(LOCAL.departure), inEntry(role === "container" ? ENTRY.departure : linkAndMacs), 8);
   loadSequence(p, "r0");
   p.jumpIf("r0", "!=", sequence, miss);
 }
@@ -83,7 +106,8 @@ function requireValidLease(p: Program, miss: string): void {
     p.block((notData) => {
       p.require(onStack(LOCAL.flags), TCP_FLAG.ack, notData).jumpIf(now, ">=", until, miss);
       p.get("r0", onStack(LOCAL.segment)).get("r1", inEntry(ENTRY.maxSegment)).jumpIf("r0", "<=", "r1", valid);
-      p.put(inEntry(ENTRY.maxSegment), 0).jump(miss);
+      holdBackFollowers(p);
+      p.jump(miss);
     });
     // Conntrack has missed most of the connection and could drop an RST as invalid, so the cache forwards it.
     p.compute("and", "r0", ~TCP_FLAG.ack).jumpIf("r0", "!=", TCP_FLAG.rst, miss).put(onStack(LOCAL.flags), "r0");
@@ -130,7 +154,7 @@ function requireOuterUdpChecksum(p: Program, { family, ip, udp }: Frame, otherwi
 }
 
 /** Ends the entry for a SYN, FIN or RST, and notes an ordinary packet. */
-function leaveToKernel(p: Program, side: Side, frame: Frame): void {
+function leaveToKernel(p: Program, role: LinkRole, arrival: readonly Operand[], frame: Frame): void {
   p.block((ordinary) => {
     p.get("r0", onStack(LOCAL.flags)).jumpIf("r0", "==", TCP_FLAG.ack, ordinary).jumpIf("r0", "==", 0, PASS);
     p.endEntry("closing").jump(PASS);
@@ -139,12 +163,12 @@ function leaveToKernel(p: Program, side: Side, frame: Frame): void {
   p.call("get_prandom_u32").move(token, "r0").compute("and", token, 0xffff).compute("or", token, TOKEN_FLAG);
   p.selectNote(token).loadPacket(frame.udp);
   noteLeaseTerms(p);
-  p.put(inNote(NOTE.stage), side === "wire" ? STAGE.uplink : STAGE.container).put(inNote(NOTE.family), frame.family);
+  p.put(inNote(NOTE.stage), role === "container" ? STAGE.sent : STAGE.received).put(inNote(NOTE.family), frame.family);
   p.copy(inNote(NOTE.key), onStack(localKey(frame.family)));
   p.copy(inNote(NOTE.segment), onStack(LOCAL.segment)).copy(inNote(NOTE.dscpAndTtl), onStack(LOCAL.dscpAndTtl));
   loadFingerprint(p, "r2", frame);
   p.put(inNote(NOTE.fingerprint), "r2");
-  listArrivalWords(side, frame).forEach((word, index) => {
+  arrival.forEach((word, index) => {
     p.get("r0", word).put(inNote(arrivalSlot(NOTE.arrival, index)), "r0");
   });
   p.put(inNote(NOTE.token), token).put(SKB.tcIndex, token);

@@ -13,8 +13,8 @@ const PORT = 80;
 const REPLY_TIMEOUT_MS = 5000;
 /** Long enough that the result does not depend on the speed of the machine. */
 const TRIAL_LEASE_MS = 600_000;
-/** In each series, the first message earns the lease. The large TCP messages are sent as GSO packets. */
-const MESSAGE_BYTES = { tcp: [8000, 8000, 100, 100], udp: [1000, 1000, 101] } as const;
+/** The first two messages can be needed to earn a lease. The large TCP messages are sent as GSO packets. */
+const MESSAGE_BYTES = { tcp: [8000, 8000, 8000, 100], udp: [1000, 1000, 1000, 101] } as const;
 
 /**
  * Returns the reason why the flow cache does not work on this kernel, if any. Loading the programs proves little,
@@ -25,7 +25,7 @@ export async function runTrial(machine: Kernel): Promise<string | undefined> {
     using scratch = new ScratchNamespaces(machine);
     using open = new DisposableStack();
     const network = new TunnelNetwork(scratch);
-    const datapath = open.adopt(new BpfDatapath(network.host, TRIAL_LEASE_MS), (each) => each.close());
+    const datapath = open.adopt(new BpfDatapath(network.host, { leaseMs: TRIAL_LEASE_MS }), (each) => each.close());
     network.attach(datapath);
     datapath.renew(TRIAL_LEASE_MS);
     for (const family of network.families) {

@@ -18,8 +18,8 @@ export function assembleWatch(maps: MapDescriptors): Uint8Array {
     p.block((notNoted) => {
       const token = R.entry;
       p.get(token, SKB.tcIndex).jumpIf(token, "==", 0, notNoted).findNote(token);
-      p.require(inNote(NOTE.stage), STAGE.container).require(SKB.mark, 0);
-      p.put(inNote(NOTE.stage), STAGE.tunnel).jump(PASS);
+      p.require(inNote(NOTE.stage), STAGE.sent).require(SKB.mark, 0);
+      p.put(inNote(NOTE.stage), STAGE.tunneled).jump(PASS);
     });
     // The host's own packets have no ingress link.
     p.get("r0", SKB.ingressLink).jumpIf("r0", "==", 0, PASS);

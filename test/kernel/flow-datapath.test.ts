@@ -7,7 +7,7 @@ import { listForeignPriorities } from "../../kernel/clsact.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { AT } from "../support/flow-frames.ts";
-import { FlowRig, runIn, SERVER_PORT } from "../support/flow-rig.ts";
+import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/flow-rig.ts";
 import { byLevel } from "../support/level.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { encodeEndpoint, Message, RawSocket } from "../support/raw-socket.ts";
@@ -40,6 +40,10 @@ describe("the flow cache's data path", () => {
       "with software segmentation and checksums": ["tx off"],
       "with GRO": ["tx off", "gro on"],
     };
+    const CASES = Object.entries(OFFLOADS).flatMap(([title, settings]) => [
+      { title, settings, options: {} },
+      { title: `${title}, on an old kernel`, settings, options: OLD_KERNEL },
+    ]);
 
     /** Sends a stream in one direction, in pieces that become GSO packets. */
     function transfer(from: RawSocket, to: RawSocket): void {
@@ -65,9 +69,11 @@ describe("the flow cache's data path", () => {
       }
     }
 
-    for (const [title, settings] of Object.entries(OFFLOADS)) {
+    for (const { title, settings, options } of CASES) {
       for (const family of [4, 6] as const) {
         it(`carries translated IPv${family} streams and segmented datagrams ${title}`, () => {
+          rig[Symbol.dispose]();
+          rig = new FlowRig(options);
           const { container, host, peer } = rig.network;
           for (const setting of settings) {
             runIn(host, `ethtool -K uplink ${setting}; ethtool -K container ${setting}`);
@@ -92,7 +98,7 @@ describe("the flow cache's data path", () => {
           transfer(accepted, tcp.client);
           const [sending, receiving] = rig.datapath.lookup(tcp.connection);
           expect(sending?.bytes).to.be.above(400_000);
-          expect(receiving?.packets).to.be.above(0);
+          expect(receiving?.bytes).to.be.above(400_000);
 
           const udp = open("udp");
           rig.datapath.insert(2, udp.connection);
@@ -101,6 +107,7 @@ describe("the flow cache's data path", () => {
           transferSegmented(udp.client, udp.server);
           transferSegmented(udp.server, udp.client);
           expect(rig.countHits("container", udp.connection)).to.equal(4);
+          expect(rig.countHits("uplink", udp.connection)).to.be.at.least(3);
           for (const end of [container, peer]) {
             const errors = runIn(end, "nstat -asz '*CsumErrors' | awk 'NR > 1 { sum += $2 } END { print sum }'");
             expect(errors.trim()).to.equal("0");

@@ -124,6 +124,17 @@ describe("the flow cache's programs", () => {
     expect(rig.forward("uplink", marked)[AT.ip + 1]).to.equal(ECN.congested);
   });
 
+  it("caches the packets that it leaves to the VXLAN driver after their decapsulation", () => {
+    for (const [protocol, family] of KINDS) {
+      const connection = rig.lease(protocol, family, true);
+      const marked = rig.build("uplink", connection, { trafficClass: 2 }, { trafficClass: ECN.congested });
+      rig.forward("uplink", marked);
+      for (const frame of [marked, rig.build("uplink", connection)]) expectSameAsKernel("uplink", connection, frame);
+      rig.forward("uplink", rig.build("uplink", connection, { tcpFlags: TCP_FLAG.rst }));
+      expect(takeEnds()).to.have.length(protocol === "tcp" ? 1 : 0);
+    }
+  });
+
   it("gives consecutive packets consecutive outer identifications, as GRO requires", () => {
     const frame = rig.build("container", rig.lease("tcp", 4));
     const [first = 0, second] = [1, 2].map(() => rig.run("container", frame).frame.readUInt16BE(AT.ip + 4));
@@ -241,7 +252,7 @@ describe("the flow cache's programs", () => {
   });
 
   it("lets a lease expire, and still forwards an RST", async () => {
-    using brief = new FlowRig(1).silenceEnds();
+    using brief = new FlowRig({ leaseMs: 1 }).silenceEnds();
     const connection = brief.lease("tcp", 4);
     await until(() => !brief.run("uplink", brief.build("uplink", connection)).isTaken, "the lease ends");
     expect(brief.run("uplink", brief.build("uplink", connection, { tcpFlags: TCP_FLAG.rst })).isTaken).to.equal(true);

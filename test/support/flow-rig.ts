@@ -1,4 +1,4 @@
-import { BpfDatapath } from "../../flow-cache/kernel/bpf-datapath.ts";
+import { BpfDatapath, type DatapathOptions } from "../../flow-cache/kernel/bpf-datapath.ts";
 import { type Connection, invertTuple, type Tuple } from "../../flow-cache/kernel/datapath.ts";
 import { PROTOCOL } from "../../flow-cache/kernel/headers.ts";
 import { addressOf, ENDPOINTS, macOf, TUNNEL, TunnelNetwork } from "../../flow-cache/kernel/trial-network.ts";
@@ -21,6 +21,8 @@ const VIRTUAL_IP = { 4: parseIp("203.0.113.250"), 6: parseIp("2001:db8:ffff:fffe
 const TRANSLATED_SOURCE = { 4: parseIp("198.19.255.9"), 6: parseIp("2001:db8:9:abcd::9") } as const;
 const TC_ACT_REDIRECT = 7;
 const SK_BUFF = { bytes: 192, mark: 8, priority: 32, link: 40, tcIndex: 44 } as const;
+/** The options with which this kernel behaves like one that cannot decapsulate GSO packets. */
+export const OLD_KERNEL: DatapathOptions = { gsoDecapFlag: 1n << 40n };
 export const BPF_F_TEST_SKB_CHECKSUM_COMPLETE = 1 << 2;
 
 export interface RunOptions {
@@ -44,9 +46,9 @@ export class FlowRig implements Disposable {
   readonly datapath: BpfDatapath;
   #nextPort = 20_000;
 
-  constructor(leaseMs = TEST_LIMIT_MS) {
+  constructor(options: DatapathOptions = {}) {
     this.network = new TunnelNetwork(this.#open.use(new ScratchNamespaces(this.own(openLinux()))));
-    this.datapath = this.own(new BpfDatapath(this.network.host, leaseMs));
+    this.datapath = this.own(new BpfDatapath(this.network.host, { leaseMs: TEST_LIMIT_MS, ...options }));
     this.network.attach(this.datapath);
     this.datapath.renew(TEST_LIMIT_MS);
     // The agent sets this flag on each conntrack entry instead.
