@@ -5,7 +5,7 @@ import { runSliced } from "../lib/time-slice.ts";
 import type { ConnectionsOptions } from "./connections.ts";
 import { Controller } from "./controller.ts";
 import type { Datapath, FlowKernel } from "./kernel/datapath.ts";
-import { removeLeftovers } from "./leftovers.ts";
+import { detachAll, releaseLeftovers } from "./leftovers.ts";
 import type { FlowCacheReport } from "./report.ts";
 
 /** The delay after an error, and between checks for an obstacle whose removal causes no notification. */
@@ -14,8 +14,11 @@ const IPSEC_CACHE_MS = 1000;
 const IPSEC = "the host has IPsec policies";
 const FOREIGN_TC = "another program has added a qdisc or a filter to the VXLAN link";
 
-/** The index of the VXLAN link, or the reason why there is nothing to cache. `off` removes everything. */
-export type Target = { readonly tunnel: number } | { readonly suspended: string } | "off";
+/**
+ * The index of the VXLAN link, or the reason why there is nothing to cache. `waiting` leaves the programs of the
+ * previous run attached, so that a restart drops no packet on kernels before 6.6.
+ */
+export type Target = { readonly tunnel: number } | { readonly suspended: string } | "off" | "waiting";
 
 export interface FlowCacheOptions extends ConnectionsOptions {
   readonly kernel: FlowKernel;
@@ -43,11 +46,13 @@ export class FlowCache {
   /** Prevents a start: an `unsupported` state until the next reload, and any other until the retry. */
   #obstacle: Inactive | undefined;
   #mayHaveLeftovers = true;
+  #mayBeAttached = true;
+  #hasResumed = false;
   #trial: Promise<string | undefined> | undefined;
   #ipsecCheckedAt = Number.NEGATIVE_INFINITY;
   #cancelRetry: Cancel | undefined;
   #last: Promise<void> = Promise.resolve();
-  #isStopped = false;
+  #finalTarget: Target | undefined;
 
   constructor(options: FlowCacheOptions) {
     this.#options = options;
@@ -70,7 +75,7 @@ export class FlowCache {
       await this.#reconcile().catch((error: unknown) => {
         this.#inactive = { state: "failed", reason: messageOf(error) };
         this.#block(this.#inactive);
-        return this.#close().catch(() => undefined);
+        return this.#close(false).catch(() => undefined);
       });
       const { state, reason } = this.report();
       if (state === before.state && reason === before.reason) return;
@@ -90,59 +95,67 @@ export class FlowCache {
     return this.reconcile();
   }
 
-  async stop(): Promise<void> {
-    this.#isStopped = true;
+  /** Releases all connections. Unless `detaches` is set, the programs stay attached but forward nothing. */
+  async stop(detaches: boolean): Promise<void> {
+    this.#finalTarget = detaches ? "off" : "waiting";
     this.#cancelRetry?.();
     await this.reconcile();
     await this.#trial;
-    this.#options.tracking.stop();
+    await this.#options.tracking.stop();
   }
 
   async #reconcile(): Promise<void> {
-    const target = this.#isStopped ? "off" : this.#options.findTarget();
-    const tunnel = target !== "off" && "tunnel" in target && this.#obstacle === undefined ? target.tunnel : undefined;
-    if (tunnel !== undefined && this.#running?.tunnel === tunnel && this.#isIntact(this.#running)) return;
-    if (target === "off") this.#inactive = { state: "off" };
-    else if ("suspended" in target) this.#inactive = { state: "suspended", reason: target.suspended };
-    else this.#inactive = this.#obstacle ?? { state: "idle" };
-    await this.#close();
-    if (tunnel !== undefined) this.#open(tunnel);
-  }
-
-  #isIntact({ datapath, tunnel }: Running): boolean {
-    return datapath.isAttached(tunnel, "tunnel");
-  }
-
-  async #close(): Promise<void> {
-    const { kernel, tracking, clock, setInstalled } = this.#options;
+    const target = this.#finalTarget ?? this.#options.findTarget();
+    const isUsable = typeof target === "object" && "tunnel" in target && this.#obstacle === undefined;
     const running = this.#running;
-    if (running === undefined && !this.#mayHaveLeftovers) return;
-    if (running !== undefined) {
-      try {
-        await running.controller.close();
-        running.datapath.detach(running.tunnel);
-      } catch (error) {
-        this.#options.log.warn("flow cache not closed in order", { problem: messageOf(error) });
-        this.#mayHaveLeftovers = true;
-      } finally {
-        this.#running = undefined;
-        running.datapath.close();
-      }
-    }
-    if (this.#mayHaveLeftovers) await runSliced(removeLeftovers(kernel, tracking), clock);
-    this.#mayHaveLeftovers = false;
-    setInstalled(false);
+    if (isUsable && running?.tunnel === target.tunnel && running.datapath.isAttached(target.tunnel, "tunnel")) return;
+    this.#inactive = this.#describe(target);
+    await this.#close(isUsable || target === "waiting");
+    if (isUsable && !this.#open(target.tunnel)) await this.#close(false);
   }
 
-  #open(tunnel: number): void {
+  #describe(target: Target): Inactive {
+    if (target === "off") return { state: "off" };
+    if (target === "waiting") return { state: "idle" };
+    return "suspended" in target
+      ? { state: "suspended", reason: target.suspended }
+      : (this.#obstacle ?? { state: "idle" });
+  }
+
+  async #close(staysAttached: boolean): Promise<void> {
+    const { kernel, tracking, clock, log, setInstalled } = this.#options;
+    try {
+      await this.#running?.controller.close().catch((error: unknown) => {
+        log.warn("flow cache not closed in order", { problem: messageOf(error) });
+        this.#mayHaveLeftovers = true;
+      });
+      if (!this.#hasResumed) await runSliced(tracking.resume(), clock);
+      this.#hasResumed = true;
+      if (this.#mayHaveLeftovers) await runSliced(releaseLeftovers(kernel, tracking), clock);
+      this.#mayHaveLeftovers = false;
+      if (staysAttached || !this.#mayBeAttached) return;
+      await runSliced(detachAll(kernel), clock);
+      setInstalled(false);
+      this.#mayBeAttached = false;
+    } finally {
+      // The report changes last, so that the state `off` means that nothing is left.
+      const running = this.#running;
+      this.#running = undefined;
+      running?.datapath.close();
+    }
+  }
+
+  /** Returns false if the programs cannot run on this tunnel. */
+  #open(tunnel: number): boolean {
     const { kernel, setInstalled } = this.#options;
+    this.#mayBeAttached = true;
     setInstalled(true);
     let datapath: Datapath | undefined;
     try {
       datapath = kernel.open();
       if (datapath.attach(tunnel, "tunnel")) {
         this.#running = { tunnel, datapath, controller: this.#createController(datapath) };
-        return;
+        return true;
       }
       this.#inactive = { state: "suspended", reason: FOREIGN_TC };
     } catch (error) {
@@ -150,9 +163,7 @@ export class FlowCache {
     }
     datapath?.close();
     this.#block(this.#inactive);
-    // A failed attachment can leave a qdisc behind.
-    kernel.detach(tunnel);
-    setInstalled(false);
+    return false;
   }
 
   #createController(datapath: Datapath): Controller {
@@ -192,7 +203,7 @@ export class FlowCache {
   #block(obstacle: Inactive): void {
     this.#obstacle = obstacle;
     this.#cancelRetry?.();
-    if (obstacle.state === "unsupported" || this.#isStopped) return;
+    if (obstacle.state === "unsupported" || this.#finalTarget !== undefined) return;
     this.#cancelRetry = this.#options.clock.schedule(RETRY_MS, () => this.#retry());
   }
 

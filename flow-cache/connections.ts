@@ -11,7 +11,7 @@ import {
   invertTuple,
   MAX_CONNECTIONS,
 } from "./kernel/datapath.ts";
-import { LINGER_MS, Links } from "./links.ts";
+import { Links } from "./links.ts";
 import type { Paths } from "./paths.ts";
 import type { FlowCacheTotals, RejectionReason, ReleaseReason } from "./report.ts";
 import { findObstacle, type Tracked, type Tracking, tupleKey } from "./tracking.ts";
@@ -72,10 +72,6 @@ export class Connections {
     return this.#byId.size;
   }
 
-  get needsSweeps(): boolean {
-    return this.#byId.size > 0 || !this.#links.isEmpty;
-  }
-
   /** Returns true if the connection was added. */
   admit(candidate: Candidate): boolean {
     const known = this.#byTuple.get(tupleKey(invertTuple(candidate.tuple)));
@@ -92,16 +88,14 @@ export class Connections {
     if (cached !== undefined) this.#release(cached, RELEASE_REASON[reason]);
   }
 
-  /** Counts the traffic, and releases the connections and links that are no longer needed. */
+  /** Counts the traffic, and releases the connections that have ended, are idle or have lost a link. */
   *sweep(): Generator<void> {
-    if (this.#byId.size > 0) {
-      this.#datapath.renew(DEADLINE_MS);
-      for (const entry of this.#datapath.entries()) {
-        const cached = this.#byId.get(entry.id);
-        if (cached !== undefined) this.#count(cached, entry);
-        if (entry.ended !== undefined) this.end(entry.id, entry.ended);
-        yield;
-      }
+    this.#datapath.renew(DEADLINE_MS);
+    for (const entry of this.#datapath.entries()) {
+      const cached = this.#byId.get(entry.id);
+      if (cached !== undefined) this.#count(cached, entry);
+      if (entry.ended !== undefined) this.end(entry.id, entry.ended);
+      yield;
     }
     const broken = this.#links.findBroken();
     const now = this.#options.clock.monotonic();
@@ -110,7 +104,7 @@ export class Connections {
       if (reason !== undefined) this.#release(cached, reason);
       yield;
     }
-    yield* this.#links.detach(LINGER_MS, broken);
+    for (const link of broken) this.#links.detach(link);
   }
 
   *releaseAll(): Generator<void> {
@@ -118,7 +112,6 @@ export class Connections {
       this.#release(cached, "stopped");
       yield;
     }
-    yield* this.#links.detach(0);
   }
 
   /**

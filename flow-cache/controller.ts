@@ -56,7 +56,7 @@ export class Controller {
     }
   }
 
-  /** Stops caching at once, then releases all connections and detaches their links. */
+  /** Stops caching at once, and releases all connections. The programs stay attached. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.#cancelSweeps?.();
@@ -118,12 +118,12 @@ export class Controller {
 
   #followConnections(): void {
     const { clock, onActivityChange } = this.#options;
-    if (this.#connections.needsSweeps) this.#cancelSweeps ??= every(clock, SWEEP_INTERVAL_MS, () => void this.#sweep());
+    const isActive = this.#connections.size > 0;
+    if (isActive) this.#cancelSweeps ??= every(clock, SWEEP_INTERVAL_MS, () => void this.#sweep());
     else {
       this.#cancelSweeps?.();
       this.#cancelSweeps = undefined;
     }
-    const isActive = this.#connections.size > 0;
     if (isActive === this.#wasActive) return;
     this.#wasActive = isActive;
     onActivityChange();

@@ -2,18 +2,18 @@ import type { Clock } from "../lib/clock.ts";
 import { hasErrno } from "../lib/error.ts";
 import type { Datapath, LinkRole } from "./kernel/datapath.ts";
 
-/** Filters stay this long after a link's last connection, because the next one usually follows soon. */
-export const LINGER_MS = 30_000;
 const REFUSAL_MS = 10_000;
 const MAX_CHECKS_PER_SWEEP = 32;
 
 interface Attachment {
   readonly role: LinkRole;
   connections: number;
-  usedAt: number;
 }
 
-/** The containers and uplinks that have filters. A link has them only while it carries cached connections. */
+/**
+ * The containers and uplinks that have the programs. A link gets them with its first cached connection and keeps
+ * them, because kernels before 6.6 drop the link's output for a moment during each change.
+ */
 export class Links {
   readonly #datapath: Datapath;
   readonly #clock: Clock;
@@ -26,28 +26,25 @@ export class Links {
     this.#clock = clock;
   }
 
-  get isEmpty(): boolean {
-    return this.#attached.size === 0;
-  }
-
   /** Returns false if the link cannot have the filters. */
   attach(link: number, role: LinkRole): boolean {
     const known = this.#attached.get(link);
-    if (known !== undefined) return known.role === role;
+    // Nothing checks a link while it has no connections.
+    if (known !== undefined && known.connections > 0) return known.role === role;
+    if (known !== undefined && this.#datapath.isAttached(link, role)) return true;
+    if (known !== undefined) this.detach(link);
     const now = this.#clock.monotonic();
     for (const [refused, at] of this.#refusedAt) if (now - at >= REFUSAL_MS) this.#refusedAt.delete(refused);
     if (this.#refusedAt.has(link)) return false;
     const isAttached = this.#tryAttach(link, role);
-    if (isAttached) this.#attached.set(link, { role, connections: 0, usedAt: now });
+    if (isAttached) this.#attached.set(link, { role, connections: 0 });
     else this.#refusedAt.set(link, now);
     return isAttached;
   }
 
   count(link: number, change: 1 | -1): void {
     const attachment = this.#attached.get(link);
-    if (attachment === undefined) return;
-    attachment.connections += change;
-    attachment.usedAt = this.#clock.monotonic();
+    if (attachment !== undefined) attachment.connections += change;
   }
 
   /** Checks some of the links in turn. Returns the links that have disappeared or lost a filter. */
@@ -61,14 +58,11 @@ export class Links {
     return broken;
   }
 
-  /** Detaches the links that are `broken` or have been unused for `lingerMs`. */
-  *detach(lingerMs: number, broken: ReadonlySet<number> = new Set()): Generator<void> {
-    for (const [link, { connections, usedAt }] of this.#attached) {
-      if (connections > 0 || (!broken.has(link) && this.#clock.monotonic() - usedAt < lingerMs)) continue;
-      this.#datapath.detach(link);
-      this.#attached.delete(link);
-      yield;
-    }
+  /** Skips a link that has gained a connection since its check. The next check finds it again. */
+  detach(link: number): void {
+    if (this.#attached.get(link)?.connections !== 0) return;
+    this.#datapath.detach(link);
+    this.#attached.delete(link);
   }
 
   #tryAttach(link: number, role: LinkRole): boolean {

@@ -1,5 +1,5 @@
-import { findBridgePort } from "../kernel/bridge-fdb.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
+import { readBridgeEntry } from "../kernel/link-state.ts";
 import { lookUpRoutes } from "../kernel/route-lookup.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
@@ -40,7 +40,7 @@ export class LinuxPaths implements Paths {
       const { kernel } = this.#options;
       const bridge = kernel.linkAt(from);
       const mac = bridge?.kind === "bridge" ? this.#listNeighbors(bridge).get(text) : undefined;
-      const port = mac === undefined ? undefined : kernel.enter(() => findBridgePort(from, mac));
+      const port = mac === undefined ? undefined : kernel.enter(() => readBridgeEntry(from, mac));
       return port !== undefined && kernel.linkAt(port)?.kind === "veth" ? port : undefined;
     });
   }

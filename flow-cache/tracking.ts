@@ -11,6 +11,7 @@ import { every } from "../lib/every.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import { type Connection, MAX_CONNECTIONS, type Tuple } from "./kernel/datapath.ts";
 import type { RejectionReason } from "./report.ts";
+import type { WatchFile } from "./watch-file.ts";
 
 // Conntrack sees about one packet per second of a cached connection, so its copy of the TCP window becomes stale. The
 // liberal flag makes it accept packets outside that window, but it then never updates the window or the state that
@@ -35,6 +36,7 @@ export interface Tracked extends Connection {
 export interface TrackingOptions {
   readonly entries: ConntrackEntries;
   readonly sysctl: (path: string) => string | undefined;
+  readonly file: Pick<WatchFile, "load" | "save">;
   readonly clock: Clock;
   readonly onError: (error: unknown) => void;
 }
@@ -64,7 +66,8 @@ export class Tracking {
   readonly #timeouts = new Map<TimeoutName, number>();
   #timeoutsReadAt = Number.NEGATIVE_INFINITY;
   #cancelTimer: Cancel | undefined;
-  #isChecking = false;
+  #checking: Promise<void> | undefined;
+  #isSaved = true;
 
   constructor(options: TrackingOptions) {
     this.#options = options;
@@ -86,7 +89,7 @@ export class Tracking {
     if (tcp !== undefined && !this.#options.entries.update(original, { tcpFlags })) return undefined;
     const key = tupleKey(original);
     const restoredAt = this.#watched.get(key)?.restoredAt;
-    this.#watched.delete(key);
+    this.#unwatch(key);
     return { original, reply, restoredAt };
   }
 
@@ -117,25 +120,44 @@ export class Tracking {
     if (this.#watched.size >= MAX_CONNECTIONS) return;
     const { original, reply, restoredAt } = tracked;
     this.#watched.set(tupleKey(original), { original, reply, restoredAt });
-    this.#cancelTimer ??= every(this.#options.clock, this.checkIntervalMs, () => void this.#checkWatched());
+    this.#isSaved = false;
+    this.#cancelTimer ??= every(this.#options.clock, this.checkIntervalMs, () => {
+      this.#checking ??= this.#checkWatched();
+    });
+  }
+
+  /** Hands back an open connection of the agent's previous run, which may have just restored its timeout. */
+  adopt({ original, reply }: Connection): void {
+    this.release({ original, reply, restoredAt: this.#options.clock.monotonic() });
+  }
+
+  /** Continues the checks of the agent's previous run. */
+  *resume(): Generator<void> {
+    for (const connection of this.#options.file.load()) {
+      this.#isSaved = false;
+      this.adopt(connection);
+      yield;
+    }
+    yield* this.#save();
   }
 
   /**
    * Hands back a connection after a SYN, FIN or RST. The state stays as it is, so that the next packet restores the
    * timeout if the endpoints have ignored an RST.
    */
-  releaseEnded(tracked: Tracked, isUnseenReset: boolean): void {
+  releaseEnded(tracked: Connection, isUnseenReset: boolean): void {
     const entry = this.#findSame(tracked);
     if (entry?.tcp === undefined || (entry.tcp.state !== "established" && !isUnseenReset)) return;
-    // The kernel applies the second limit to an RST whose sequence number it cannot confirm.
-    const limit = this.#timeout(isUnseenReset ? "close" : "unacknowledged");
-    const timeoutSeconds = entry.timeoutSeconds > limit ? limit : undefined;
+    // A short timeout is not restored here, because conntrack sets one for an RST that it cannot confirm.
+    const limit = this.#timeout("close");
+    const timeoutSeconds = isUnseenReset && entry.timeoutSeconds > limit ? limit : undefined;
     this.#options.entries.update(tracked.original, { tcpFlags: { set: 0, clear: STALE_FLAGS }, timeoutSeconds });
   }
 
-  stop(): void {
-    this.#watched.clear();
+  async stop(): Promise<void> {
     this.#stopTimer();
+    await this.#checking;
+    await runSliced(this.#save(), this.#options.clock).catch(this.#options.onError);
     this.#options.entries.close();
   }
 
@@ -143,7 +165,7 @@ export class Tracking {
    * A newer connection with the same tuples starts without the liberal flag. The entry's ID would not help: it can
    * repeat, and it changes if conntrack picks up the same connection again after a flush.
    */
-  #findSame({ original, reply }: Tracked): ConntrackEntry | undefined {
+  #findSame({ original, reply }: Connection): ConntrackEntry | undefined {
     const entry = this.find(original);
     if (entry === undefined) return undefined;
     const isLiberal = entry.tcp?.flags.every((flags) => (flags & TCP_FLAG.liberal) !== 0) ?? true;
@@ -160,18 +182,27 @@ export class Tracking {
   }
 
   async #checkWatched(): Promise<void> {
-    if (this.#isChecking) return;
-    this.#isChecking = true;
     await runSliced(this.#maintainWatched(), this.#options.clock).catch(this.#options.onError);
-    this.#isChecking = false;
+    this.#checking = undefined;
     if (this.#watched.size === 0) this.#stopTimer();
   }
 
   *#maintainWatched(): Generator<void> {
     for (const [key, tracked] of this.#watched) {
-      if (this.maintain(tracked) !== undefined || tracked.restoredAt === undefined) this.#watched.delete(key);
+      if (this.maintain(tracked) !== undefined || tracked.restoredAt === undefined) this.#unwatch(key);
       yield;
     }
+    yield* this.#save();
+  }
+
+  #unwatch(key: string): void {
+    if (this.#watched.delete(key)) this.#isSaved = false;
+  }
+
+  *#save(): Generator<void> {
+    if (this.#isSaved) return;
+    this.#isSaved = true;
+    yield* this.#options.file.save([...this.#watched.values()]);
   }
 
   #stopTimer(): void {

@@ -12,7 +12,6 @@ const RTM_GETNEIGH = 30;
 const NDA_DST = 1;
 const NDA_LLADDR = 2;
 const NDA_IFINDEX = 8;
-const NDA_MASTER = 9;
 const NUD_REACHABLE = 0x02;
 const NUD_NOARP = 0x40;
 const NUD_PERMANENT = 0x80;
@@ -65,12 +64,6 @@ export function encodeNeighborDump(index: number): Uint8Array {
 export function encodeFdbDump(index: number, isStrict: boolean): Uint8Array {
   if (isStrict) return encodeDump(AF_BRIDGE, index);
   return new MessageWriter(RTM_GETNEIGH, NLM_F_REQUEST).u8(AF_BRIDGE).u8(0).u16(0).u32(index).u32(0).u32(0).finish();
-}
-
-/** Encodes `bridge fdb get MAC br BRIDGE` (Linux 5.0). */
-export function encodeBridgeFdbGet(bridge: number, mac: string): Uint8Array {
-  const writer = new MessageWriter(RTM_GETNEIGH, NLM_F_REQUEST).u8(AF_BRIDGE).u8(0).u16(0).u32(0).u16(0).u8(0).u8(0);
-  return writer.attribute(NDA_LLADDR, macBytes(mac)).attributeU32(NDA_MASTER, bridge).finish();
 }
 
 function encodeDump(family: number, index: number): Uint8Array {

@@ -1,6 +1,6 @@
 import { createTotals, type FlowCacheReport } from "../../flow-cache/report.ts";
 import type { AppliedOverlay, Feature, FeatureContext, RunningFeature } from "../feature.ts";
-import { hasMarker } from "./marker.ts";
+import { listMarkers } from "./marker.ts";
 import { FLOW_CACHE_METRICS } from "./metrics.ts";
 import { listFlowCacheResources } from "./resources.ts";
 import type { RunningFlowCache } from "./start.ts";
@@ -21,7 +21,7 @@ async function startFeature(context: FeatureContext): Promise<RunningFeature> {
   let running: RunningFlowCache | undefined;
   let isStopped = false;
   const applySetting = async (): Promise<void> => {
-    if (running === undefined && context.config.flow_cache === "off" && !hasMarker(context)) return;
+    if (running === undefined && context.config.flow_cache === "off" && listMarkers(context).length === 0) return;
     const { startFlowCache } = await import("./start.ts");
     if (isStopped) return;
     running ??= startFlowCache(context, totals, () => overlay);
@@ -36,9 +36,9 @@ async function startFeature(context: FeatureContext): Promise<RunningFeature> {
       overlay = applied;
       void running?.cache.reconcile();
     },
-    async stop() {
+    async stop(reason) {
       isStopped = true;
-      await running?.stop();
+      await running?.stop(reason);
     },
   };
 }

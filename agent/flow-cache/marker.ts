@@ -1,10 +1,15 @@
 import type { Host } from "../../host/cleanup/host.ts";
 
-/** This file exists while filters may be attached, so that an agent with `flow_cache: off` need not search for them. */
+/** This file exists while programs may be attached, so that an agent with `flow_cache: off` need not search for them. */
 export function markerPath({ config }: Host): string {
   return `${config.run_dir}/flow-cache`;
 }
 
-export function hasMarker(host: Host): boolean {
-  return host.files.stat(markerPath(host)) !== undefined;
+export function watchFilePath({ config }: Host): string {
+  return `${config.run_dir}/flow-cache-released`;
+}
+
+/** Lists the files that show unfinished work of the flow cache. */
+export function listMarkers(host: Host): string[] {
+  return [markerPath(host), watchFilePath(host)].filter((path) => host.files.stat(path) !== undefined);
 }

@@ -2,16 +2,15 @@ import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Log } from "../../lib/log.ts";
-import { hasMarker, markerPath } from "./marker.ts";
+import { listMarkers } from "./marker.ts";
 
 export async function listFlowCacheResources(host: Host, log: Log): Promise<ManagedResource[]> {
   if (isDcosMode(host.config)) return [];
   const { hasFilters, removeFilters } = await import("./start.ts");
-  const path = markerPath(host);
   return [
     ...(hasFilters(host)
       ? [{ what: "traffic filters of the flow cache", remove: () => removeFilters(host, log) }]
       : []),
-    ...(hasMarker(host) ? [{ what: `file ${path}`, remove: () => void host.files.remove(path) }] : []),
+    ...listMarkers(host).map((path) => ({ what: `file ${path}`, remove: () => void host.files.remove(path) })),
   ];
 }

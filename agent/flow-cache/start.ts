@@ -1,10 +1,11 @@
 import { FlowCache, type Target } from "../../flow-cache/cache.ts";
 import type { Connection } from "../../flow-cache/kernel/datapath.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
-import { removeLeftovers } from "../../flow-cache/leftovers.ts";
+import { detachAll, releaseLeftovers } from "../../flow-cache/leftovers.ts";
 import { LinuxPaths } from "../../flow-cache/paths.ts";
 import type { FlowCacheTotals } from "../../flow-cache/report.ts";
-import { Tracking } from "../../flow-cache/tracking.ts";
+import { Tracking, type TrackingOptions } from "../../flow-cache/tracking.ts";
+import { WatchFile } from "../../flow-cache/watch-file.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import { openConntrackEntries } from "../../kernel/conntrack-entry.ts";
@@ -17,16 +18,16 @@ import { memoLast } from "../../lib/memo.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { vtepName } from "../../overlay/tunnel-devices.ts";
 import type { Edge } from "../../traffic/edge.ts";
-import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import type { AppliedOverlay, FeatureContext, StopReason } from "../feature.ts";
 import { trafficFeature } from "../traffic/feature.ts";
-import { markerPath } from "./marker.ts";
+import { markerPath, watchFilePath } from "./marker.ts";
 import { indexPeers } from "./peers.ts";
 
 const TCP = 6;
 
 export interface RunningFlowCache {
   readonly cache: FlowCache;
-  stop(): Promise<void>;
+  stop(reason: StopReason): Promise<void>;
 }
 
 /** Connects the cache to the kernel, the overlay and the traffic counters. */
@@ -45,7 +46,7 @@ export function startFlowCache(
   const edges = new WeakMap<Connection, Edge>();
   const cache = new FlowCache({
     kernel: createFlowKernel(kernel),
-    tracking: createTracking(context, clock, log),
+    tracking: createTracking(context, clock, log, new WatchFile(files, watchFilePath(context))),
     paths: new LinuxPaths({ kernel, clock, findPeer }),
     clock,
     log,
@@ -61,27 +62,27 @@ export function startFlowCache(
   });
   // Policies, isolation, encryption and virtual IPs all take effect through such changes, and report success later.
   const unsubscribe = onForwardingChange(() => cache.revoke());
-  return { cache, stop: () => cache.stop().finally(unsubscribe) };
+  return { cache, stop: (reason) => cache.stop(reason === "leave").finally(unsubscribe) };
 }
 
 export function hasFilters({ kernel }: Host): boolean {
   return createFlowKernel(kernel).findLinks().length > 0;
 }
 
-/** Removes the filters and releases the connections of an agent that was killed. */
+/** Detaches the programs of a stopped agent, and releases its connections if it was killed. */
 export async function removeFilters(host: Host, log: Log): Promise<void> {
-  const tracking = createTracking(host, systemClock, log);
-  try {
-    await runSliced(removeLeftovers(createFlowKernel(host.kernel), tracking), systemClock);
-  } finally {
-    tracking.stop();
-  }
+  const kernel = createFlowKernel(host.kernel);
+  // No later run continues the checks.
+  const tracking = createTracking(host, systemClock, log, { *load() {}, *save() {} });
+  await runSliced(releaseLeftovers(kernel, tracking), systemClock).finally(() => tracking.stop());
+  await runSliced(detachAll(kernel), systemClock);
 }
 
-function createTracking({ kernel }: Host, clock: Clock, log: Log): Tracking {
+function createTracking({ kernel }: Host, clock: Clock, log: Log, file: TrackingOptions["file"]): Tracking {
   return new Tracking({
     entries: openConntrackEntries((action) => kernel.enter(action)),
     sysctl: (path) => kernel.sysctl(path),
+    file,
     clock,
     onError: (error) =>
       log.warn("cannot check the connections that left the flow cache", { problem: messageOf(error) }),
@@ -90,8 +91,9 @@ function createTracking({ kernel }: Host, clock: Clock, log: Log): Tracking {
 
 function findTarget({ config, kernel }: Host, overlay: AppliedOverlay | undefined): Target {
   if (config.flow_cache === "off") return "off";
-  if (overlay?.encryption !== undefined) return { suspended: "tunnel encryption is enabled" };
-  const link = overlay && kernel.link(vtepName(overlay.cluster.vni));
+  if (overlay === undefined) return "waiting";
+  if (overlay.encryption !== undefined) return { suspended: "tunnel encryption is enabled" };
+  const link = kernel.link(vtepName(overlay.cluster.vni));
   if (link?.vxlan === undefined) return { suspended: "the node has no VXLAN link" };
   return link.vxlan.local?.family === 6 ? { suspended: "the tunnel runs over IPv6" } : { tunnel: link.index };
 }

@@ -18,6 +18,7 @@ import {
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Netlink } from "../../kernel/netlink.ts";
 import { hasErrno } from "../../lib/error.ts";
+import { attachTcxPrograms, detachTcxPrograms, findTcxPrograms, hasTcxPrograms } from "../tcx.ts";
 
 /** The last priority, so that the filters of other programs see every packet first. */
 const PRIORITY = 0xffff;
@@ -42,8 +43,10 @@ export function attachFilters(kernel: Kernel, link: LinkId, programs: LinkProgra
   return withRouteSocket(kernel, (socket) => {
     const qdisc = findQdisc(socket, link, "filters");
     if (qdisc !== undefined && (qdisc.kind !== "clsact" || qdisc.isShared)) return false;
+    if (qdisc === undefined && attachTcxPrograms(kernel, link, programs)) return true;
     const filters = listAllFilters(socket, link);
     if (filters.some(mayRunAfterOurs)) return false;
+    detachTcxPrograms(kernel, link);
     const handle = filters.find(isOurs)?.handle ?? (qdisc === undefined ? HANDLE.ownQdisc : HANDLE.foreignQdisc);
     // The learn program goes first, so that every noted packet loses its token again.
     const writes = DIRECTIONS.toReversed().flatMap((direction) => {
@@ -67,6 +70,7 @@ export function attachFilters(kernel: Kernel, link: LinkId, programs: LinkProgra
 /** Returns true if the link has these programs, and they still run last. */
 export function hasFilters(kernel: Kernel, index: number, programs: LinkPrograms): boolean {
   const filters = withRouteSocket(kernel, (socket) => listAllFilters(socket, identify(index)));
+  if (filters.length === 0) return hasTcxPrograms(kernel, identify(index), programs);
   if (filters.some(mayRunAfterOurs)) return false;
   return Object.values(programs).every(({ id }) => filters.some((filter) => programIdOf(filter) === id));
 }
@@ -81,6 +85,7 @@ export function hasForeignTrafficControl(kernel: Kernel, link: LinkId): boolean 
 
 export function detachFilters(kernel: Kernel, index: number): void {
   const link = identify(index);
+  detachTcxPrograms(kernel, link);
   withRouteSocket(kernel, (socket) => {
     const filters = listAllFilters(socket, link);
     const ours = filters.filter(isOurs);
@@ -99,7 +104,8 @@ export function findFilters(kernel: Kernel): { readonly link: number; readonly p
         listAllFilters(socket, identify(link))
           .filter(isOurs)
           .map((filter) => ({ link, programId: programIdOf(filter) })),
-      ),
+      )
+      .concat(findTcxPrograms(kernel)),
   );
 }
 

@@ -1,3 +1,4 @@
+import { EXECUTABLE } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
 import { NODES_FILE, PEER, SELF } from "./host.ts";
 import type { Model } from "./model.ts";
@@ -8,7 +9,7 @@ const TUNNEL = "$(ip -br link show type vxlan | cut -d' ' -f1)";
 /** Covers the state without connections. test/cluster/flow-cache.test.ts sends the traffic. */
 const model: Model = {
   name: "flow cache",
-  settings: { flow_cache: ["auto"], resync_ms: [2000] },
+  settings: { flow_cache: ["auto"] },
   resources: { vni: [undefined, 2048], port: [undefined, 4789] },
   disabled: { flow_cache: "off" },
   invalidFiles: [{ path: NODES_FILE, text: '{"nodes": [' }],
@@ -16,17 +17,14 @@ const model: Model = {
   documents: ({ vni, port }) => ({
     [NODES_FILE]: { vni, port, overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }], nodes: [SELF, PEER] },
   }),
-  interference: () => [
-    `tc filter del dev ${TUNNEL} egress`,
-    `tc qdisc del dev ${TUNNEL} clsact`,
-    `ip link del ${TUNNEL}`,
-  ],
+  interference: () => [`ip link del ${TUNNEL}`],
+  // No installed tool lists tcx programs, but `cleanup` finds both kinds of attachment.
   state: (host) =>
-    host.shell(`tc qdisc show | grep -o 'clsact .* dev [^ ]*' || true
-      tc filter show dev ${TUNNEL} egress 2>/dev/null | grep -o 'dcos_fc_[a-z_]*' | uniq || true
+    host.shell(`${EXECUTABLE} cleanup --dry-run --force | grep -o 'filters of the flow cache' || true
+      ip -br link show type vxlan | cut -d ' ' -f 1
       ls /run/dcos-net | grep -x flow-cache || true`),
   traffic: async () => [],
-  required: ({ flow_cache: setting }) => (setting === "off" ? [] : [/^dcos_fc_watch$/, /^flow-cache$/]),
+  required: ({ flow_cache: setting }) => (setting === "off" ? [] : [/^filters of the flow cache$/, /^flow-cache$/]),
 };
 
 if (IS_FULL) describeConvergence(model);

@@ -3,8 +3,10 @@ import { expect } from "chai";
 import type { Tuple } from "../../flow-cache/kernel/datapath.ts";
 import { LinuxPaths } from "../../flow-cache/paths.ts";
 import { findObstacle, type Tracked, Tracking } from "../../flow-cache/tracking.ts";
+import { WatchFile } from "../../flow-cache/watch-file.ts";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import { type ConntrackEntries, openConntrackEntries, TCP_FLAG } from "../../kernel/conntrack-entry.ts";
+import { linuxFiles } from "../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
@@ -32,6 +34,7 @@ for (const { ip, client, vip, server: backend, subnet, via } of FAMILIES) {
     const sockets: Client[] = [];
 
     const nft = (...commands: string[]) => network.host.nftables.run(commands);
+    const openFile = () => new WatchFile(linuxFiles, `${network.directory}/released`);
     const read = (tuple: Tuple) => entries.get(tuple) ?? expect.fail("no conntrack entry");
     const open = async (): Promise<{ socket: Client; tuple: Tuple }> => {
       const socket = await network.web.enter(() =>
@@ -78,13 +81,19 @@ for (const { ip, client, vip, server: backend, subnet, via } of FAMILIES) {
       );
       entries = openConntrackEntries((action) => network.host.enter(action));
       const sysctl = (path: string) => network.host.sysctl(path);
-      tracking = new Tracking({ entries, sysctl, clock: fakeClock(), onError: (error) => expect.fail(String(error)) });
+      tracking = new Tracking({
+        entries,
+        sysctl,
+        file: openFile(),
+        clock: fakeClock(),
+        onError: (error) => expect.fail(String(error)),
+      });
     });
 
-    after(() => {
+    after(async () => {
       for (const socket of sockets) socket.terminate();
       server?.stop(true);
-      tracking?.stop();
+      await tracking?.stop();
       network?.close();
     });
 
@@ -106,6 +115,19 @@ for (const { ip, client, vip, server: backend, subnet, via } of FAMILIES) {
       entries.update(tuple, { timeoutSeconds: 1000 });
       await echo(socket, 1000);
       expect(read(tuple).timeoutSeconds).to.be.greaterThan(4 * DAY_S);
+    });
+
+    it("passes a connection with a restored timeout to the next run, and ignores damaged lines", async () => {
+      const { socket, tuple } = await open();
+      const tracked = prepare(tuple);
+      await makeStale(socket, tuple);
+      tracking.release(tracked);
+      await tracking.stop();
+      linuxFiles.append(`${network.directory}/released`, "junk\n10.0.0.1 1 ::1 2,10.0.0.1 1 ::1 2\n10.0");
+      entries.update(tuple, { timeoutSeconds: 250 });
+      Array.from(tracking.resume());
+      expect(read(tuple).timeoutSeconds).to.be.greaterThan(4 * DAY_S);
+      expect([...openFile().load()].at(-1)).to.deep.equal({ original: tuple, reply: tracked.reply });
     });
 
     it("closes a released entry on an RST, and leaves it alone then", async () => {

@@ -5,6 +5,7 @@ import { TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
 import { listForeignPriorities } from "../../kernel/clsact.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
+import { hasTcx } from "../../kernel/range-filter/tcx.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { AT } from "../support/flow-frames.ts";
 import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/flow-rig.ts";
@@ -225,8 +226,26 @@ describe("the flow cache's data path", () => {
   });
 
   describe("filters", () => {
-    it("attaches idempotently, notices a removal, and leaves nothing behind", () => {
-      const index = rig.network.indexOf("uplink");
+    /** A link that has a clsact qdisc gets tc filters, even on a kernel with tcx. */
+    const useClsact = (): number => {
+      onHost("tc qdisc replace dev uplink clsact");
+      rig.datapath.attach(rig.network.indexOf("uplink"), "uplink");
+      return rig.network.indexOf("uplink");
+    };
+
+    it("adds a qdisc only on a kernel without tcx, and leaves nothing behind", () => {
+      const link = { index: rig.network.indexOf("uplink"), name: "uplink" };
+      expect(rig.datapath.attach(link.index, "uplink")).to.equal(true);
+      expect(showQdiscs("uplink").includes("clsact")).to.equal(!hasTcx(rig.network.host, link));
+      expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(true);
+      rig.datapath.detach(link.index);
+      expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(false);
+      expect(createFlowKernel(rig.network.host).findLinks()).not.to.include(link.index);
+      expect(showQdiscs("uplink")).not.to.include("clsact");
+    });
+
+    it("attaches idempotently, and notices a removal", () => {
+      const index = useClsact();
       expect(rig.datapath.attach(index, "uplink")).to.equal(true);
       expect(
         onHost("tc filter show dev uplink ingress").match(/pref 65535 .* handle \S+ dcos_fc_take_w/g),
@@ -236,14 +255,16 @@ describe("the flow cache's data path", () => {
       onHost("tc filter del dev uplink egress");
       expect(rig.datapath.isAttached(index, "uplink")).to.equal(false);
       for (const link of [index, index, 999]) rig.datapath.detach(link);
-      expect(showQdiscs("uplink")).not.to.include("clsact");
+      expect(createFlowKernel(rig.network.host).findLinks()).not.to.include(index);
       expect(rig.datapath.isAttached(999, "uplink")).to.equal(false);
       expect(() => rig.datapath.attach(999, "uplink")).to.throw(/does not exist/);
     });
 
     it("runs after other filters, and keeps a qdisc that another program uses or has added", () => {
       const index = rig.network.indexOf("uplink");
-      onHost(`tc filter add dev uplink ingress ${FOREIGN_FILTER}`);
+      onHost(`tc qdisc replace dev uplink clsact; tc filter add dev uplink ingress ${FOREIGN_FILTER}`);
+      expect(rig.datapath.isAttached(index, "uplink")).to.equal(!hasTcx(rig.network.host, { index, name: "uplink" }));
+      rig.datapath.attach(index, "uplink");
       expect(onHost("tc filter show dev uplink ingress")).to.match(/bytecode.*dcos_fc_take_w/s);
       rig.datapath.detach(index);
       expect(onHost("tc filter show dev uplink ingress")).to.include("bytecode").and.not.include("dcos_fc");
@@ -254,7 +275,7 @@ describe("the flow cache's data path", () => {
     });
 
     it("shares a link with the range filter", () => {
-      const link = { index: rig.network.indexOf("uplink"), name: "uplink" };
+      const link = { index: useClsact(), name: "uplink" };
       for (const ranges of [[parsePrefix("10.0.0.0/8")], []]) setClsactFilter(rig.network.host, link, ranges);
       expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(true);
     });

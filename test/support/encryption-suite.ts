@@ -20,13 +20,14 @@ export function describeEncryptedTunnel(
   let logs = "";
   const fullOnly = (title: string, test: () => Promise<void>) => IS_FULL && it(title, test);
   const linkIndex = (node: string) => lab.in(node, "ip -oneline link show dcos-wg | cut -d : -f 1");
-  // The canary's link and virtual IP appear shortly after start-up, independently of encryption.
+  // The canary's link and virtual IP appear shortly after start-up, independently of encryption. So do the
+  // flow cache's filters, which have the last priority.
   const listState = async (node: string) => {
     const state = await lab.in(
       node,
       "ip -brief link | cut -d ' ' -f 1 | sort; ip route show table all | grep -v fe80 | sort; for hook in ingress egress; do tc filter show dev eth0 $hook; done",
     );
-    return state.replaceAll(/^.*(?:dcos-net-canary|198\.51\.100\.8\b).*\n/gm, "");
+    return state.replaceAll(/^.*(?:dcos-net-canary|pref 65535|198\.51\.100\.8\b).*\n/gm, "");
   };
   const expectSecrecy = async (event: "sent" | "answered") => {
     await lab.waitForTraffic(event);

@@ -178,7 +178,7 @@ export const FILTER_FAULTS: readonly Fault[] = [
   },
   {
     name: "a leftover tc filter",
-    scripts: { n1: `tc qdisc add dev eth0 clsact; tc filter add dev eth0 egress pref 7 ${SHOT}` },
+    scripts: { n1: `tc qdisc replace dev eth0 clsact; tc filter add dev eth0 egress pref 7 ${SHOT}` },
     expected: { reason: "tc-filter", command: "tc filter del dev eth0 egress pref 7" },
     cause: /VXLAN packet .* on the egress of eth0/,
     needs: "drop reasons",
@@ -219,7 +219,7 @@ export const FILTER_FAULTS: readonly Fault[] = [
     name: "only the last point if the packet leaves the path without a drop",
     scripts: {
       n2: `ip link add sink up type veth peer name eth0 netns ./outside; nsenter --net=./outside ip link set eth0 up
-        tc qdisc add dev eth0 clsact
+        tc qdisc replace dev eth0 clsact
         tc filter add dev eth0 ingress u32 match u32 0 0 action mirred egress redirect dev sink`,
     },
     expected: { kind: "last-seen", node: "n1" },

@@ -3,7 +3,6 @@ import { type FlowCache, RETRY_MS } from "../../../flow-cache/cache.ts";
 import { DEADLINE_MS, IDLE_MS } from "../../../flow-cache/connections.ts";
 import { SWEEP_INTERVAL_MS } from "../../../flow-cache/controller.ts";
 import { MAX_CONNECTIONS } from "../../../flow-cache/kernel/datapath.ts";
-import { LINGER_MS } from "../../../flow-cache/links.ts";
 import { formatFlowCacheReport } from "../../../flow-cache/report.ts";
 import { CONNTRACK_STATUS, type ConntrackEntry } from "../../../kernel/conntrack-entry.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
@@ -61,8 +60,8 @@ describe("the flow cache's controller", () => {
     expect([status(), host.flows.size, releases()]).to.deep.equal(["idle", 0, { idle: 1 }]);
     await admit(entry);
     expect([status(), host.trials]).to.deep.equal(["active, 1 connection", 1]);
-    await advance(RELEASE_MS + LINGER_MS);
-    expect([[...host.filters.keys()], host.clock.pending()]).to.deep.equal([[TUNNEL], 0]);
+    await advance(RELEASE_MS);
+    expect([status(), host.detachments, host.clock.pending()]).to.deep.equal(["idle", 0, 0]);
   });
 
   it("keeps the deadline ahead of the clock while it has a connection", async () => {
@@ -148,7 +147,7 @@ describe("the flow cache's controller", () => {
       if (random() < 0.1) host.end(client, "translation");
       await advance(50 + Math.floor(random() * 3000));
     }
-    await cache.stop();
+    await cache.stop(true);
     expect(host.counted).to.deep.equal(expected);
     expect(host.totals.traffic).to.include({
       sentBytes: expected.sent + 1800,
@@ -219,6 +218,13 @@ describe("the flow cache's controller", () => {
       expect([entry.timeoutSeconds, releases()]).to.deep.equal([300, { closed: 1 }]);
     });
 
+    it("does not lower the timeout after a SYN, FIN or RST that the kernel has dropped", async () => {
+      const entry = await admit();
+      host.end(entry, "closing");
+      await advance(100);
+      expectRestored(entry);
+    });
+
     for (const state of ["fin_wait", "close_wait", "last_ack", "time_wait", "close"] as const) {
       it(`leaves the timeout of the state ${state} alone`, async () => {
         const entries = [await admit(), await admit(host.connect(2000))] as const;
@@ -285,9 +291,10 @@ describe("the flow cache's controller", () => {
 
     it("follows a recreated tunnel", async () => {
       await admit();
+      host.filters.delete(TUNNEL);
       host.target = { tunnel: 77 };
       await cache.reconcile();
-      expect([status(), [...host.filters]]).to.deep.equal(["idle", [[77, "tunnel"]]]);
+      expect([status(), host.filters.get(77), host.flows.size]).to.deep.equal(["idle", "tunnel", 0]);
     });
 
     it("is suspended while the host has IPsec policies", async () => {
@@ -300,15 +307,44 @@ describe("the flow cache's controller", () => {
       expect(status()).to.equal("idle");
     });
 
-    it("leaves nothing behind when it stops", async () => {
+    it("leaves nothing behind when the node leaves", async () => {
       makeStale(await admit());
-      await cache.stop();
+      await cache.stop(true);
       expect([host.filters.size, host.flows.size, host.clock.pending(), host.isInstalled]).to.deep.equal([
         0,
         0,
         0,
         false,
       ]);
+    });
+
+    it("detaches nothing during a restart, and continues to check the released connections", async () => {
+      const entry = await admit();
+      makeStale(entry);
+      await cache.stop(false);
+      expectRestored(entry);
+      expect([host.flows.size, host.deadline, host.clock.pending()]).to.deep.equal([0, host.clock.monotonic(), 0]);
+      host.target = "waiting";
+      cache = await host.start();
+      host.target = { tunnel: TUNNEL };
+      await cache.reconcile();
+      entry.timeoutSeconds = 300;
+      await advance(30_000);
+      expectRestored(entry);
+      host.conntrack.remove(entry);
+      await advance(30_000);
+      expect([host.detachments, host.saved, host.clock.pending()]).to.deep.equal([0, [], 0]);
+      host.target = "off";
+      await cache.reconcile();
+      expect(host.filters.size).to.equal(0);
+    });
+
+    it("checks an unused link before it adds a connection", async () => {
+      const entry = await admit();
+      await advance(RELEASE_MS);
+      host.filters.delete(VETH);
+      await admit(entry);
+      expect([status(), host.filters.get(VETH)]).to.deep.equal(["active, 1 connection", "container"]);
     });
 
     it("releases the connections of a killed agent, even if it is now off", async () => {
@@ -340,7 +376,7 @@ describe("the flow cache's controller", () => {
     });
 
     it("is unsupported if the programs cannot be loaded", async () => {
-      await cache.stop();
+      await cache.stop(true);
       host.failures.set("open", "EPERM");
       cache = await host.start();
       expect(status()).to.match(/^unsupported: .*open/);

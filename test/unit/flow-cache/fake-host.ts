@@ -80,6 +80,8 @@ export class FakeHost {
   hasIpsec = false;
   isInstalled = false;
   trialResult: string | undefined;
+  saved: Connection[] = [];
+  detachments = 0;
   trials = 0;
   deadline = 0;
   generation = 0;
@@ -93,6 +95,7 @@ export class FakeHost {
       tracking: new Tracking({
         entries: this.conntrack,
         sysctl: (path) => String(this.timeouts[path.replace(/.*timeout_/, "")] ?? 300),
+        file: { load: () => this.#load(), save: (connections) => this.#save(connections) },
         clock,
         onError: (error) => {
           throw error;
@@ -159,6 +162,19 @@ export class FakeHost {
     if (isReported) this.#emit({ kind: "ended", id: entry.id, reason });
   }
 
+  *#load(): Generator<Connection> {
+    yield* this.saved;
+  }
+
+  *#save(connections: Iterable<Connection>): Generator<void> {
+    this.saved = [...connections];
+    yield;
+  }
+
+  #detach(link: number): void {
+    if (this.filters.delete(link)) this.detachments++;
+  }
+
   #emit(event: FlowEvent): void {
     if (this.#events.length < QUEUE_LENGTH) this.#events.push(event);
     this.#wake?.();
@@ -183,7 +199,7 @@ export class FakeHost {
         this.flows.clear();
         return { links: findLinks(), connections };
       },
-      detach: (link) => void this.filters.delete(link),
+      detach: (link) => this.#detach(link),
       trial: async () => {
         this.trials++;
         return this.trialResult;
@@ -198,7 +214,7 @@ export class FakeHost {
     return {
       attach: (link, role) => !this.unsuitable.has(link) && this.filters.set(link, role).has(link),
       isAttached: (link, role) => this.filters.get(link) === role,
-      detach: (link) => void this.filters.delete(link),
+      detach: (link) => this.#detach(link),
       insert: (id, { original, reply }) => {
         this.#fail("insert");
         const entry = { id, isReply: false, packets: 0, bytes: 0, isLeased: false, ended: undefined };
