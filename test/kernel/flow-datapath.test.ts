@@ -5,9 +5,10 @@ import { TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
 import { listForeignPriorities } from "../../kernel/clsact.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
+import { hasTcx } from "../../kernel/range-filter/tcx.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { AT } from "../support/flow-frames.ts";
-import { FlowRig, runIn, SERVER_PORT } from "../support/flow-rig.ts";
+import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/flow-rig.ts";
 import { byLevel } from "../support/level.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { encodeEndpoint, Message, RawSocket } from "../support/raw-socket.ts";
@@ -40,6 +41,10 @@ describe("the flow cache's data path", () => {
       "with software segmentation and checksums": ["tx off"],
       "with GRO": ["tx off", "gro on"],
     };
+    const CASES = Object.entries(OFFLOADS).flatMap(([title, settings]) => [
+      { title, settings, options: {} },
+      { title: `${title}, on an old kernel`, settings, options: OLD_KERNEL },
+    ]);
 
     /** Sends a stream in one direction, in pieces that become GSO packets. */
     function transfer(from: RawSocket, to: RawSocket): void {
@@ -65,9 +70,11 @@ describe("the flow cache's data path", () => {
       }
     }
 
-    for (const [title, settings] of Object.entries(OFFLOADS)) {
+    for (const { title, settings, options } of CASES) {
       for (const family of [4, 6] as const) {
         it(`carries translated IPv${family} streams and segmented datagrams ${title}`, () => {
+          rig[Symbol.dispose]();
+          rig = new FlowRig(options);
           const { container, host, peer } = rig.network;
           for (const setting of settings) {
             runIn(host, `ethtool -K uplink ${setting}; ethtool -K container ${setting}`);
@@ -92,7 +99,7 @@ describe("the flow cache's data path", () => {
           transfer(accepted, tcp.client);
           const [sending, receiving] = rig.datapath.lookup(tcp.connection);
           expect(sending?.bytes).to.be.above(400_000);
-          expect(receiving?.packets).to.be.above(0);
+          expect(receiving?.bytes).to.be.above(400_000);
 
           const udp = open("udp");
           rig.datapath.insert(2, udp.connection);
@@ -101,6 +108,7 @@ describe("the flow cache's data path", () => {
           transferSegmented(udp.client, udp.server);
           transferSegmented(udp.server, udp.client);
           expect(rig.countHits("container", udp.connection)).to.equal(4);
+          expect(rig.countHits("uplink", udp.connection)).to.be.at.least(3);
           for (const end of [container, peer]) {
             const errors = runIn(end, "nstat -asz '*CsumErrors' | awk 'NR > 1 { sum += $2 } END { print sum }'");
             expect(errors.trim()).to.equal("0");
@@ -218,8 +226,26 @@ describe("the flow cache's data path", () => {
   });
 
   describe("filters", () => {
-    it("attaches idempotently, notices a removal, and leaves nothing behind", () => {
-      const index = rig.network.indexOf("uplink");
+    /** A link that has a clsact qdisc gets tc filters, even on a kernel with tcx. */
+    const useClsact = (): number => {
+      onHost("tc qdisc replace dev uplink clsact");
+      rig.datapath.attach(rig.network.indexOf("uplink"), "uplink");
+      return rig.network.indexOf("uplink");
+    };
+
+    it("adds a qdisc only on a kernel without tcx, and leaves nothing behind", () => {
+      const link = { index: rig.network.indexOf("uplink"), name: "uplink" };
+      expect(rig.datapath.attach(link.index, "uplink")).to.equal(true);
+      expect(showQdiscs("uplink").includes("clsact")).to.equal(!hasTcx(rig.network.host, link));
+      expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(true);
+      rig.datapath.detach(link.index);
+      expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(false);
+      expect(createFlowKernel(rig.network.host).findLinks()).not.to.include(link.index);
+      expect(showQdiscs("uplink")).not.to.include("clsact");
+    });
+
+    it("attaches idempotently, and notices a removal", () => {
+      const index = useClsact();
       expect(rig.datapath.attach(index, "uplink")).to.equal(true);
       expect(
         onHost("tc filter show dev uplink ingress").match(/pref 65535 .* handle \S+ dcos_fc_take_w/g),
@@ -229,14 +255,16 @@ describe("the flow cache's data path", () => {
       onHost("tc filter del dev uplink egress");
       expect(rig.datapath.isAttached(index, "uplink")).to.equal(false);
       for (const link of [index, index, 999]) rig.datapath.detach(link);
-      expect(showQdiscs("uplink")).not.to.include("clsact");
+      expect(createFlowKernel(rig.network.host).findLinks()).not.to.include(index);
       expect(rig.datapath.isAttached(999, "uplink")).to.equal(false);
       expect(() => rig.datapath.attach(999, "uplink")).to.throw(/does not exist/);
     });
 
     it("runs after other filters, and keeps a qdisc that another program uses or has added", () => {
       const index = rig.network.indexOf("uplink");
-      onHost(`tc filter add dev uplink ingress ${FOREIGN_FILTER}`);
+      onHost(`tc qdisc replace dev uplink clsact; tc filter add dev uplink ingress ${FOREIGN_FILTER}`);
+      expect(rig.datapath.isAttached(index, "uplink")).to.equal(!hasTcx(rig.network.host, { index, name: "uplink" }));
+      rig.datapath.attach(index, "uplink");
       expect(onHost("tc filter show dev uplink ingress")).to.match(/bytecode.*dcos_fc_take_w/s);
       rig.datapath.detach(index);
       expect(onHost("tc filter show dev uplink ingress")).to.include("bytecode").and.not.include("dcos_fc");
@@ -247,7 +275,7 @@ describe("the flow cache's data path", () => {
     });
 
     it("shares a link with the range filter", () => {
-      const link = { index: rig.network.indexOf("uplink"), name: "uplink" };
+      const link = { index: useClsact(), name: "uplink" };
       for (const ranges of [[parsePrefix("10.0.0.0/8")], []]) setClsactFilter(rig.network.host, link, ranges);
       expect(rig.datapath.isAttached(link.index, "uplink")).to.equal(true);
     });
