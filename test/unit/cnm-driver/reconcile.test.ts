@@ -231,6 +231,23 @@ describe("the reconciliation with the Docker engine", () => {
     expect(kernel.link("d-dcos")).to.include({ kind: "bridge" });
   });
 
+  it("repairs drift that follows quiet passes, with or without a notification", async () => {
+    await start();
+    const { kernel, driver } = plugin;
+    const repairer = new Repairer({ kernel, driver, files: linuxFiles, log: SILENT_LOG });
+    const sysctl = "net/ipv6/conf/d-dcos/accept_ra";
+    for (const damage of [
+      () => kernel.setSysctl(sysctl, "1"),
+      () => kernel.apply([{ do: "link.delete", dev: "d-dcos" }]),
+    ]) {
+      for (let count = 0; count < 3; count++) repairer.pass(OVERLAYS);
+      damage();
+      repairer.pass(OVERLAYS);
+      expect(kernel.sysctl(sysctl)).to.equal("0");
+      expect(kernel.links().filter(({ master }) => master === kernel.link("d-dcos")?.index)).to.have.length(1);
+    }
+  });
+
   it("records leases from Docker's built-in IPAM and rejects an address used by another network", async () => {
     await start();
     expect(leases()).to.deep.equal([`9.0.1.140: docker-${ENDPOINT}`]);
