@@ -312,7 +312,7 @@ describe("the flow cache's data path", () => {
     using other = new FlowRig().silenceEnds();
     const untouched = other.lease("udp", 4);
     rig.silenceEnds();
-    const [plain, translated] = [rig.lease("udp", 4), rig.lease("tcp", 6, true)];
+    const [plain, translated] = [rig.lease("udp", 6), rig.lease("tcp", 4, true)];
     rig.run("uplink", rig.build("uplink", translated, { tcpFlags: TCP_FLAG.rst }));
     const kernel = createFlowKernel(rig.network.host);
     const links = (["tunnel", "container", "uplink"] as const).map((role) => rig.network.indexOf(role));
@@ -321,7 +321,7 @@ describe("the flow cache's data path", () => {
 
     const leftovers = kernel.recover();
     expect(leftovers.links).to.have.members(links);
-    expect(leftovers.connections).to.deep.equal([
+    expect(leftovers.connections).to.have.deep.members([
       { ...plain, wasReset: false },
       { ...translated, wasReset: true },
     ]);

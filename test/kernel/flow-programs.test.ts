@@ -5,7 +5,13 @@ import { checksum } from "../../kernel/echo.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { AT, type FrameOptions, fixIpChecksum } from "../support/flow-frames.ts";
-import { BPF_F_TEST_SKB_CHECKSUM_COMPLETE, type Entrance, FlowRig, type RunOptions } from "../support/flow-rig.ts";
+import {
+  BPF_F_TEST_SKB_CHECKSUM_COMPLETE,
+  DECAPSULATED_FAMILIES,
+  type Entrance,
+  FlowRig,
+  type RunOptions,
+} from "../support/flow-rig.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import type { Protocol } from "../support/raw-socket.ts";
@@ -15,6 +21,10 @@ import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 const ENTRANCES = ["container", "uplink"] as const;
 const KINDS = [4, 6].flatMap((family) => ["tcp", "udp"].map((name) => [name, family] as [Protocol, Family]));
 const TC_ACT_UNSPEC = -1;
+
+function needsDecapsulation(context: Mocha.Context, family: Family): void {
+  if (!DECAPSULATED_FAMILIES.includes(family)) skipBecause(context, "needs Linux 6.3");
+}
 
 /** Clears the outer fields in which the cache may differ from the kernel: the identification and both checksums. */
 function normalize(at: Entrance, frame: Buffer): string {
@@ -70,6 +80,7 @@ describe("the flow cache's programs", () => {
     }
 
     it(`keeps the device's checksum of a received packet correct: ${protocol}, IPv${family}`, function () {
+      needsDecapsulation(this, family);
       for (const nat of [false, true]) {
         const frame = rig.build("uplink", rig.lease(protocol, family, nat));
         try {
@@ -83,7 +94,8 @@ describe("the flow cache's programs", () => {
     });
 
     for (const at of ENTRANCES) {
-      it(`leaves a packet with any other header to the kernel: ${protocol}, IPv${family}, from the ${at}`, () => {
+      it(`leaves a packet with any other header to the kernel: ${protocol}, IPv${family}, from the ${at}`, function () {
+        if (at === "uplink") needsDecapsulation(this, family);
         const connection = rig.lease(protocol, family);
         const good = rig.build(at, connection, {}, { hasUdpChecksum: false });
         for (const [title, frame] of listDamagedFrames(good, at, protocol, family)) {
@@ -104,7 +116,7 @@ describe("the flow cache's programs", () => {
   });
 
   it("leaves a wrong or unverifiable outer UDP checksum to the kernel", () => {
-    for (const [protocol, family] of KINDS) {
+    for (const [protocol, family] of KINDS.filter(([, each]) => DECAPSULATED_FAMILIES.includes(each))) {
       const frame = rig.build("uplink", rig.lease(protocol, family));
       expect(rig.run("uplink", frame).isTaken).to.equal(true);
       frame.writeUInt16BE(frame.readUInt16BE(AT.outerUdp + 6) ^ 0x10, AT.outerUdp + 6);
@@ -152,9 +164,9 @@ describe("the flow cache's programs", () => {
   });
 
   it("counts the packets that it forwards, and their IP length", () => {
-    const connection = rig.lease("udp", 6, false, { payload: new Uint8Array(100) });
+    const connection = rig.lease("udp", 4, false, { payload: new Uint8Array(100) });
     for (const at of ["container", "container", "uplink"] as const) {
-      rig.forward(at, rig.build(at, connection, { payload: new Uint8Array(52) }));
+      rig.forward(at, rig.build(at, connection, { payload: new Uint8Array(72) }));
     }
     const common = { id: connection.original.sourcePort, isLeased: true, ended: undefined };
     const expected = [
@@ -213,7 +225,7 @@ describe("the flow cache's programs", () => {
   ] as const) {
     it(`ends an entry at a ${title}, and reports ${reason} once`, () => {
       for (const at of ENTRANCES) {
-        const connection = rig.lease("tcp", 6, true);
+        const connection = rig.lease("tcp", 4, true);
         const results = [{ tcpFlags }, { tcpFlags }, {}].map((options) => isTaken(at, connection, options));
         expect(results).to.deep.equal([reason === "reset", false, false]);
         expect(takeEnds()).to.deep.equal([{ kind: "ended", id: connection.original.sourcePort, reason }]);

@@ -1,3 +1,4 @@
+import { release } from "node:os";
 import { BpfDatapath, type DatapathOptions } from "../../flow-cache/kernel/bpf-datapath.ts";
 import { type Connection, invertTuple, type Tuple } from "../../flow-cache/kernel/datapath.ts";
 import { PROTOCOL } from "../../flow-cache/kernel/headers.ts";
@@ -23,6 +24,9 @@ const TC_ACT_REDIRECT = 7;
 const SK_BUFF = { bytes: 192, mark: 8, priority: 32, link: 40, tcIndex: 44 } as const;
 /** The options with which this kernel behaves like one that cannot decapsulate GSO packets. */
 export const OLD_KERNEL: DatapathOptions = { gsoDecapFlag: 1n << 40n };
+/** Before Linux 6.3, the uplink's take program hands all IPv6 packets over to the VXLAN driver. */
+export const DECAPSULATED_FAMILIES: readonly Family[] =
+  release().localeCompare("6.3", "en", { numeric: true }) < 0 ? [4] : [4, 6];
 export const BPF_F_TEST_SKB_CHECKSUM_COMPLETE = 1 << 2;
 
 export interface RunOptions {
@@ -101,6 +105,7 @@ export class FlowRig implements Disposable {
     const connection = this.describe(protocol, family, nat);
     this.datapath.insert(connection.original.sourcePort, connection);
     for (const at of ["container", "uplink"] as const) this.forward(at, this.build(at, connection, options));
+    if (!DECAPSULATED_FAMILIES.includes(family)) this.forward("uplink", this.build("uplink", connection, options));
     return connection;
   }
 
