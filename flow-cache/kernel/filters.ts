@@ -18,7 +18,7 @@ import {
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Netlink } from "../../kernel/netlink.ts";
 import { hasErrno } from "../../lib/error.ts";
-import { attachTcxPrograms, detachTcxPrograms, findTcxPrograms, hasTcxPrograms } from "../tcx.ts";
+import { attachTcxPrograms, detachTcxPrograms, findTcxPrograms, hasForeignTcxProgram, hasTcxPrograms } from "./tcx.ts";
 
 /** The last priority, so that the filters of other programs see every packet first. */
 const PRIORITY = 0xffff;
@@ -77,6 +77,7 @@ export function hasFilters(kernel: Kernel, index: number, programs: LinkPrograms
 
 /** Returns true if the link has a qdisc or a filter of another program, which cached packets would bypass. */
 export function hasForeignTrafficControl(kernel: Kernel, link: LinkId): boolean {
+  if (hasForeignTcxProgram(kernel, link)) return true;
   return withRouteSocket(kernel, (socket) => {
     const root = findQdisc(socket, link, "root")?.kind ?? "noqueue";
     return root !== "noqueue" || listAllFilters(socket, link).some(({ owner }) => owner === undefined);

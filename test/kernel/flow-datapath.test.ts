@@ -5,12 +5,12 @@ import { TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
 import { listForeignPriorities } from "../../kernel/clsact.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
-import { hasTcx } from "../../kernel/range-filter/tcx.ts";
+import { hasTcx, setTcxFilter } from "../../kernel/range-filter/tcx.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { AT } from "../support/flow-frames.ts";
 import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/flow-rig.ts";
 import { byLevel } from "../support/level.ts";
-import { needsRoot } from "../support/needs-root.ts";
+import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { encodeEndpoint, Message, RawSocket } from "../support/raw-socket.ts";
 import { until } from "../support/wait.ts";
 
@@ -301,6 +301,15 @@ describe("the flow cache's data path", () => {
         expect(showQdiscs(role)).to.equal(before);
       });
     }
+
+    it("refuses a tunnel that has another tcx program", function () {
+      const { host } = rig.network;
+      const link = { index: rig.network.indexOf("tunnel"), name: "tunnel" };
+      if (!hasTcx(host, link)) skipBecause(this, "needs Linux 6.6");
+      setTcxFilter(host, link, [parsePrefix("10.0.0.0/8")]);
+      expect(rig.datapath.isAttached(link.index, "tunnel")).to.equal(false);
+      expect(rig.datapath.attach(link.index, "tunnel")).to.equal(false);
+    });
 
     it("notices a rate limit that is added to the tunnel later", () => {
       onHost("tc qdisc add dev tunnel root tbf rate 1mbit burst 10k limit 10k");

@@ -1,7 +1,7 @@
-import { DIRECTIONS, type Direction, type LinkId } from "../kernel/clsact.ts";
-import type { Kernel } from "../kernel/kernel.ts";
-import { attachTcx, detachTcx, listTcxPrograms } from "../kernel/tcx.ts";
-import { hasErrno } from "../lib/error.ts";
+import { DIRECTIONS, type Direction, type LinkId } from "../../kernel/clsact.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { attachTcx, detachTcx, listTcxPrograms } from "../../kernel/tcx.ts";
+import { hasErrno } from "../../lib/error.ts";
 
 // The kernel drops a link's output for about 2 ms while it adds or deletes a clsact qdisc. A link without that qdisc
 // has no tc filter that should run first, so it gets the programs through tcx if the kernel has it.
@@ -28,6 +28,10 @@ export function hasTcxPrograms(kernel: Kernel, link: LinkId, programs: Programs)
     const id = programs[direction]?.id;
     return id === undefined || listTcxPrograms({ kernel, link, direction })?.at(-1)?.id === id;
   });
+}
+
+export function hasForeignTcxProgram(kernel: Kernel, link: LinkId): boolean {
+  return DIRECTIONS.some((direction) => listTcxPrograms({ kernel, link, direction })?.some((each) => !isOurs(each)));
 }
 
 export function detachTcxPrograms(kernel: Kernel, link: LinkId): void {
