@@ -51,7 +51,7 @@ export function encodeEntry(id: number, isReply: boolean, key: Uint8Array, leavi
   return entry;
 }
 
-/** One's complement arithmetic is arithmetic modulo 0xffff. The words are in host byte order, as the programs load them. */
+/** One's complement sums are sums modulo 0xffff. The words are in host byte order, as in the programs. */
 function computeChecksumDelta(before: Uint8Array, after: Uint8Array): number {
   const sum = (bytes: Uint8Array) => bytes.reduce((total, byte, index) => total + (byte << (8 * (index % 2))), 0);
   return (sum(after) + 0xffff - (sum(before) % 0xffff)) % 0xffff;
