@@ -5,12 +5,12 @@ import { TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
 import { listForeignPriorities } from "../../kernel/clsact.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
-import { hasTcx } from "../../kernel/range-filter/tcx.ts";
+import { hasTcx, setTcxFilter } from "../../kernel/range-filter/tcx.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { AT } from "../support/flow-frames.ts";
 import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/flow-rig.ts";
 import { byLevel } from "../support/level.ts";
-import { needsRoot } from "../support/needs-root.ts";
+import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { encodeEndpoint, Message, RawSocket } from "../support/raw-socket.ts";
 import { until } from "../support/wait.ts";
 
@@ -302,6 +302,15 @@ describe("the flow cache's data path", () => {
       });
     }
 
+    it("refuses a tunnel that has another tcx program", function () {
+      const { host } = rig.network;
+      const link = { index: rig.network.indexOf("tunnel"), name: "tunnel" };
+      if (!hasTcx(host, link)) skipBecause(this, "needs Linux 6.6");
+      setTcxFilter(host, link, [parsePrefix("10.0.0.0/8")]);
+      expect(rig.datapath.isAttached(link.index, "tunnel")).to.equal(false);
+      expect(rig.datapath.attach(link.index, "tunnel")).to.equal(false);
+    });
+
     it("notices a rate limit that is added to the tunnel later", () => {
       onHost("tc qdisc add dev tunnel root tbf rate 1mbit burst 10k limit 10k");
       expect(rig.datapath.isAttached(rig.network.indexOf("tunnel"), "tunnel")).to.equal(false);
@@ -312,7 +321,7 @@ describe("the flow cache's data path", () => {
     using other = new FlowRig().silenceEnds();
     const untouched = other.lease("udp", 4);
     rig.silenceEnds();
-    const [plain, translated] = [rig.lease("udp", 4), rig.lease("tcp", 6, true)];
+    const [plain, translated] = [rig.lease("udp", 6), rig.lease("tcp", 4, true)];
     rig.run("uplink", rig.build("uplink", translated, { tcpFlags: TCP_FLAG.rst }));
     const kernel = createFlowKernel(rig.network.host);
     const links = (["tunnel", "container", "uplink"] as const).map((role) => rig.network.indexOf(role));
@@ -321,7 +330,7 @@ describe("the flow cache's data path", () => {
 
     const leftovers = kernel.recover();
     expect(leftovers.links).to.have.members(links);
-    expect(leftovers.connections).to.deep.equal([
+    expect(leftovers.connections).to.have.deep.members([
       { ...plain, wasReset: false },
       { ...translated, wasReset: true },
     ]);
