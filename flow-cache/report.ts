@@ -14,7 +14,7 @@ export type RejectionReason = (typeof REJECTION_REASONS)[number];
 export const RELEASE_REASONS = ["idle", "closed", "reset", "changed", "link", "stopped"] as const;
 export type ReleaseReason = (typeof RELEASE_REASONS)[number];
 
-/** The packets that bypassed the VXLAN link, and are therefore missing from its counters. */
+/** The packets that the cache forwarded. The VXLAN link counts only the received ones that its driver unpacked. */
 export interface FlowCacheTraffic {
   sentPackets: number;
   sentBytes: number;
