@@ -61,7 +61,7 @@ export interface Datapath {
    * while its tunnel, its container and its uplink are all attached.
    */
   attach(link: number, role: LinkRole): boolean;
-  /** Returns false if the link or one of its filters has disappeared, or if {@link attach} would now refuse the link. */
+  /** Returns false if the link or one of its filters has gone, or if {@link attach} would now refuse the link. */
   isAttached(link: number, role: LinkRole): boolean;
   /** Removes our filters, and the qdisc if we added it and it is empty. Ignores missing links and filters. */
   detach(link: number): void;
