@@ -1,6 +1,6 @@
 import type { Host } from "../../host/cleanup/host.ts";
 
-/** This file exists while programs may be attached, so that an agent with `flow_cache: off` need not search for them. */
+/** This file exists while programs may be attached, so that a disabled cache need not search for them. */
 export function markerPath({ config }: Host): string {
   return `${config.run_dir}/flow-cache`;
 }
