@@ -79,8 +79,11 @@ export class TunnelPaths {
       hosts: this.#describe(`${directory}/host1`, `${directory}/host2`, "10.77.0.102"),
       docker: await this.#openDockerOverlay(),
     };
-    for (const path of Object.values(paths))
-      await retry(() => RawFlow.open("tcp", { ...path, port: FIRST_PORT }, PROBE_MS).close());
+    for (const path of Object.values(paths)) {
+      const flow = await retry(() => RawFlow.open("tcp", { ...path, port: FIRST_PORT }, PROBE_MS));
+      // The first cached flow makes the agents run their trial and attach their programs.
+      (await flow.waitUntilCached(path.cachingHosts)).finish();
+    }
     await this.#waitForDirectRoute(5, 6);
     await this.#waitForDirectRoute(6, 5);
     return paths;

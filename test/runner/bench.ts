@@ -83,6 +83,7 @@ const BENCHMARKS: readonly Benchmark[] = [
 const PROGRAMS: ReadonlyMap<string, readonly string[]> = new Map([
   ["dns-peers", ["test/bench/dns-peers.ts"]],
   ["soak", ["test/bench/soak.ts", "--kill"]],
+  ["flow-cache-soak", ["test/bench/flow-cache-soak.ts"]],
   ["calm", ["test/bench/soak.ts", "--nodes=10", "--minutes=10"]],
   ["gossip", ["test/bench/gossip.ts", "spread", "idle", "deaths"]],
   ["gossip-hour", ["test/bench/gossip.ts", "hour"]],

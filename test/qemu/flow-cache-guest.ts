@@ -1,0 +1,16 @@
+import { useFlowCacheLab } from "../support/flow-cache-lab.ts";
+import { describeCacheLifecycle } from "../support/flow-cache-lifecycle.ts";
+import { describeCachedFiltering } from "../support/flow-cache-netfilter.ts";
+import { describeCachedPackets } from "../support/flow-cache-packets.ts";
+import { runGuestSuites } from "./guest-mocha.ts";
+
+// The program that flow-cache.test.ts bundles and runs in the virtual machine.
+
+runGuestSuites(() => {
+  describe("the flow cache", () => {
+    const getLab = useFlowCacheLab();
+    describeCachedPackets(getLab);
+    describeCachedFiltering(getLab);
+    describeCacheLifecycle(getLab);
+  });
+});
