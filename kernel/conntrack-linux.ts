@@ -14,6 +14,7 @@ const CTA_TUPLE_REPLY = 2;
 const CTA_STATUS = 3;
 /** IPS_SEEN_REPLY, IPS_SRC_NAT and IPS_DST_NAT (linux/netfilter/nf_conntrack_common.h). */
 const ANSWERED_OR_TRANSLATED = 0x02 | 0x10 | 0x20;
+const ANSWERED = 0x02;
 const DESTINATION_NAT = 0x20;
 const CTA_PROTOINFO = 4;
 const CTA_PROTOINFO_TCP = 1;
@@ -166,7 +167,10 @@ export function decodeFlow(attributes: Attributes): Flow | undefined {
   const original = decodeTuple(attributes.get(CTA_TUPLE_ORIG));
   const reply = decodeTuple(attributes.get(CTA_TUPLE_REPLY));
   if (original === undefined || reply === undefined) return undefined;
-  return { ...original, replySource: reply.source, replySourcePort: reply.sourcePort };
+  const flow = { ...original, replySource: reply.source, replySourcePort: reply.sourcePort };
+  const status = attributes.get(CTA_STATUS);
+  const isUnanswered = status?.length === 4 && (readU16Network(status, 2) & ANSWERED) === 0;
+  return isUnanswered ? { ...flow, isUnanswered } : flow;
 }
 
 /** Returns the source address of a flow that has neither a reply nor NAT. */
@@ -179,7 +183,7 @@ function decodeUnansweredSource(attributes: Attributes): Ip | undefined {
   return source && ipFromBytes(source);
 }
 
-export type Tuple = Omit<Flow, "replySource" | "replySourcePort">;
+export type Tuple = Omit<Flow, "replySource" | "replySourcePort" | "isUnanswered">;
 
 export function decodeTuple(bytes: Uint8Array | undefined): Tuple | undefined {
   if (bytes === undefined) return undefined;

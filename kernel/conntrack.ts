@@ -11,6 +11,8 @@ export interface Flow {
   /** Source of the reply direction. After DNAT, this is the backend. */
   readonly replySource: Ip;
   readonly replySourcePort: number;
+  /** Set if no packet has been seen in the reply direction. */
+  readonly isUnanswered?: true;
 }
 
 /** The original destination of a flow. */

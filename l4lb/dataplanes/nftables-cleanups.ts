@@ -1,6 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { joinBackends } from "../service.ts";
+import { StuckHandshakes } from "./nftables-handshakes.ts";
 import { deleteStaleAffinities, type ServiceTransition } from "./nftables-sticky.ts";
 import { FlowCleanup } from "./vip-flows.ts";
 
@@ -19,13 +20,16 @@ export class PendingCleanups {
   /** Indexed by service key. */
   readonly #changes = new Map<string, ServiceTransition>();
   readonly #flows = new FlowCleanup();
+  readonly #handshakes: StuckHandshakes;
   #cancelScan: Cancel | undefined;
 
-  constructor(private readonly clock: Pick<Clock, "schedule">) {}
+  constructor(private readonly clock: Pick<Clock, "schedule">) {
+    this.#handshakes = new StuckHandshakes(clock);
+  }
 
   /** True if pending work needs a retry. */
   get isStuck(): boolean {
-    return this.#changes.size > 0 || this.#flows.problem !== undefined;
+    return this.#changes.size > 0 || (this.#flows.problem ?? this.#handshakes.flows.problem) !== undefined;
   }
 
   add(serviceKey: string, change: ServiceTransition): void {
@@ -46,6 +50,7 @@ export class PendingCleanups {
       this.#flows.add(change.key, change.after?.backends ?? [], needsScan);
       return needsScan;
     });
+    for (const [key, change] of this.#changes) this.#handshakes.follow(kernel.conntrack, key, change);
     this.#changes.clear();
     if (scanned.length >= BULK_SERVICES && scanned.every(isCreation)) {
       this.#cancelScan ??= this.clock.schedule(BULK_DELAY_MS, () => this.#scan(kernel));
@@ -53,19 +58,25 @@ export class PendingCleanups {
   }
 
   close(): void {
+    this.#stopWaiting();
+    this.#handshakes.close();
+  }
+
+  #stopWaiting(): void {
     this.#cancelScan?.();
     this.#cancelScan = undefined;
   }
 
   #scan(kernel: Kernel): void {
-    this.close();
+    this.#stopWaiting();
     void this.#flows.run(kernel.conntrack);
   }
 
   /** Retries pending work, then throws the previous attempt's error, if any. */
   retry(kernel: Kernel): void {
-    const { problem } = this.#flows;
-    if (problem !== undefined) void this.#flows.run(kernel.conntrack);
+    const failed = [this.#flows, this.#handshakes.flows].filter((flows) => flows.problem !== undefined);
+    const problem = failed[0]?.problem;
+    for (const flows of failed) void flows.run(kernel.conntrack);
     this.run(kernel);
     if (problem !== undefined) throw problem;
   }

@@ -14,16 +14,23 @@ const MAX_FILTERED_QUERIES = 4;
 /** A service whose flows need a scan. */
 interface ScannedService {
   readonly key: ServiceKey;
-  /** The backends whose flows are kept. */
   backends: Service["backends"];
 }
 
 /** Only services that have flows need the names. */
 const listBackendNames = memoWeak((backends: Service["backends"]) => new Set(backends.map(backendName)));
 
+/** Decides whether to delete a flow of a scanned service. `isListed` is true if it leads to one of `backends`. */
+type IsStale = (flow: Flow, isListed: boolean) => boolean;
+
+const isUnlisted: IsStale = (_, isListed) => !isListed;
+
 /** Deletes all conntrack entries for removed services. */
 export function deleteFlows(conntrack: Conntrack, services: readonly ServiceKey[]): void {
-  const isStale = staleFlowFilter(new Map(services.map((key) => [keyOfService(key), { key, backends: [] }])));
+  const isStale = staleFlowFilter(
+    new Map(services.map((key) => [keyOfService(key), { key, backends: [] }])),
+    isUnlisted,
+  );
   for (const { family, only } of planScans(services)) conntrack.delete(family, isStale, only);
 }
 
@@ -38,6 +45,8 @@ export class FlowCleanup {
   #isRequested = false;
   #isRunning = false;
   #problem: Error | undefined;
+
+  constructor(private readonly isStale: IsStale = isUnlisted) {}
 
   /** The last attempt's error. The affected services stay queued. */
   get problem(): Error | undefined {
@@ -73,7 +82,7 @@ export class FlowCleanup {
 
   async #deleteStaleFlows(conntrack: Conntrack, services: ReadonlyMap<string, ScannedService>): Promise<void> {
     for (const { family, only } of planScans(Array.from(services.values(), ({ key }) => key))) {
-      await conntrack.deleteAsync(family, staleFlowFilter(this.#pending), only);
+      await conntrack.deleteAsync(family, staleFlowFilter(this.#pending, this.isStale), only);
     }
     for (const [name, service] of services) if (this.#pending.get(name) === service) this.#pending.delete(name);
   }
@@ -88,11 +97,12 @@ function planScans(services: readonly ServiceKey[]): { readonly family: Family; 
   });
 }
 
-function staleFlowFilter(services: ReadonlyMap<string, ScannedService>): (flow: Flow) => boolean {
+function staleFlowFilter(services: ReadonlyMap<string, ScannedService>, isStale: IsStale): (flow: Flow) => boolean {
   return (flow) => {
     const backends = services.get(keyOfFlow(flow))?.backends;
     if (backends === undefined) return false;
-    return !listBackendNames(backends).has(backendName({ ip: flow.replySource, port: flow.replySourcePort }));
+    const backend = backendName({ ip: flow.replySource, port: flow.replySourcePort });
+    return isStale(flow, listBackendNames(backends).has(backend));
   };
 }
 

@@ -281,6 +281,27 @@ describe("nftables virtual IP addresses", () => {
     expect(plane.read()).to.deep.equal(wanted);
   });
 
+  it("lose only the unanswered handshakes of a backend, one second after its weight becomes 0", async () => {
+    const [kernel, clock] = [openFake(), fakeClock()];
+    const plane = open(kernel, clock);
+    settle(plane, [service("tcp 11.0.0.1:80", ["10.0.0.1", "10.0.0.2"])]);
+    await flowsSettle();
+    const client = { protocol: 6, source: parseIp("10.9.9.9"), destination: parseIp("11.0.0.1"), destinationPort: 80 };
+    const flow = { ...client, replySource: parseIp("10.0.0.1"), replySourcePort: 8080 };
+    kernel.addFlow({ ...flow, sourcePort: 1 });
+    kernel.addFlow({ ...flow, sourcePort: 2, isUnanswered: true });
+    kernel.addFlow({ ...flow, sourcePort: 3, isUnanswered: true, replySource: parseIp("10.0.0.2") });
+    settle(plane, [service("tcp 11.0.0.1:80", [["10.0.0.1", 0], "10.0.0.2"])]);
+    for (const [ms, ports] of [
+      [999, [1, 2, 3]],
+      [1, [1, 3]],
+    ] as const) {
+      await clock.advance(ms);
+      await flowsSettle();
+      expect(kernel.conntrack.list(4).map(({ sourcePort }) => sourcePort)).to.deep.equal(ports);
+    }
+  });
+
   it("have only their own flows deleted when services are added or removed", async () => {
     const kernel = openFake();
     const plane = open(kernel);
