@@ -27,7 +27,10 @@ const RECEIVE_BYTES = 8 << 20;
 const BATCH_SIZE = 16;
 /** A flood must not keep the agent in the loop. */
 const MAX_BATCHES = (4 * MAX_PATHS) / BATCH_SIZE;
-/** NAT rules see only the first packet of a flow, so the source port changes after this many ticks. */
+/**
+ * NAT rules see only the first packet of a flow. The source port therefore changes with the nftables ruleset, and after
+ * this many ticks, because iptables-legacy does not report its changes.
+ */
 const TICKS_PER_PORT = 10;
 
 /** Any change replaces the endpoint. */
@@ -53,6 +56,7 @@ export class ProbeEndpoint {
   /** With the listener's port, a stateful firewall would admit the peer's probes as replies, unlike new connections. */
   #sender: number | undefined;
   #ticks = 0;
+  #generation: number | undefined;
 
   /** Throws a NetError after rolling back. */
   constructor(host: Kernel, spec: EndpointSpec) {
@@ -97,7 +101,9 @@ export class ProbeEndpoint {
 
   /** Sends the probes of one tick. A probe that the kernel refuses counts as lost. */
   send(probes: readonly { readonly to: Ip; readonly probe: Probe }[]): void {
-    if (this.#sender === undefined || ++this.#ticks % TICKS_PER_PORT === 0) {
+    const generation = this.#host.nftables.generation();
+    if (this.#sender === undefined || ++this.#ticks % TICKS_PER_PORT === 0 || generation !== this.#generation) {
+      this.#generation = generation;
       const next = this.#open(0);
       if (this.#sender !== undefined) closeDatagram(this.#sender);
       this.#sender = next;

@@ -73,7 +73,8 @@ export function selectPaths(input: PathInput): PathSelection {
 
 function findObstacle(peer: ClusterNode, { ranges, uplink, nextHopsOf }: PathInput): string | undefined {
   if (!isOnLink(uplink, peer.address)) return `not in a subnet of ${uplink.dev}`;
-  if (nextHopsOf(peer.name) === undefined) return "direct_routing is off there, or the release is older";
+  if (nextHopsOf(peer.name) === undefined)
+    return "direct_routing is off there, its agent has stopped, or the release is older";
   return ranges.some((range) => findSubnet(peer, range)) ? undefined : "no eligible network has a subnet on both nodes";
 }
 
