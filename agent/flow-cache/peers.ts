@@ -1,13 +1,14 @@
 import { addressBits, formatIp, hostPrefix, type Ip, networkPrefix, type Prefix } from "../../lib/address.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
 
-/** Returns a function that maps an overlay address to the underlay address of its node. */
+/** Returns a function that maps an address behind the tunnel to the underlay address of its node. */
 export function indexPeers({ nodes, staticNodes }: Cluster): (address: Ip) => Ip | undefined {
   const owners = new Map<string, Ip>();
   const lengths = new Set<number>();
   const byName = new Map(nodes.map(({ name, address }) => [name, address]));
   for (const { address, vtep, subnets } of nodes) {
-    const own = [vtep.ip, vtep.ip6 ?? []].flat().map(({ ip }) => hostPrefix(ip));
+    // Containers reach a node's published ports through the tunnel too.
+    const own = [{ ip: address }, vtep.ip, vtep.ip6 ?? []].flat().map(({ ip }) => hostPrefix(ip));
     for (const prefix of [...own, ...[...subnets.values()].flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat())]) {
       owners.set(prefixKey(prefix), address);
       lengths.add(prefix.length);
