@@ -5,7 +5,7 @@ import { RawSocket } from "../support/raw-socket.ts";
 
 export interface Service {
   readonly fd: number;
-  /** The size of the requests on a connected socket. Absent for a listener, whose connections carry one request each. */
+  /** The request size on a connected socket. Absent for a listener, whose connections carry one request each. */
   readonly requestBytes?: number;
 }
 

@@ -185,7 +185,7 @@ export class FlowCacheLab extends PolicyLab {
     return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
   }
 
-  /** Waits until both hosts would keep an idle connection for days, instead of the five minutes of unacknowledged data. */
+  /** Waits until both hosts would keep an idle connection for days instead of minutes. */
   async expectEstablishedTimeout(flow: RawFlow): Promise<void> {
     for (const node of NODES)
       await retry(async () => expect((await this.findTracked(flow, node))?.seconds, `n${node}`).to.be.above(86_400));
