@@ -95,12 +95,14 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
 
       it("reach a published port from another host, its container and the server itself", async () => {
         await lab.useRealFrames();
-        // These connections do not use the tunnel, but they cross the links on which the cache now runs.
+        // Connections that are never cached still cross the links on which the cache now runs.
         const cached = await lab.cache("tcp", lab.newPath(family));
         const address = family === 4 ? "10.77.0.2" : "fd77::2";
         for (const client of [lab.client.kernel, lab.host(1), lab.server.kernel]) {
           const flow = lab.connect("tcp", { client, server: lab.server.kernel, address, port: PUBLISHED_PORT });
           flow.exchange(200);
+          // Only IPv4 traffic from a container to another node's address uses the tunnel.
+          if (family === 4 && client === lab.client.kernel) await flow.waitUntilCached(lab.hosts);
           transferBothWays(flow, 2 * MIB);
           await cached.waitUntilCached(lab.hosts);
         }
