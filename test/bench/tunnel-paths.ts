@@ -82,7 +82,8 @@ export class TunnelPaths {
     for (const path of Object.values(paths)) {
       const flow = await retry(() => RawFlow.open("tcp", { ...path, port: FIRST_PORT }, PROBE_MS));
       // The first cached flow makes the agents run their trial and attach their programs.
-      (await flow.waitUntilCached(path.cachingHosts)).finish();
+      if (path === cache) await flow.waitUntilCached(path.cachingHosts);
+      flow.finish();
     }
     await this.#waitForDirectRoute(5, 6);
     await this.#waitForDirectRoute(6, 5);
