@@ -31,12 +31,14 @@ import { assembleWatch } from "./watch.ts";
 /** Only tests and the trial set these options. */
 export interface DatapathOptions {
   readonly leaseMs?: number;
+  /** Replaces the time within which a flow must send enough packets to be reported. */
+  readonly watchWindowNs?: bigint;
   /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
   readonly gsoDecapFlag?: bigint;
 }
 
 const PROGRAMS = {
-  dcos_fc_watch: assembleWatch,
+  dcos_fc_watch: (maps, { watchWindowNs }) => assembleWatch(maps, watchWindowNs),
   dcos_fc_take: (maps) => assembleTake(maps, "container"),
   dcos_fc_learn: (maps) => assembleLearn(maps, "plain"),
   dcos_fc_take_w: (maps, { gsoDecapFlag }) => assembleTake(maps, "uplink", gsoDecapFlag),

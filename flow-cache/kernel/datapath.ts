@@ -29,9 +29,9 @@ export type EndReason = "closing" | "reset" | "translation";
 
 export type FlowEvent =
   /**
-   * A forwarded flow has sent about 64 packets into the VXLAN link with index `tunnel`. `tuple` is the tuple after NAT.
-   * `from` is the index of the link from which the host routed the packet, usually a bridge. A flow that stays uncached
-   * is reported at most once per second.
+   * A forwarded flow has sent about 64 packets within 8 seconds into the VXLAN link with index `tunnel`. `tuple` is the
+   * tuple after NAT. `from` is the index of the link from which the host routed the packet, usually a bridge. A flow
+   * that stays uncached is reported at most once per second.
    */
   | { readonly kind: "candidate"; readonly tuple: Tuple; readonly tunnel: number; readonly from: number }
   /** One direction of a connection has ended and takes the kernel's path from now on. */

@@ -93,7 +93,7 @@ export const CONTROL = defineStruct({
 });
 
 /** A counter for the flow that currently dominates one hash bucket. */
-export const COUNTER = defineStruct({ hash: 4, samples: 4, quietUntil: 8 });
+export const COUNTER = defineStruct({ hash: 4, samples: 4, windowEnd: 8, quietUntil: 8 });
 export const COUNTERS = 16_384;
 
 /** The start of a record in the ring buffer. A key follows if `kind` is an address family. */

@@ -29,7 +29,8 @@ type Row = readonly [path: PathName, baseline: PathName, minRatio?: number | und
 const SLICE_SECONDS = 0.02;
 /** Spans two leases of the flow cache, so that a slice includes the revalidation of every flow. */
 const MANY_FLOWS_SLICE_SECONDS = 2;
-const MAX_ADMISSION_MS = 90_000;
+/** More packets than a busy flow needs to be cached. */
+const MANY_FLOWS_WARM_UP_STEPS = 100;
 
 const LABELS: Readonly<Record<PathName, string>> = {
   cache: "default",
@@ -182,7 +183,7 @@ async function measureCounting(runs: number, paths: Paths, testbed: TunnelPaths)
   });
 }
 
-/** Each flow carries only a few packets per lease, which is the flow cache's worst case. */
+/** Each flow carries only one or two packets per second, so the flow cache can only add cost. */
 async function measureManyFlows(runs: number, paths: Paths, testbed: TunnelPaths): Promise<Measurement[]> {
   const rows = listRows().filter(([path]) => path !== "vip" && path !== "direct");
   const traffic = new Map(listPaths(rows).map((name) => [name, startManyFlows(paths[name])]));
@@ -198,10 +199,7 @@ async function measureManyFlows(runs: number, paths: Paths, testbed: TunnelPaths
   };
   try {
     const agents = { cache: await testbed.findAgents("cache"), off: await testbed.findAgents("off") };
-    const deadline = performance.now() + MAX_ADMISSION_MS;
-    // Only a step without revalidations shows that nearly all flows are admitted.
-    while ((cachedShares.at(-1) ?? 0) < 95 && performance.now() < deadline) stepCached();
-    cachedShares.length = 0;
+    for (let count = 0; count < MANY_FLOWS_WARM_UP_STEPS; count++) step("cache");
     const readAgentUsage = { cache: watchCpuUsage(agents.cache), off: watchCpuUsage(agents.off) };
     const samples = await sample(runs, rows, (name) => {
       // The agents release idle flows.

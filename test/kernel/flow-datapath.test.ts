@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { BpfDatapath } from "../../flow-cache/kernel/bpf-datapath.ts";
+import { readKernelClockNs } from "../../flow-cache/kernel/control.ts";
 import { invertTuple, MAX_CONNECTIONS } from "../../flow-cache/kernel/datapath.ts";
 import { TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
@@ -151,6 +152,17 @@ describe("the flow cache's data path", () => {
       for (let count = 0; count < 600; count++) rig.forward("container", syn);
       for (let count = 0; count < 600; count++) own.sendMessage(message);
       expect(rig.datapath.takeEvents(1000)).to.deep.equal([]);
+    });
+
+    it("does not report a long flow whose packets are too far apart", async () => {
+      using brief = new FlowRig({ watchWindowNs: 1n }).silenceEnds();
+      const frame = brief.build("container", brief.describe("udp", 4));
+      for (let burst = 0; burst < 60; burst++) {
+        for (let count = 0; count < 7; count++) brief.forward("container", frame);
+        const sentAt = readKernelClockNs();
+        while (readKernelClockNs() === sentAt) await Bun.sleep(1);
+      }
+      expect(brief.datapath.takeEvents(1000)).to.deep.equal([]);
     });
 
     it("keeps events in order around the ring, and keeps ends in the entries when the ring is full", () => {
