@@ -1,5 +1,7 @@
 import { supportsDefinition } from "../../cluster/definition/support.ts";
 import type { SettingsObservation } from "../../diagnosis/rules/settings.ts";
+import type { VipFact } from "../../facts/fact.ts";
+import { TrieMap } from "../../facts/trie.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { Config } from "../../host/config.ts";
 import { poolHas } from "../../l4lb/address.ts";
@@ -49,19 +51,28 @@ export class PoolMismatches {
   }
 }
 
+/** The counter visits only changed claims, so that a cluster without mismatches is not scanned after each change. */
+const createPoolCheck = memoLast((pool4: string, pool6: string) => {
+  const { pools } = parseVipSettings({ l4lb_pool: pool4, l4lb_pool6: pool6, l4lb_drain_ms: 0 });
+  const isOutside = ({ body }: VipFact): boolean => {
+    const ip = parseIp(body.address);
+    const range = pools[ip.family];
+    return range === undefined || !poolHas(range, ip);
+  };
+  return { isOutside, countOutside: TrieMap.createCounter(isOutside) };
+});
+
 /** Returns one claim for each node and address family. */
 function findClaimsOutsidePools(
   vips: Snapshot["vips"],
   pool4: string,
   pool6: string,
 ): Map<string, Omit<Mismatch, "name">> {
-  const { pools } = parseVipSettings({ l4lb_pool: pool4, l4lb_pool6: pool6, l4lb_drain_ms: 0 });
+  const { isOutside, countOutside } = createPoolCheck(pool4, pool6);
   const found = new Map<string, Omit<Mismatch, "name">>();
-  for (const { owner, body } of vips.values()) {
-    const ip = parseIp(body.address);
-    const range = pools[ip.family];
-    if (range !== undefined && poolHas(range, ip)) continue;
-    const [key, pool] = ip.family === 4 ? ["l4lb_pool", pool4] : ["l4lb_pool6", pool6];
+  if (countOutside(vips) === 0) return found;
+  for (const { owner, body } of vips.values().filter(isOutside)) {
+    const [key, pool] = parseIp(body.address).family === 4 ? ["l4lb_pool", pool4] : ["l4lb_pool6", pool6];
     found.set(`${owner} ${key} ${pool}`, { node: owner, key, address: body.address, pool });
   }
   return found;
