@@ -151,8 +151,19 @@ export class EncryptionController {
     (mode: "preferred" | "required", port: number, privateKey: Uint8Array | undefined, keys: VerifiedKeys) => {
       const isPeer = ([node]: readonly [string, string]) => node !== this.#context.source.self.id;
       const peers = [...keys.accepted].filter(isPeer).map(([node, key]) => [node, Uint8Array.fromBase64(key)] as const);
-      const revoked = [...keys.refused].filter(isPeer).flatMap(([node, why]) => (why === "removed" ? node : []));
-      return { mode, port, privateKey, peers: new Map(peers), revoked: new Set(revoked) };
+      const refused = [...keys.refused].filter(isPeer);
+      const revoked = refused.flatMap(([node, why]) => (why === "removed" ? node : []));
+      // A missing pin proves nothing, because this node may not have received the cluster definition yet.
+      const pins = this.#context.source.definition.list(identityKind);
+      const distrusted = refused.flatMap(([node, why]) => (why !== "duplicate" && pins.has(node) ? node : []));
+      return {
+        mode,
+        port,
+        privateKey,
+        peers: new Map(peers),
+        revoked: new Set(revoked),
+        distrusted: new Set(distrusted),
+      };
     },
   );
 

@@ -43,9 +43,9 @@ export class DeviceConfigurator {
     const port = input?.port ?? state.port;
     const present = recoverKeys(cluster, state);
     // A node withdraws its key as soon as it turns encryption off, possibly before this node has learned the mode.
-    // The key stays in use while the node answers with it.
+    // The key stays in use while the node answers with it, unless the node is distrusted.
     const withdrawn = [...present].filter(
-      ([node]) => !input?.peers.has(node) && (input === undefined || !isBroken(node)),
+      ([node]) => input === undefined || !(input.peers.has(node) || input.distrusted.has(node) || isBroken(node)),
     );
     const peers = this.#computePeers(cluster, self, input, withdrawn.length === 0 ? undefined : withdrawn, port);
     const hasMoved = (peer: DesiredPeer) =>

@@ -27,6 +27,8 @@ export interface EncryptionInput {
   readonly peers: ReadonlyMap<string, Uint8Array>;
   /** The IDs of removed nodes, which get no route through either tunnel. */
   readonly revoked: ReadonlySet<string>;
+  /** The IDs of nodes whose key contradicts their pinned identity, or whose pin is no longer trusted. */
+  readonly distrusted: ReadonlySet<string>;
 }
 
 export type TunnelKind = "wireguard" | "vxlan";
