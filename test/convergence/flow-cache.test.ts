@@ -1,6 +1,6 @@
 import { EXECUTABLE } from "../support/lab.ts";
 import { IS_FULL } from "../support/level.ts";
-import { NODES_FILE, PEER, SELF } from "./host.ts";
+import { NODES_FILE, SELF } from "./host.ts";
 import type { Model } from "./model.ts";
 import { describeConvergence } from "./suite.ts";
 
@@ -10,12 +10,12 @@ const TUNNEL = "$(ip -br link show type vxlan | cut -d' ' -f1)";
 const model: Model = {
   name: "flow cache",
   settings: { flow_cache: ["auto"] },
-  resources: { vni: [undefined, 2048], port: [undefined, 4789] },
+  resources: { vni: [undefined, 2048, 3072], port: [undefined, 4789, 8472] },
   disabled: { flow_cache: "off" },
   invalidFiles: [{ path: NODES_FILE, text: '{"nodes": [' }],
-  invalidSettings: [{ flow_cache: "on" }],
+  invalidSettings: [{ flow_cache: "sometimes" }],
   documents: ({ vni, port }) => ({
-    [NODES_FILE]: { vni, port, overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }], nodes: [SELF, PEER] },
+    [NODES_FILE]: { vni, port, overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }], nodes: [SELF] },
   }),
   interference: () => [`ip link del ${TUNNEL}`],
   // No installed tool lists tcx programs, but `cleanup` finds both kinds of attachment.
@@ -24,7 +24,10 @@ const model: Model = {
       ip -br link show type vxlan | cut -d ' ' -f 1
       ls /run/dcos-net | grep -x flow-cache || true`),
   traffic: async () => [],
-  required: ({ flow_cache: setting }) => (setting === "off" ? [] : [/^filters of the flow cache$/, /^flow-cache$/]),
+  required: ({ flow_cache: setting }) => [
+    /^vtep\d+$/,
+    ...(setting === "off" ? [] : [/^filters of the flow cache$/, /^flow-cache$/]),
+  ],
 };
 
 if (IS_FULL) describeConvergence(model);
