@@ -58,8 +58,9 @@ export class CanaryBackends {
   /** Returns the current backends that have one of the addresses. */
   find(scope: BackendScope, addresses: readonly string[]): CanaryBackend[] {
     if (addresses.length === 0) return [];
-    const values = new Set(addresses.map((address) => parseIp(address).value));
-    const isWanted = ({ ip }: Pick<Backend, "ip">) => values.has(ip.value);
+    // The list is short, and comparing BigInts costs far less than hashing one for each backend of the cluster.
+    const values = addresses.map((address) => parseIp(address).value);
+    const isWanted = ({ ip }: Pick<Backend, "ip">) => values.includes(ip.value);
     const found = new Map<string, CanaryBackend>();
     for (const row of scope.vips.rows()) {
       if (!row.service.backends.some(isWanted)) continue;
