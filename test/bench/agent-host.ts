@@ -18,6 +18,8 @@ export interface Spec {
    * CoreDNS instead of the agent.
    */
   readonly runs: "overlay" | "names" | "vips" | "reference";
+  /** Defaults to the current build. */
+  readonly executable?: string;
 }
 
 /** An idle period, followed by a number of sequential task changes. */
@@ -43,11 +45,19 @@ export interface Reply {
 const GUEST = { id: "guest-000000000001", address: ADDRESS };
 const API = { address: "127.0.0.1", port: 62_080 };
 const JOIN_LIMIT_MS = 600_000;
-/** Answers pings to the remote tunnel endpoints. Otherwise the agent would spend CPU time diagnosing them. */
-const ECHO = `table ip peers { chain echo { type nat hook output priority -100
-  ip daddr ${VTEP_SUBNET} icmp type echo-request dnat to ${ADDRESS}; }; }`;
+const BACKEND_PORT = 8099;
+/**
+ * Answers pings to the remote tunnel endpoints, and the canary's connections to backends. Otherwise the agent would
+ * spend CPU time diagnosing them.
+ */
+const ECHO = `table ip peers {
+  chain echo { type nat hook output priority -100
+    ip daddr ${VTEP_SUBNET} icmp type echo-request dnat to ${ADDRESS}; }
+  chain backends { type nat hook prerouting priority -100
+    ip daddr 9.0.0.0/8 tcp dport 80 dnat to ${ADDRESS}:${BACKEND_PORT}; }
+}`;
 
-const { nodes, runs } = hostSpec<Spec>();
+const { nodes, runs, executable = EXECUTABLE } = hostSpec<Spec>();
 const kernel = openLinux();
 let cluster: SimulatedCluster | undefined;
 let pids: readonly number[] | undefined;
@@ -57,13 +67,14 @@ let moves = 0;
 async function startAgent(): Promise<number[]> {
   runTool(["ip", "route", "add", "local", "10.0.0.0/14", "dev", "lo"]);
   runTool(["nft", ECHO]);
+  Bun.listen({ hostname: "0.0.0.0", port: BACKEND_PORT, socket: { data() {} } });
   const keys = { primary: deriveClusterKey(Buffer.from(SECRET), undefined), others: [] };
   const log = { debug() {}, info() {}, warn: console.error, error: console.error };
   cluster = await SimulatedCluster.start({ nodes, hasClaims: runs === "vips", guest: GUEST, keys, log });
   mkdirSync(`${DIRECTORY}/state`, { recursive: true, mode: 0o700 });
   writeFileSync(`${DIRECTORY}/state/node-id`, `${GUEST.id}\n`);
   const startedAt = performance.now();
-  const agent = startSingleAgent([EXECUTABLE], {
+  const agent = startSingleAgent([executable], {
     gossip_address: ADDRESS,
     join: cluster.seed,
     dns: runs === "overlay" ? "off" : "on",

@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { EXECUTABLE } from "../support/lab.ts";
+import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
 import type { Reply, Request, Spec } from "./agent-host.ts";
 import { checkPrograms } from "./dns-compare.ts";
 import { buildGoProgram, COREDNS, FLANNELD } from "./go-programs.ts";
@@ -13,10 +14,11 @@ const RUN: Request = { seconds: 30 };
 const WARM_UP: Request = { seconds: 60 };
 
 type Figure = Exclude<keyof Reply, "delays">;
+type Side = Omit<Spec, "nodes">;
 
 /**
- * Measures an idle agent's resource usage with 1,000 nodes and 10,000 tasks: first with only the overlay, then with
- * DNS, compared with flanneld and CoreDNS.
+ * Measures an idle agent's resource usage with 1,000 nodes and 10,000 tasks: with only the overlay, with DNS compared
+ * with flanneld and CoreDNS, and with all default features compared with the latest release.
  */
 export const AGENT: Benchmark = {
   name: "agent",
@@ -25,9 +27,22 @@ export const AGENT: Benchmark = {
   async run(runs) {
     const referenceError = checkPrograms("etcd") ?? (await buildGoProgram(FLANNELD)) ?? (await buildGoProgram(COREDNS));
     if (referenceError !== undefined) console.log(`skipping flanneld and CoreDNS: ${referenceError}`);
-    const sides: Spec["runs"][] =
-      referenceError === undefined ? ["overlay", "names", "reference"] : ["overlay", "names"];
-    const [overlay = [], names = [], baselines] = await measure(1000, sides, new Array(runs).fill(RUN));
+    const sides: Side[] = [
+      { runs: "overlay" },
+      { runs: "names" },
+      { runs: "vips" },
+      { runs: "vips", executable: await releasedExecutable(LATEST_RELEASE) },
+    ];
+    if (referenceError === undefined) sides.push({ runs: "reference" });
+    const replies = await measure(1000, sides, new Array(runs).fill(RUN));
+    const [overlay = [], names = [], all = [], released = [], baselines] = replies;
+    const compareReleases = (name: string, unit: string, figure: Figure): Measurement => ({
+      name: `All features vs. ${LATEST_RELEASE}: ${name}`,
+      unit,
+      reference: `release ${LATEST_RELEASE}`,
+      dcosNet: sampleOf(all, figure),
+      baseline: sampleOf(released, figure),
+    });
     const compare = (name: string, unit: string, figure: Figure): Measurement => {
       const line = { name, unit, dcosNet: sampleOf(names, figure) };
       return baselines === undefined
@@ -48,6 +63,9 @@ export const AGENT: Benchmark = {
       compare("Overlay and DNS: peak RSS", "MB", "peak"),
       compare("Overlay and DNS: idle CPU", "%", "processor"),
       { name: "Overlay and DNS: initial sync", unit: "s", dcosNet: sampleOf(names, "joinSeconds") },
+      compareReleases("RSS", "MB", "resident"),
+      { ...compareReleases("idle CPU", "%", "processor"), budget: { max: 0.7 } },
+      compareReleases("initial sync", "s", "joinSeconds"),
     ];
   },
 };
@@ -58,7 +76,7 @@ export const SCALE: Benchmark = {
   runs: 100,
   whyNot,
   async run(changes) {
-    const [replies = []] = await measure(10_000, ["vips"], [{ ...RUN, changes }]);
+    const [replies = []] = await measure(10_000, [{ runs: "vips" }], [{ ...RUN, changes }]);
     const delays = replies.flatMap((reply) => reply.delays);
     return [
       { name: "Initial sync", unit: "s", dcosNet: sampleOf(replies, "joinSeconds") },
@@ -78,13 +96,9 @@ function whyNot(): string | undefined {
 }
 
 /** Starts the hosts sequentially, measures them concurrently and returns each host's replies. */
-async function measure(
-  nodes: number,
-  sides: readonly Spec["runs"][],
-  requests: readonly Request[],
-): Promise<Reply[][]> {
+async function measure(nodes: number, sides: readonly Side[], requests: readonly Request[]): Promise<Reply[][]> {
   const main = join(import.meta.dir, "agent-host.ts");
-  const hosts = sides.map((runs) => new Host<Request, Reply>(main, { nodes, runs } satisfies Spec));
+  const hosts = sides.map((side) => new Host<Request, Reply>(main, { nodes, ...side } satisfies Spec));
   try {
     for (const host of hosts) await host.send({ seconds: 1 });
     await Promise.all(hosts.map((host) => host.send(WARM_UP)));
