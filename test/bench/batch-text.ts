@@ -52,7 +52,9 @@ function ipLines(operation: Operation): string[] {
     }
     case "route.add":
     case "route.replace": {
-      const { dst, gateway, dev, table = 254, onlink, protocol = 3 } = operation.route;
+      const { dst, gateway, dev, table = 254, onlink, protocol = 3, unreachable, priority } = operation.route;
+      if (unreachable)
+        return [`route replace unreachable ${formatPrefix(dst)} metric ${priority} table ${table} proto ${protocol}`];
       const via = gateway === undefined ? "" : ` via ${formatIp(gateway)}`;
       const flags = onlink ? " onlink" : "";
       return [`route replace ${formatPrefix(dst)}${via} dev ${dev} table ${table} proto ${protocol}${flags}`];

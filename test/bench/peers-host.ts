@@ -67,7 +67,13 @@ function countEntries(): Record<string, number> {
 
 function check(): void {
   const found = JSON.stringify(countEntries());
-  const wanted = JSON.stringify({ routes4: 2 * peers, routes6: peers, neighbors: 2 * peers, forwarding: peers });
+  // Each family also has one unreachable route for the overlay's range.
+  const wanted = JSON.stringify({
+    routes4: 2 * peers + 1,
+    routes6: peers + 1,
+    neighbors: 2 * peers,
+    forwarding: peers,
+  });
   if (found !== wanted) throw new Error(`${side} programmed ${found}, expected ${wanted}`);
 }
 

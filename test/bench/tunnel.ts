@@ -194,7 +194,8 @@ async function measureManyFlows(runs: number, paths: Paths, testbed: TunnelPaths
   const stepCached = () => {
     const before = countCacheMisses();
     const work = step("cache");
-    cachedShares.push(100 * (1 - (countCacheMisses() - before) / (4 * MANY_FLOWS)));
+    // The hosts also route the canary's packets.
+    cachedShares.push(100 * Math.max(0, 1 - (countCacheMisses() - before) / (4 * MANY_FLOWS)));
     return work;
   };
   try {
