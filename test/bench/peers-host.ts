@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { openLinux } from "../../kernel/linux.ts";
+import { formatPrefix } from "../../lib/address.ts";
 import { batchText } from "./batch-text.ts";
 import { hostSpec, measureMs, runTool, serve } from "./host.ts";
 import { firstSync, overlayBench } from "./overlay.ts";
@@ -51,6 +52,8 @@ function clear(): void {
   for (const operation of firstSync(bench)) {
     if (operation.do === "link.add") runTool(["ip", "link", "delete", operation.link.name]);
     if (operation.do === "rule.add") runTool(["ip", `-${operation.rule.family}`, "rule", "delete", "lookup", "42"]);
+    if (operation.do === "route.add" && operation.route.unreachable)
+      runTool(["ip", "route", "delete", "unreachable", formatPrefix(operation.route.dst)]);
   }
 }
 
