@@ -402,8 +402,8 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.publishReserved(reserved);
   }
 
-  publishNextHops(addresses: readonly string[] | undefined): void {
-    this.#ownFacts.publishNextHops(addresses);
+  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void {
+    this.#ownFacts.publishNextHops(addresses, obstacles);
   }
 
   publishTunnelSources(sources: readonly string[] | undefined): void {

@@ -21,6 +21,7 @@ export interface NodeInfo {
   readonly addresses: readonly string[];
   readonly tunnelSources?: readonly string[];
   readonly nextHops?: readonly string[];
+  readonly uplinkObstacles?: readonly string[];
   readonly wish: OverlayRequest;
   readonly allocated?: boolean;
   readonly versions: Readonly<Record<string, string>>;
@@ -74,10 +75,14 @@ export class OwnFacts {
     this.#publishNode();
   }
 
-  publishNextHops(addresses: readonly string[] | undefined): void {
-    const { nextHops, ...info } = this.#info;
-    if (Bun.deepEquals(nextHops, addresses)) return;
-    this.#info = { ...info, ...(addresses && { nextHops: addresses }) };
+  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void {
+    const { nextHops, uplinkObstacles = [], ...info } = this.#info;
+    if (Bun.deepEquals([nextHops, uplinkObstacles], [addresses, obstacles])) return;
+    this.#info = {
+      ...info,
+      ...(addresses && { nextHops: addresses }),
+      ...(obstacles.length > 0 && { uplinkObstacles: obstacles }),
+    };
     this.#publishNode();
   }
 

@@ -153,8 +153,11 @@ export interface ClusterSource {
   publishReserved(reserved: NodeReserved): void;
   /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
   publishTunnelSources(sources: readonly string[] | undefined): void;
-  /** Announces the next hops for direct routes to this node. Undefined means that direct routing is off. */
-  publishNextHops(addresses: readonly string[] | undefined): void;
+  /**
+   * Announces the next hops for direct routes to this node, and the obstacles that exclude an address family.
+   * Undefined means that direct routing is off.
+   */
+  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */

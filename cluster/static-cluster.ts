@@ -197,8 +197,8 @@ export class StaticCluster implements ClusterSource {
     this.#ownFacts.publishReserved(reserved);
   }
 
-  publishNextHops(addresses: readonly string[] | undefined): void {
-    this.#ownFacts.publishNextHops(addresses);
+  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void {
+    this.#ownFacts.publishNextHops(addresses, obstacles);
   }
 
   publishTunnelSources(sources: readonly string[] | undefined): void {

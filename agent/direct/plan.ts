@@ -1,7 +1,8 @@
 import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
-import { equalIp, type Family, type Ip } from "../../lib/address.ts";
+import { equalIp, type Ip } from "../../lib/address.ts";
 import { PROBE_LINK_PREFIX } from "../../lib/canary.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import { findUplinkObstacle, type UplinkObstacle } from "../../overlay/direct/obstacles.ts";
 import { findOwnNextHop, type PathInput, type PathSelection, selectPaths } from "../../overlay/direct/paths.ts";
 import { nameRange, type RangeSelection, selectRanges } from "../../overlay/direct/ranges.ts";
 import type { AppliedOverlay } from "../feature.ts";
@@ -13,12 +14,13 @@ export interface DirectPlan extends PathSelection {
   readonly problem?: string;
   readonly uplink?: { readonly dev: string; readonly isStrict: boolean };
   readonly nextHops: readonly Ip[];
+  readonly obstacles: readonly UplinkObstacle[];
   readonly endpoints: readonly EndpointSpec[];
   readonly networks: RangeSelection["excluded"];
 }
 
 export function planNothing(problem: string): DirectPlan {
-  return { problem, nextHops: [], endpoints: [], networks: [], paths: [], excluded: [] };
+  return { problem, nextHops: [], obstacles: [], endpoints: [], networks: [], paths: [], excluded: [] };
 }
 
 /** `cluster` can be newer than the applied overlay, so that a restriction takes effect even if the pass fails. */
@@ -26,37 +28,35 @@ export function planDirectRouting(
   kernel: Kernel,
   cluster: Cluster,
   applied: AppliedOverlay,
-  nextHopsOf: PathInput["nextHopsOf"],
+  announcementOf: PathInput["announcementOf"],
 ): DirectPlan {
   const self = cluster.nodes.find(({ name }) => name === applied.node);
   const uplink = self && findUplink(applied.addresses, self);
   if (self === undefined || uplink === undefined) return planNothing("no link has this node's address");
   const { dev } = uplink;
   const isStrict = hasStrictFilter(kernel, dev);
-  const findObstacle = (family: Family): string | undefined => {
-    if (findOwnNextHop(uplink, self, family) === undefined)
-      return `${dev} has no ${family === 4 ? "IPv4" : "IPv6 link-local"} address`;
-    if (family === 6 || !isStrict) return undefined;
-    return `${dev} has strict reverse path filtering; run \`sysctl -w net/ipv4/conf/${dev}/rp_filter=2\``;
-  };
+  const obstacles: UplinkObstacle[] = [];
+  if (findOwnNextHop(uplink, self, 4) === undefined) obstacles.push("no-ipv4-address");
+  else if (isStrict) obstacles.push("strict-rp-filter");
+  if (findOwnNextHop(uplink, self, 6) === undefined) obstacles.push("no-link-local-address");
   const selection = selectRanges(cluster.overlays, self);
   const networks = [...selection.excluded];
   const endpoints = selection.ranges.flatMap((range, index): EndpointSpec[] => {
-    const { family } = range.probe;
     const network = applied.networks.find(({ name }) => name === range.network);
-    const isSetUp = network?.ranges.some(({ gateway }) => gateway.family === family) === true;
-    const reason = isSetUp ? findObstacle(family) : "this node has not set up the range";
-    if (reason !== undefined) networks.push({ name: nameRange(range), reason });
-    if (network === undefined || reason !== undefined) return [];
-    return [{ link: `${PROBE_LINK_PREFIX}${index}`, bridge: network.bridge, mtu: network.mtu, range }];
+    if (network?.ranges.some(({ gateway }) => gateway.family === range.probe.family))
+      return [{ link: `${PROBE_LINK_PREFIX}${index}`, bridge: network.bridge, mtu: network.mtu, range }];
+    // This node sends no packets in such a range, so the range does not make its peers `partial`.
+    networks.push({ name: nameRange(range), reason: "this node has not set up the range" });
+    return [];
   });
   const ranges = endpoints.map(({ range }) => range);
-  const selected = selectPaths({ nodes: cluster.nodes, self: self.name, ranges, uplink, nextHopsOf });
-  const families = ([4, 6] as const).filter((family) => findObstacle(family) === undefined);
+  const selected = selectPaths({ nodes: cluster.nodes, self: self.name, ranges, uplink, obstacles, announcementOf });
+  const families = ([4, 6] as const).filter((family) => findUplinkObstacle(obstacles, family) === undefined);
   return {
     ...selected,
     uplink: { dev, isStrict },
     nextHops: families.flatMap((family) => findOwnNextHop(uplink, self, family) ?? []),
+    obstacles,
     endpoints: endpoints.filter(({ range }) => selected.paths.some((path) => path.range === range)),
     networks,
   };

@@ -1,5 +1,7 @@
 import { randomInt } from "node:crypto";
 import { release } from "node:os";
+import { listDeparted } from "../../cluster/definition/contacts.ts";
+import type { KnownMember } from "../../cluster/member.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Route } from "../../kernel/kernel.ts";
@@ -10,8 +12,8 @@ import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
 import { truncateList } from "../../lib/log.ts";
-import type { Cluster } from "../../overlay/cluster.ts";
-import type { DirectPath } from "../../overlay/direct/paths.ts";
+import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
+import type { Announcement, DirectPath } from "../../overlay/direct/paths.ts";
 import { nameRange } from "../../overlay/direct/ranges.ts";
 import { type DirectReport, summarizePeers } from "../../overlay/direct/report.ts";
 import {
@@ -65,6 +67,10 @@ export class DirectRouter {
   #plan: DirectPlan = planNothing(NOT_SET_UP);
   #applied: AppliedOverlay | undefined;
   #cluster: Cluster | undefined;
+  /** The member list at the last check for departures. Its identity changes with any member. */
+  #members: Iterable<KnownMember> | undefined;
+  /** The cluster's nodes, except those that have left. */
+  #nodes: readonly ClusterNode[] = [];
   #wasEncrypted = false;
   #stopTicking: Cancel | undefined;
   /** The number of ticks until the next reconciliation, if one is due. */
@@ -78,9 +84,10 @@ export class DirectRouter {
     this.#probeAddresses = probeAddresses;
     this.#source = context.get(clusterFeature).source;
     this.#unsubscribe = this.#source.facts.view.subscribe(({ nodes: { added, changed, removed } }) => {
-      const hasMoved = ({ before, after }: (typeof changed)[number]) =>
-        !Bun.deepEquals(before.fact.body.nextHops, after.fact.body.nextHops);
-      if (added.length + removed.length > 0 || changed.some(hasMoved)) this.#dueIn = 1;
+      const isRelevant = ({ before, after }: (typeof changed)[number]) =>
+        !Bun.deepEquals(before.fact.body.nextHops, after.fact.body.nextHops) ||
+        !Bun.deepEquals(before.fact.body.uplinkObstacles, after.fact.body.uplinkObstacles);
+      if (added.length + removed.length > 0 || changed.some(isRelevant)) this.#dueIn = 1;
     });
     this.#reconcile();
   }
@@ -91,13 +98,14 @@ export class DirectRouter {
     this.#reconcile();
   }
 
-  /** Encryption and isolation must not wait for the next tick. */
+  /** Encryption and isolation must not wait for the next tick. A plan with a problem has no ticks, but counts peers. */
   stateChanged(): void {
     const cluster = this.#source.current()?.cluster;
     const hasChanged = cluster !== this.#cluster;
     if (hasChanged) this.#dueIn = 1;
     const haveNetworksChanged = hasChanged && !Bun.deepEquals(cluster?.overlays, this.#cluster?.overlays);
-    if (haveNetworksChanged || this.#isEncrypted !== this.#wasEncrypted) this.#reconcile();
+    if (haveNetworksChanged || this.#isEncrypted !== this.#wasEncrypted || this.#haveDeparturesChanged())
+      this.#reconcile();
   }
 
   report(): DirectReport {
@@ -110,13 +118,28 @@ export class DirectRouter {
     this.#unsubscribe();
     this.#stopTicking?.();
     this.#context.retries.cancel(OPERATION);
-    this.#source.publishNextHops(undefined);
+    this.#source.publishNextHops(undefined, []);
     this.#plan = planNothing("direct_routing is off");
     this.#syncEndpoints();
   }
 
   get #isEncrypted(): boolean {
     return this.#context.get(encryptionFeature).input() !== undefined || this.#applied?.encryption !== undefined;
+  }
+
+  #listNodes(): ClusterNode[] {
+    const nodes = this.#cluster?.nodes ?? [];
+    this.#members = this.#source.members();
+    const ids = nodes.map(({ name }) => name);
+    const departed = new Set(listDeparted(this.#source.definition, this.#members, ids));
+    return nodes.filter(({ name }) => !departed.has(name));
+  }
+
+  /** A node that leaves or returns keeps its subnets, so the cluster does not change. */
+  #haveDeparturesChanged(): boolean {
+    if (this.#source.members() === this.#members) return false;
+    const nodes = this.#listNodes();
+    return nodes.length !== this.#nodes.length || nodes.some((node, index) => node !== this.#nodes[index]);
   }
 
   #computePlan(): DirectPlan {
@@ -128,14 +151,18 @@ export class DirectRouter {
     if (this.#isEncrypted) return planNothing("encryption is enabled");
     if (this.#applied === undefined || this.#cluster === undefined) return planNothing(NOT_SET_UP);
     const { nodes } = this.#source.facts.view.snapshot();
-    const nextHopsOf = (node: string) => nodes.get(node)?.fact.body.nextHops?.map(parseIp);
-    return planDirectRouting(kernel, this.#cluster, this.#applied, nextHopsOf);
+    const announcementOf = (node: string): Announcement | undefined => {
+      const { nextHops, uplinkObstacles = [] } = nodes.get(node)?.fact.body ?? {};
+      return nextHops && { nextHops: nextHops.map(parseIp), obstacles: uplinkObstacles };
+    };
+    return planDirectRouting(kernel, { ...this.#cluster, nodes: this.#nodes }, this.#applied, announcementOf);
   }
 
   #reconcile(): void {
     const { clock, retries } = this.#context;
     this.#dueIn = undefined;
     this.#cluster = this.#source.current()?.cluster;
+    this.#nodes = this.#listNodes();
     this.#wasEncrypted = this.#isEncrypted;
     try {
       this.#plan = this.#computePlan();
@@ -149,7 +176,7 @@ export class DirectRouter {
     } catch (error) {
       this.#giveUp(error);
     }
-    this.#source.publishNextHops(this.#plan.nextHops.map(formatIp));
+    this.#source.publishNextHops(this.#plan.nextHops.map(formatIp), this.#plan.obstacles);
     if (this.#plan.problem === undefined) this.#dueIn ??= RESYNC_TICKS;
     if (this.#dueIn !== undefined) {
       this.#stopTicking ??= every(clock, PROBE_INTERVAL_MS, () => this.#tick());
@@ -280,7 +307,7 @@ export class DirectRouter {
     const { problem, excluded, networks } = this.#plan;
     const fallbacks = this.#fallbacks;
     if (problem !== undefined) {
-      const tunnel = Math.max(0, (this.#cluster?.nodes.length ?? 0) - 1);
+      const tunnel = Math.max(0, this.#nodes.length - 1);
       return { problem, peers: { direct: 0, partial: 0, tunnel }, groups: [], networks: [], fallbacks };
     }
     const entries = [

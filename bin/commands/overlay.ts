@@ -17,10 +17,11 @@ import { isEmpty, type Plan } from "../../overlay/plan.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
 import { bridgeName, overlayRange } from "../../overlay/subnet.ts";
 import { subnetGateway } from "../../overlay/table.ts";
-import { traceAddress } from "../../overlay/trace.ts";
+import { type TraceStep, traceAddress } from "../../overlay/trace.ts";
 import { vtepName } from "../../overlay/tunnel-devices.ts";
 import { type App, EXIT } from "../app.ts";
 import { withUsageErrors } from "../checked.ts";
+import { type DirectRoute, findDirectRoute } from "../direct-route.ts";
 import { buildOverlayView, buildPeerViews, type OverlayView } from "../overlay-view.ts";
 import { queryAgentPages } from "./api-option.ts";
 import { addBackupCommands } from "./overlay-backup.ts";
@@ -204,10 +205,25 @@ async function showPeers(app: App, options: Options): Promise<void> {
 
 async function explain(app: App, address: Ip, options: Options): Promise<void> {
   const trace = traceAddress(address, await loadView(app, options));
-  show(app.out, options.json === true, trace, ({ about, steps, missing }) => [
+  const direct = findDirectRoute(app.kernel, address);
+  show(app.out, options.json === true, { ...trace, ...(direct && { direct }) }, ({ about, steps, missing }) => [
     about,
-    ...steps.map(({ object, present }) => `  ${present ? "ok     " : "MISSING"}  ${object}`),
+    ...(direct === undefined ? [] : formatDirectRoute(direct)),
+    ...steps.map(formatStep),
     ...(missing === undefined ? [] : [`first missing: ${missing}`]),
   ]);
   if (trace.missing !== undefined) app.exitCode = EXIT.bad;
+}
+
+/** Ends with the heading for the tunnel's objects, which other traffic still needs. */
+function formatDirectRoute({ from, objects }: DirectRoute): string[] {
+  return [
+    `direct route, in use for the containers in ${from}:`,
+    ...objects.map((object) => formatStep({ object, present: true })),
+    "tunnel, for the host and other networks, and as the fallback:",
+  ];
+}
+
+function formatStep({ object, present }: TraceStep): string {
+  return `  ${present ? "ok     " : "MISSING"}  ${object}`;
 }

@@ -18,6 +18,16 @@ export function updateContacts(definition: ClusterDefinition, members: Iterable<
   }
 }
 
+/** Returns the nodes among `ids` that have left. Their allocations remain, even after gossip has forgotten them. */
+export function listDeparted(
+  definition: DefinitionReader,
+  members: Iterable<KnownMember>,
+  ids: readonly string[],
+): string[] {
+  const statuses = new Map(Array.from(members, ({ id, status }) => [id, status]));
+  return ids.filter((id) => statuses.get(id) === "left" || (statuses.get(id) !== "alive" && hasLeft(definition, id)));
+}
+
 /** Returns true if the node's endpoint was deleted, because the node has left or an operator has removed it. */
 export function hasLeft(definition: DefinitionReader, id: string): boolean {
   const record = definition.record(contactKind, id);

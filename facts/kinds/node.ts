@@ -28,6 +28,8 @@ export interface NodeBody extends NodeMetadata {
   readonly tunnelSources?: readonly string[];
   /** The addresses at which the node accepts directly routed packets. Absent unless `direct_routing` is on. */
   readonly nextHops?: readonly string[];
+  /** Keywords that explain why `nextHops` lacks an address family, such as `strict-rp-filter`. Absent if none. */
+  readonly uplinkObstacles?: readonly string[];
   /** The node's allocation request to the overlay leader. The name is part of the released format. */
   readonly wish: OverlayRequest;
   /** Set if the cluster definition has an allocation record for the node. A leader then waits for that record. */
@@ -186,6 +188,7 @@ const nodeBody = object<NodeBody>({
   addresses: list(ipText, LIMIT.addresses, 1),
   tunnelSources: maybe(list(ipText, LIMIT.addresses)),
   nextHops: maybe(list(ipText, LIMIT.addresses)),
+  uplinkObstacles: maybe(list(text(LIMIT.word), LIMIT.features)),
   wish: object<OverlayRequest>({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag }),
   allocated: maybe(flag),
   versions: textRecord(label, LIMIT.versions),

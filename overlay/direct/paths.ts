@@ -1,6 +1,7 @@
 import { contains, equalIp, type Family, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
 import type { ClusterNode } from "../cluster.ts";
 import { ipKey, prefixKey } from "../key.ts";
+import { describeOwnObstacle, describePeerObstacle, findUplinkObstacle, type UplinkObstacle } from "./obstacles.ts";
 import { type DirectRange, findProbeAddress, findSubnet } from "./ranges.ts";
 
 /** Every path is probed once a second, so this limit bounds the cost. Further peers stay in the tunnel. */
@@ -32,13 +33,21 @@ export interface ExcludedPeer {
   readonly reason: string;
 }
 
+/** The part of a peer's node fact that concerns direct routing. */
+export interface Announcement {
+  readonly nextHops: readonly Ip[];
+  readonly obstacles: readonly string[];
+}
+
 export interface PathInput {
   readonly nodes: readonly ClusterNode[];
   readonly self: string;
+  /** Includes the ranges that `obstacles` exclude, so that both ends report the same ranges and apply the same limit. */
   readonly ranges: readonly DirectRange[];
   readonly uplink: Uplink;
-  /** Returns the next hops that a node announces, or undefined if it does not have the setting. */
-  readonly nextHopsOf: (node: string) => readonly Ip[] | undefined;
+  readonly obstacles: readonly UplinkObstacle[];
+  /** Returns undefined if the node does not have the setting. */
+  readonly announcementOf: (node: string) => Announcement | undefined;
 }
 
 export interface PathSelection {
@@ -71,9 +80,9 @@ export function selectPaths(input: PathInput): PathSelection {
   return { paths, excluded };
 }
 
-function findObstacle(peer: ClusterNode, { ranges, uplink, nextHopsOf }: PathInput): string | undefined {
+function findObstacle(peer: ClusterNode, { ranges, uplink, announcementOf }: PathInput): string | undefined {
   if (!isOnLink(uplink, peer.address)) return `not in a subnet of ${uplink.dev}`;
-  if (nextHopsOf(peer.name) === undefined)
+  if (announcementOf(peer.name) === undefined)
     return "direct_routing is off there, its agent has stopped, or the release is older";
   return ranges.some((range) => findSubnet(peer, range)) ? undefined : "no eligible network has a subnet on both nodes";
 }
@@ -92,13 +101,17 @@ function splitByDistance(nodes: readonly ClusterNode[], self: string, limit: num
 }
 
 function buildPath(peer: ClusterNode, range: DirectRange, input: PathInput): DirectPath | ExcludedPeer | undefined {
-  const { uplink, nextHopsOf } = input;
+  const { uplink, obstacles, announcementOf } = input;
   const node = peer.name;
   const subnet = findSubnet(peer, range);
   const probe = subnet && findProbeAddress(subnet);
   if (subnet === undefined || probe === undefined) return undefined;
-  const nextHop = nextHopsOf(node)?.find(({ family }) => family === probe.family);
-  if (nextHop === undefined) return { node, range, reason: "not possible there; see `dcos-net status` on that node" };
+  const own = findUplinkObstacle(obstacles, probe.family);
+  if (own !== undefined) return { node, range, reason: describeOwnObstacle(own, uplink.dev) };
+  const announced = announcementOf(node);
+  const nextHop = announced?.nextHops.find(({ family }) => family === probe.family);
+  if (nextHop === undefined)
+    return { node, range, reason: describePeerObstacle(findUplinkObstacle(announced?.obstacles ?? [], probe.family)) };
   if (!isOnLink(uplink, nextHop)) return { node, range, reason: `the next hop is not in a subnet of ${uplink.dev}` };
   const key = [node, prefixKey(range.subnet), prefixKey(subnet), uplink.dev, ipKey(nextHop)].join(" ");
   return { key, node, range, subnet, probe, dev: uplink.dev, nextHop };

@@ -10,7 +10,7 @@ export type PeerState = "direct" | "partial" | "tunnel";
 export interface DirectReport {
   /** The reason why all traffic stays in the tunnel. */
   readonly problem?: string;
-  /** The number of peers by state. A peer is `partial` if only some of its eligible ranges are direct. */
+  /** The number of peers by state. A peer is `partial` if only some ranges are direct, whichever node is the cause. */
   readonly peers: Readonly<Record<PeerState, number>>;
   /** The peers, grouped by their state. */
   readonly groups: readonly PeerGroup[];

@@ -33,7 +33,10 @@ for (const release of byLevel([], ["a5a9f4e"])) {
 }
 
 for (const [option, expectation] of byLevel([], [
-  ["--underlay=ipv6", /direct +n2\n +tunnel +network dcos \(IPv4\): eth0 has no IPv4 address/],
+  [
+    "--underlay=ipv6",
+    /1 in part\n +direct +n2 for .*\(IPv6\)\n +tunnel +n2 for dcos \(IPv4\): eth0 on this node has no IPv4 address/,
+  ],
   ["--underlay=ipv4", /1 of 1 peer\n +direct +n2\n(?! +tunnel)/],
   ["--static", /direct routing +not in use: the nodes of a static cluster/],
 ] as const)) {

@@ -1,5 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
+import type { DirectRoute } from "../../bin/direct-route.ts";
+import type { Trace } from "../../overlay/trace.ts";
 import { DirectCluster, findIpv6 } from "../support/direct-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
@@ -27,6 +29,8 @@ describeLab("direct routing", function () {
   const expectConnections = async () => {
     for (const connection of connections) expect(await connection.exchange("hello")).to.include("hello");
   };
+  const explain = async (address: string): Promise<Trace & { readonly direct?: DirectRoute }> =>
+    JSON.parse(await lab.run(1, `overlay explain ${address} --json`));
   const expectHealthy = () =>
     retry(async () => {
       for (const host of [1, 2]) expect((await lab.status(host)).findings).to.deep.equal([]);
@@ -73,6 +77,48 @@ describeLab("direct routing", function () {
     await retry(async () =>
       expect(await lab.run(1, "status")).to.match(/^direct routing +1 of 1 peer\n +direct +n2$/m),
     );
+  });
+
+  it("is shown by `overlay explain`, except for the peer's gateway", async () => {
+    await retry(async () => {
+      const text = await lab.run(1, `overlay explain ${server.address}`);
+      const [own, remote] = [client, server].map(({ address }) => address.replace(/\d+$/, "0/24"));
+      expect(text.split("\n").slice(1, 5)).to.deep.equal([
+        `direct route, in use for the containers in ${own}:`,
+        `  ok       rule from ${own} to 9.0.0.0/8 iif m-dcos lookup 4171`,
+        `  ok       route ${remote} via 10.77.0.2 dev eth0 table 4171`,
+        "tunnel, for the host and other networks, and as the fallback:",
+      ]);
+      const { direct, steps } = await explain(findIpv6(server));
+      expect(direct?.nextHop).to.match(/^fe80:/);
+      expect(steps[0]?.object).to.include(TUNNEL);
+    });
+    for (const address of [server.address.replace(/\d+$/, "1"), client.address])
+      expect(await explain(address), address).to.not.have.property("direct");
+  });
+
+  it("keeps IPv4 in the tunnel, and reports it on both nodes, while one uplink has `rp_filter=1`", async () => {
+    lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
+    lab.kernel(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
+    for (const [host, peer, uplink] of [
+      [1, "n2", "the uplink there"],
+      [2, "n1", "eth0 on this node"],
+    ] as const) {
+      await retry(async () =>
+        expect(await lab.run(host, "status")).to.include(
+          [
+            "direct routing  0 of 1 peer, and 1 in part",
+            `  direct        ${peer} for dcos (IPv6)`,
+            `  tunnel        ${peer} for dcos (IPv4): ${uplink} has strict reverse path filtering (rp_filter=1);`,
+          ].join("\n"),
+        ),
+      );
+    }
+    await lab.expectLinks(client, server, TUNNEL, [4]);
+    await lab.expectLinks(client, server, UPLINK, [6]);
+    expect(await explain(server.address)).to.not.have.property("direct");
+    lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "2");
+    await lab.expectDirect(1, 2);
   });
 
   it("falls back while the underlay filters source addresses", async () => {
@@ -165,17 +211,6 @@ describeLab("direct routing", function () {
         await lab.shell(2, "nft", "delete table inet other");
       });
     }
-
-    it("leaves IPv4 in the tunnel while an uplink has strict reverse path filtering", async () => {
-      await restartProbes();
-      lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
-      lab.kernel(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
-      await lab.expectPeer(1, 2, "not possible there");
-      await retry(async () => expect(await lab.run(2, "status")).to.include("network dcos (IPv4): eth0 has strict"));
-      await lab.expectLinks(client, server, TUNNEL, [4]);
-      lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "2");
-      await lab.expectDirect(1, 2);
-    });
 
     it("repairs its routes, rules and links", async () => {
       for (const command of [
@@ -279,6 +314,16 @@ describeLab("direct routing", function () {
     await lab.turn(2, "off");
     await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
     await expectConnections();
+  });
+
+  it("does not count a node that has left, until it returns", async () => {
+    // `leave` stops the agent with this signal.
+    await cluster.signal(2, "SIGUSR1");
+    await retry(async () =>
+      expect(await lab.report(1)).to.deep.include({ peers: { direct: 0, partial: 0, tunnel: 0 }, groups: [] }),
+    );
+    await cluster.start(2);
+    await lab.expectPeer(1, 2, "direct_routing is off there");
   });
 
   if (IS_FULL) {

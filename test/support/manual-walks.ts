@@ -290,6 +290,8 @@ export const WALKS: readonly Walk[] = [
 
 /** Commands that these hosts cannot run, as "page: command prefix", with the file that exercises the same operation. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
+  "docs/direct-routing.md: dcos-net status": "test/cluster/direct-routing.test.ts",
+  "docs/direct-routing.md: dcos-net overlay explain": "test/cluster/direct-routing.test.ts",
   "README.md: apt-get": "scripts/fresh-root",
   "README.md: dcos-net compose": "test/cluster/manual.test.ts",
   "README.md: dcos-net init": "test/cluster/manual.test.ts",

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { formatIp, parseIp, parsePrefix } from "../../../../lib/address.ts";
 import type { Cluster, ClusterNode } from "../../../../overlay/cluster.ts";
+import type { UplinkObstacle } from "../../../../overlay/direct/obstacles.ts";
 import { MAX_PATHS, type PathInput, selectPaths } from "../../../../overlay/direct/paths.ts";
 import { nameRange, selectRanges } from "../../../../overlay/direct/ranges.ts";
 import { formatDirectReport, summarizePeers } from "../../../../overlay/direct/report.ts";
@@ -30,7 +31,8 @@ function select(cluster: Cluster, name: string, changes: Partial<PathInput> = {}
     self: name,
     ranges: selectRanges(cluster.overlays, self).ranges,
     uplink: { dev: "eth0", addresses: [{ ip: self.address, length: 16 }, parsePrefix("fe80::1/64")] },
-    nextHopsOf: (node) => [nodeOf(cluster, node).address, LINK_LOCAL],
+    obstacles: [],
+    announcementOf: (node) => ({ nextHops: [nodeOf(cluster, node).address, LINK_LOCAL], obstacles: [] }),
     ...changes,
   });
 }
@@ -66,7 +68,10 @@ describe("the paths of direct routing", () => {
     ]);
     const { paths, excluded } = select(buildCluster(129), "n0", {
       uplink: { dev: "eth0", addresses: ["192.168.0.1/24", "fe80::1/64"].map(parsePrefix) },
-      nextHopsOf: (node) => announced.get(node),
+      announcementOf: (node) => {
+        const nextHops = announced.get(node);
+        return nextHops && { nextHops, obstacles: ["from-a-later-release", "constructor"] };
+      },
     });
     expect(paths.map(({ node, range }) => `${node} ${nameRange(range)}`)).to.deep.equal([
       "n2 dcos (IPv4)",
@@ -77,6 +82,40 @@ describe("the paths of direct routing", () => {
     expect(reasonOf("n2")).to.include("not possible there");
     expect(reasonOf("n3")).to.equal("the next hop is not in a subnet of eth0");
     expect(reasonOf("n128")).to.equal("not in a subnet of eth0");
+  });
+
+  for (const [obstacle, family, cause] of [
+    ["strict-rp-filter", 4, "has strict reverse path filtering (rp_filter=1)"],
+    ["no-ipv4-address", 4, "has no IPv4 address"],
+    ["no-link-local-address", 6, "has no IPv6 link-local address"],
+  ] as const) {
+    it(`exclude the same range on both ends, with the cause, if one uplink ${cause}`, () => {
+      const cluster = buildCluster(2);
+      const obstacles: UplinkObstacle[] = [obstacle];
+      const nextHops = [family === 4 ? LINK_LOCAL : nodeOf(cluster, "n0").address];
+      const own = select(cluster, "n0", { obstacles });
+      const peer = select(cluster, "n1", { announcementOf: () => ({ nextHops, obstacles }) });
+      for (const { paths, excluded } of [own, peer]) {
+        expect(paths.map(({ probe }) => probe.family)).to.deep.equal([family === 4 ? 6 : 4]);
+        expect(excluded.map(({ range }) => range?.probe.family)).to.deep.equal([family]);
+      }
+      expect(own.excluded[0]?.reason).to.include(`eth0 on this node ${cause}`);
+      expect(peer.excluded[0]?.reason).to.include(`the uplink there ${cause}`);
+    });
+  }
+
+  it("name the obstacle if it excludes the only range", () => {
+    const cluster = buildCluster(2, [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }]);
+    const { paths, excluded } = select(cluster, "n0", { obstacles: ["strict-rp-filter"] });
+    expect(paths).to.deep.equal([]);
+    expect(excluded.map(({ reason }) => reason).join()).to.include("sysctl -w net/ipv4/conf/eth0/rp_filter=2");
+  });
+
+  it("lead to the same peers with an obstacle as without", () => {
+    const cluster = buildCluster(300);
+    const listPeers = (obstacles: UplinkObstacle[]) =>
+      new Set(select(cluster, "n0", { obstacles }).paths.map(({ node }) => node));
+    expect(listPeers(["strict-rp-filter"])).to.deep.equal(listPeers([]));
   });
 
   it("are limited among 1,000 peers, and both ends select each other", () => {
