@@ -16,7 +16,10 @@ export interface SyncProgress {
 const NO_PEERS_TIMEOUT_MS = 3000;
 /** Timeout if known peers do not respond. This node is partitioned or is the first to restart. */
 export const NO_RESPONSE_TIMEOUT_MS = 15_000;
-/** Timeout if peers respond, but continuous updates prevent this node's state from matching the state of any peer. */
+/**
+ * Timeout if peers respond, but continuous updates prevent this node's state from matching the state of any peer. The
+ * time in which a backlog arrives does not count. Otherwise, any pause in a long transfer would end the sync.
+ */
 const NO_MATCH_TIMEOUT_MS = 30_000;
 /** A longer gap between updates means that the process was stalled. It received nothing, so the time does not count. */
 const MAX_GAP_MS = 1000;
@@ -48,7 +51,7 @@ export class InitialSync {
         ? NO_RESPONSE_TIMEOUT_MS
         : NO_PEERS_TIMEOUT_MS;
     const now = this.#clock.monotonic();
-    this.#waitedMs += Math.min(now - this.#updatedAt, MAX_GAP_MS);
+    if (!isCatchingUp) this.#waitedMs += Math.min(now - this.#updatedAt, MAX_GAP_MS);
     this.#updatedAt = now;
     this.#isSettled ||= hasCaughtUp || (!isCatchingUp && this.#waitedMs >= timeoutMs);
     return this.#isSettled;

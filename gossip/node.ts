@@ -184,7 +184,7 @@ export class GossipNode {
 
   /** True while this node is receiving a large backlog. */
   get isCatchingUp(): boolean {
-    return this.#reconciler.isCatchingUp();
+    return this.#reconciler.hasBacklog();
   }
 
   /** Timeout multiplier from 1 to 9. A value above 1 indicates degraded local health. */

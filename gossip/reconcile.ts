@@ -67,6 +67,8 @@ export class Reconciler {
   #startedAt = Number.NEGATIVE_INFINITY;
   /** The peer with an outstanding stream request. */
   #source: { readonly peer: string; readonly requestedAt: number } | undefined;
+  /** When a response last ended because it had reached the size limit. */
+  #truncatedAt = Number.NEGATIVE_INFINITY;
 
   constructor(options: ReconcilerOptions) {
     this.#options = options;
@@ -156,6 +158,7 @@ export class Reconciler {
   /** Requests the rest of a truncated response, and any positions that did not fit in the last request. */
   onEnd(via: Via, peer: string, more: boolean): void {
     if (this.#source?.peer === peer) this.#source = undefined;
+    if (more) this.#truncatedAt = this.#options.now();
     const rest: Position[] = [];
     for (const [owner, { remote, requestedAt }] of this.#pendingRequests) {
       if (rest.length === MAX_POSITIONS) break;
@@ -169,10 +172,17 @@ export class Reconciler {
   /** Drops fulfilled and expired requests. */
   housekeeping(): void {
     const { now } = this.#options;
+    // Most of a large backlog has not been requested yet, and must wait for its turn.
+    const expiryMs = this.hasBacklog() ? Number.POSITIVE_INFINITY : REQUEST_EXPIRY_MS;
     for (const [owner, { remote, requestedAt }] of this.#pendingRequests) {
-      if (this.#missingRange(remote) === undefined || now() - requestedAt > REQUEST_EXPIRY_MS)
+      if (this.#missingRange(remote) === undefined || now() - requestedAt > expiryMs)
         this.#pendingRequests.delete(owner);
     }
+  }
+
+  /** Returns true while a backlog is arriving. Unlike {@link isCatchingUp}, this includes one owner's large log. */
+  hasBacklog(): boolean {
+    return this.isCatchingUp() || this.#options.now() - this.#truncatedAt < BACKLOG.timeoutMs;
   }
 
   /** Returns true while one peer is sending a large backlog. Querying other peers would only fetch duplicates. */

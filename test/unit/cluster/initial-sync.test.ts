@@ -39,6 +39,20 @@ describe("the initial sync", () => {
     expect(await settledIn(300, { ...NO_CONTACT, hasHadContact: true, isCatchingUp: true })).to.equal(false);
   });
 
+  it("does not time out during a pause in a long transfer", async () => {
+    const clock = fakeClock();
+    const sync = new InitialSync(clock);
+    const runFor = async (seconds: number, isCatchingUp: boolean) => {
+      for (let second = 0; second < seconds; second++) {
+        await clock.advance(1000);
+        sync.update({ ...NO_CONTACT, hasHadContact: true, isCatchingUp });
+      }
+      return sync.isSettled;
+    };
+    const results = [await runFor(60, true), await runFor(29, false), await runFor(60, true), await runFor(1, false)];
+    expect(results).to.deep.equal([false, false, false, true]);
+  });
+
   it("does not count the time for which the process was stalled", async () => {
     const clock = fakeClock();
     const settling = new InitialSync(clock);

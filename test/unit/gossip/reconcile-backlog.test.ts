@@ -14,19 +14,29 @@ function joiner(owners: number) {
   const entries = Array.from({ length: owners }, (_, number) => {
     return { record: recordOf(number), absentSeconds: 0, generation: 1, version: 1 };
   });
-  return (peer: number, at: number, message: Message = { type: "digest", cover: [], entries, reply: false }) => {
+  const requests = (
+    peer: number,
+    at: number,
+    message: Message = { type: "digest", cover: [], entries, reply: false },
+  ) => {
     now = at;
     const sender = recordOf(peer);
     const sent = node.receive("stream", sender.address, { sender, messages: [message], reads: NEWEST_VERSION });
     return sent.some(({ packet }) => packet.messages.some(({ type }) => type === "request"));
   };
+  const tick = (at: number) => {
+    now = at;
+    node.tick();
+    return node.isCatchingUp;
+  };
+  return { requests, tick };
 }
 
 describe("a node that is catching up", () => {
   const MORE: Message = { type: "end", more: true };
 
   it("fetches a large backlog from one peer and switches peers after a timeout", () => {
-    const requests = joiner(300);
+    const { requests } = joiner(300);
     expect([requests(1, 0), requests(2, 500), requests(1, 1000, MORE), requests(2, 2500)]).to.deep.equal([
       true,
       false,
@@ -36,8 +46,25 @@ describe("a node that is catching up", () => {
     expect([requests(2, 3500), requests(1, 3600, MORE), requests(2, 3700, MORE)]).to.deep.equal([true, false, true]);
   });
 
+  it("keeps the owners that it has not requested yet while the transfer continues", () => {
+    const { requests, tick } = joiner(1000);
+    requests(1, 0);
+    requests(1, 9500, MORE);
+    tick(10_000);
+    // One request has at most 512 positions, so a complete response is followed by a request for the other owners.
+    expect(requests(1, 10_100, { type: "end", more: false })).to.equal(true);
+  });
+
+  it("reports the backlog of a single owner until its responses stop", () => {
+    const { requests, tick } = joiner(2);
+    requests(1, 0);
+    expect(tick(100)).to.equal(false);
+    requests(1, 200, MORE);
+    expect([tick(300), tick(2100), tick(2200)]).to.deep.equal([true, true, false]);
+  });
+
   it("fetches a small backlog from any peer that has it", () => {
-    const requests = joiner(100);
+    const { requests } = joiner(100);
     expect([requests(1, 0), requests(2, 500)]).to.deep.equal([true, true]);
   });
 });
