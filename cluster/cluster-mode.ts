@@ -60,7 +60,7 @@ import type { NodeTrust } from "./trust/node-trust.ts";
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;
 /** In a large cluster, the batch delay grows to this multiple of the last computation's duration. */
-const BATCH_DELAY_FACTOR = 4;
+const BATCH_DELAY_FACTOR = 10;
 const MAX_BATCH_DELAY_MS = 1000;
 const SETTLE_POLL_MS = 50;
 const CONTAINERS_POLL_MS = 10_000;

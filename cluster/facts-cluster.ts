@@ -1,7 +1,10 @@
 import { hasNoChanges } from "../facts/delta.ts";
 import type { AssignmentFact } from "../facts/fact.ts";
+import { listOverlayLeaders } from "../facts/node-queries.ts";
+import { TrieMap } from "../facts/trie.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Ip, parseIp } from "../lib/address.ts";
+import { memoWeak } from "../lib/memo.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
 import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
@@ -32,7 +35,7 @@ export function clusterFromFacts(
   const before = new Map(previous?.nodes.map((node) => [node.name, node]));
   const cluster = buildCluster({
     networks: [network],
-    assignments: toAssignments(view.assignments.values()),
+    assignments: view.assignments.values().map(({ body }) => parseAssignment(body)),
     addressesOf: (id) => addressesIn(view, id) ?? before.get(id) ?? dcosNodeAddress(id),
     vni: own.vtep.vni,
     port: own.vtep.port,
@@ -55,9 +58,7 @@ export function affectsOverlay(delta: ViewDelta, current?: Cluster): boolean {
 
 /** Returns the highest epoch that a leader has declared fully published, or 0 if there is none. */
 export function claimedEpoch({ nodes }: Snapshot): number {
-  let claimed = 0;
-  for (const { fact } of nodes.values()) claimed = Math.max(claimed, fact.body.speaks.overlayEpoch ?? 0);
-  return claimed;
+  return Math.max(0, ...listOverlayLeaders(nodes).map(({ fact }) => fact.body.speaks.overlayEpoch ?? 0));
 }
 
 /**
@@ -65,15 +66,17 @@ export function claimedEpoch({ nodes }: Snapshot): number {
  * interval, a live node may have no assignment, because the previous leader has already withdrawn the old assignment.
  */
 export function hasCompleteAssignments(view: Snapshot): boolean {
-  const claimed = claimedEpoch(view);
-  for (const { owner, body } of view.assignments.values())
-    if (owner !== STORED_OWNER && body.epoch > claimed) return false;
-  return true;
+  return findPublishedEpoch(view.assignments) <= claimedEpoch(view);
 }
 
-function* toAssignments(facts: Iterable<AssignmentFact>) {
-  for (const { body } of facts) yield assignmentFromBody(body);
-}
+const findPublishedEpoch = TrieMap.createReducer(
+  ({ owner, body }: AssignmentFact) => (owner === STORED_OWNER ? 0 : body.epoch),
+  Math.max,
+  0,
+);
+
+/** Most assignments are unchanged when a node joins, and the cluster keeps their parsed addresses in any case. */
+const parseAssignment = memoWeak(assignmentFromBody);
 
 function addressesIn({ nodes }: Snapshot, id: string): NodeAddresses | undefined {
   const addresses = nodes.get(id)?.fact.body.addresses.map(parseIp) ?? [];

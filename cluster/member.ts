@@ -205,8 +205,8 @@ export class ClusterMember {
 
   /** Returns true if the seeds or the snapshot list any other node that may be running. */
   expectsOthers(): boolean {
-    const isAwaited = this.#members.values().some(({ status }) => status === "remembered");
-    return isAwaited || this.hasHadContact() || this.#seeds.some((seed) => seed !== this.address);
+    if (this.hasHadContact() || this.#seeds.some((seed) => seed !== this.address)) return true;
+    return this.#members.values().some(({ status }) => status === "remembered");
   }
 
   /** Withdraws facts of these kinds that the previous run published and this run has not. */

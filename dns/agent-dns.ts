@@ -1,13 +1,14 @@
-import type { FactView, Snapshot } from "../facts/view.ts";
+import type { FactView } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Prefix, parseIp } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
-import { memoLast } from "../lib/memo.ts";
+import { runSliced } from "../lib/time-slice.ts";
 import { type Alias, resolveLocalRecords } from "./answer.ts";
 import { DnsReconciler } from "./apply.ts";
+import { deriveClusterAddresses } from "./cluster-addresses.ts";
 import { type Endpoint, formatEndpoint } from "./endpoint.ts";
 import type { Forwarder } from "./forward/forwarder.ts";
 import { lookUpExternal } from "./forward/lookup.ts";
@@ -17,7 +18,7 @@ import { InterfaceEndpoints } from "./interface-endpoints.ts";
 import { withoutWildcards } from "./mesos/zone.ts";
 import type { Query } from "./message.ts";
 import { isUnder, type Name } from "./name.ts";
-import { deriveClusterAddresses, Names, type NamesOptions } from "./names.ts";
+import { Names, type NamesOptions } from "./names.ts";
 import { buildDomainAliases } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { DnsRepair, DnsReport, DnsState } from "./report.ts";
@@ -70,6 +71,8 @@ export interface AgentDnsOptions {
   readonly settings: DnsSettings;
   /** Address pools for virtual IPs. */
   readonly vipRanges: readonly Prefix[];
+  /** The overlay ranges, if they are already known. */
+  readonly overlayRanges?: readonly Prefix[];
   readonly kernel: Kernel;
   readonly log: Log;
   /** The key of the fact that describes this node. */
@@ -91,7 +94,7 @@ export class AgentDns {
   readonly forwarder: Forwarder;
   #settings: DnsSettings;
   #vipRanges: readonly Prefix[];
-  #overlayRanges: readonly Prefix[] = [];
+  #overlayRanges: readonly Prefix[];
   #upstreams: readonly string[] = [];
   readonly #reconciler: DnsReconciler;
   readonly #log: Log;
@@ -107,21 +110,21 @@ export class AgentDns {
   readonly #unsubscribe: () => void;
   /** Current errors by operation. */
   readonly #problems = new Map<string, string>();
-  readonly #clusterAddresses = memoLast((nodes: Snapshot["nodes"], _dcosMasters: unknown) =>
-    deriveClusterAddresses({ nodes }, this.#namesOptions),
-  );
   #appliedZones: readonly ForwardZone[] | undefined;
   #hasReconciled = false;
   #repairs: readonly DnsRepair[] = [];
   #hasMesosNames = false;
   #isAnswering = false;
+  #isFrozen = false;
 
-  constructor({ settings, vipRanges, kernel, log, node, view, mesos, dcosMasters, isLoading }: AgentDnsOptions) {
+  constructor(options: AgentDnsOptions) {
+    const { settings, vipRanges, overlayRanges = [], kernel, log, node, view, mesos, dcosMasters, isLoading } = options;
     const { workers, cacheBytes, custom } = settings;
     const listen = [...settings.listen, ...(mesos?.listen ?? [])];
     this.#mesosListen = mesos?.listen ?? [];
     this.#settings = settings;
     this.#vipRanges = vipRanges;
+    this.#overlayRanges = overlayRanges;
     this.#log = log;
     this.#view = view;
     this.#isLoading = isLoading ?? (() => false);
@@ -133,7 +136,7 @@ export class AgentDns {
       publicAddresses: settings.publicAddresses,
       custom,
       dcosMasters,
-      ranges: vipRanges,
+      ranges: [...vipRanges, ...overlayRanges],
       forwarded: settings.forwardedNodeZones,
       zones: [],
     };
@@ -256,9 +259,15 @@ export class AgentDns {
 
   /** Serves reverse zones for these overlay ranges in addition to the virtual IP pools. */
   setOverlayRanges(ranges: readonly Prefix[]): void {
+    if (Bun.deepEquals(ranges, this.#overlayRanges)) return;
     this.#overlayRanges = ranges;
-    this.names.ranges([...this.#vipRanges, ...ranges], this.#view.snapshot());
+    this.#applyRanges();
+  }
+
+  #applyRanges(): void {
+    const steps = runSliced(this.names.ranges([...this.#vipRanges, ...this.#overlayRanges]), systemClock);
     this.server.publish();
+    void steps.then(() => this.#isFrozen || this.server.publish());
   }
 
   /** Applies the settings that can change while the server runs. */
@@ -267,7 +276,7 @@ export class AgentDns {
     this.#attempt("upstreams", () => this.#syncUpstreams());
     if (Bun.deepEquals(vipRanges, this.#vipRanges)) return;
     this.#vipRanges = vipRanges;
-    this.setOverlayRanges(this.#overlayRanges);
+    this.#applyRanges();
   }
 
   /** Starts answering queries. */
@@ -298,12 +307,14 @@ export class AgentDns {
 
   /** Stops following the view, so that no answer is newer than the records that the standby responder receives. */
   freeze(): void {
+    this.#isFrozen = true;
     this.#unsubscribe();
+    this.names.finishRanges();
   }
 
   /** Stops serving. Addresses and rules stay in place. */
   async stop(): Promise<void> {
-    this.#unsubscribe();
+    this.freeze();
     await this.#loop.stop();
     await this.server.stop();
     this.forwarder.stop();
@@ -401,10 +412,7 @@ export class AgentDns {
    */
   #buildForwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
-    const { masters: all, node } = this.#clusterAddresses(
-      this.#view.snapshot().nodes,
-      this.#namesOptions.dcosMasters?.(),
-    );
+    const { masters: all, node } = deriveClusterAddresses(this.#view.snapshot(), this.#namesOptions);
     const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
     const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings, this.#interfaceEndpoints.all);
     const mesos = masters

@@ -1,9 +1,10 @@
-import type { NodeFact } from "../facts/fact.ts";
+import { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Prefix, parsePrefix } from "../lib/address.ts";
+import { type ClusterAddressOptions, deriveClusterAddresses } from "./cluster-addresses.ts";
 import type { Name } from "./name.ts";
 import {
-  type Cluster,
+  buildContainerPtrRecords,
   type CustomAlias,
   generateRecords,
   LOCAL_ZONES,
@@ -12,7 +13,7 @@ import {
   type Subject,
 } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
-import { ReverseNames } from "./reverse-names.ts";
+import { isInZones, ReverseNames } from "./reverse-names.ts";
 import type { RecordSource } from "./trace.ts";
 import { createDcosZone, type Zone } from "./zone.ts";
 import { Zones } from "./zones.ts";
@@ -22,14 +23,8 @@ export const DCOS_RANGES: readonly Prefix[] = ["9.0.0.0/8", "11.0.0.0/8", "fd01:
   parsePrefix,
 );
 
-export interface NamesOptions {
-  /** The key of the fact that describes this node. */
-  readonly node: string;
-  /** This node's public addresses, in canonical form. */
-  readonly publicAddresses: readonly string[];
+export interface NamesOptions extends ClusterAddressOptions {
   readonly custom: readonly CustomAlias[];
-  /** Returns all DC/OS masters, migrated or not. If the list is empty, the masters are taken from the node facts. */
-  readonly dcosMasters?: (() => readonly string[]) | undefined;
   /** Initial ranges for reverse zones. {@link Names.ranges} replaces them. */
   readonly ranges: readonly Prefix[];
   /** Configured forward zones; see {@link ReverseClaims}. */
@@ -50,12 +45,16 @@ export class Names {
   readonly #nodes = new Map<string, NamedNode>();
   readonly #reverse: ReverseNames;
   readonly #mesos = new Map<Name, readonly Subject[]>();
+  #tasks: Snapshot["tasks"] = TrieMap.empty();
+  /** The remaining steps of the last change of ranges. */
+  #rangeSteps: IteratorObject<void> = [].values();
 
   constructor(options: NamesOptions) {
     this.#options = options;
     this.zones = new Zones([...LOCAL_ZONES.map(createDcosZone), ...options.zones]);
     this.#reverse = new ReverseNames(this.zones, options.forwarded);
-    this.#reverse.claim(options.ranges, () => {});
+    this.ranges(options.ranges);
+    this.finishRanges();
     this.zones.put("fixed", generateRecords({ kind: "fixed" }));
     for (const alias of options.custom)
       this.zones.put(`custom/${alias.name}`, generateRecords({ kind: "custom", alias }));
@@ -63,6 +62,7 @@ export class Names {
 
   /** Replaces all task and node records from a snapshot. Pass subsequent deltas to `change`. */
   begin(snapshot: Snapshot): void {
+    this.#tasks = snapshot.tasks;
     const staleOrigins = [...this.zones.origins()].filter((origin) => {
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
     });
@@ -72,20 +72,45 @@ export class Names {
     this.#updateClusterRecords([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
-  /** Sets the ranges for which reverse zones are served. */
-  ranges(ranges: readonly Prefix[], snapshot: Snapshot): void {
-    this.#reverse.claim(ranges, (isAffected) => {
+  /**
+   * Sets the ranges for which reverse zones are served. The caller must run the returned steps, which add the tasks'
+   * records to the new zones. Queries for a new zone are forwarded until then. Other updates may come between steps.
+   */
+  ranges(ranges: readonly Prefix[]): Iterator<void> {
+    this.finishRanges();
+    const opening = this.#reverse.claim(ranges, (isAffected, change) => {
       for (const [key, node] of this.#nodes) if (node.addresses.some(isAffected)) this.#putNodeRecords(key, node);
       for (const [key, vip] of this.#vips) if (vip.addresses.some(isAffected)) this.#putVipRecords(key, vip);
-      for (const [key, { body }] of snapshot.tasks) {
+      if (change === "added") return;
+      for (const [key, { body }] of this.#tasks) {
         if (body.addresses.some(({ address }) => isAffected(address)))
           this.#putTaskRecords(key, generateRecords({ kind: "task", task: body }));
       }
     });
+    this.#rangeSteps = this.#fillZones(opening);
+    return this.#rangeSteps;
+  }
+
+  /** Runs the remaining steps of {@link ranges} at once. */
+  finishRanges(): void {
+    while (this.#rangeSteps.next().done !== true);
+  }
+
+  *#fillZones(zones: ReadonlyMap<Name, Zone>): Generator<void> {
+    if (zones.size === 0) return;
+    for (const key of this.#tasks.keys()) {
+      // The task may have changed or ended since the first step.
+      const task = this.#tasks.get(key)?.body;
+      const records = (task ? buildContainerPtrRecords(task) : []).filter(({ name }) => isInZones(name, zones));
+      if (records.length > 0) this.zones.add(`${TASK_ORIGIN}${key}`, records);
+      yield;
+    }
+    for (const zone of zones.values()) this.zones.open(zone);
   }
 
   /** Applies a delta. `snapshot` is the view after the delta. */
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
+    this.#tasks = snapshot.tasks;
     for (const { key, value } of tasks.added)
       this.#putTaskRecords(key, generateRecords({ kind: "task", task: value.body }));
     for (const { key, before, after } of tasks.changed) {
@@ -188,40 +213,4 @@ export class Names {
       if (before !== undefined) this.#reverse.count(before.addresses, -1);
     }
   }
-}
-
-/**
- * Returns the Mesos leader's address from the latest report by a live node. Older releases report only a timestamp. If
- * no node reports an address, returns the address of the master that saw the leader most recently.
- */
-function findLeaderAddresses({ nodes }: Pick<Snapshot, "nodes">): readonly string[] {
-  const facts = [...nodes.values()].flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));
-  const last = newestBy(facts, ({ body }) => body.speaks.leading?.since);
-  const address = last?.body.speaks.leading?.address;
-  if (address !== undefined) {
-    const node = facts.find(({ body }) => body.addresses.includes(address));
-    return [node?.body.addresses[0] ?? address];
-  }
-  const masters = facts.filter(({ body }) => body.role === "master");
-  return newestBy(masters, ({ body }) => body.speaks.masterSince)?.body.addresses.slice(0, 1) ?? [];
-}
-
-function newestBy(facts: readonly NodeFact[], since: (fact: NodeFact) => number | undefined): NodeFact | undefined {
-  return facts.reduce<NodeFact | undefined>((a, b) => ((since(b) ?? 0) > (a ? (since(a) ?? 0) : 0) ? b : a), undefined);
-}
-
-/** Derives the master, leader and local addresses from node facts. */
-export function deriveClusterAddresses(
-  snapshot: Pick<Snapshot, "nodes">,
-  { node, publicAddresses, dcosMasters }: Pick<NamesOptions, "node" | "publicAddresses" | "dcosMasters">,
-): Cluster {
-  const facts = [...snapshot.nodes.values()].map(({ fact }) => fact);
-  const masters = facts.filter(({ body }) => body.role === "master").sort((a, b) => (a.key < b.key ? -1 : 1));
-  const listed = dcosMasters?.() ?? [];
-  return {
-    masters: listed.length > 0 ? listed : masters.flatMap(({ body }) => body.addresses[0] ?? []),
-    leader: findLeaderAddresses(snapshot),
-    node: facts.find(({ key }) => key === node)?.body.addresses ?? [],
-    publicNode: publicAddresses,
-  };
 }

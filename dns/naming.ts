@@ -238,7 +238,7 @@ function serviceLabel(label: string): string {
 }
 
 /** Only container mode gets PTR records. Bridge addresses are not unique, and host addresses belong to the node. */
-function buildContainerPtrRecords(task: Task): DnsRecord[] {
+export function buildContainerPtrRecords(task: Task): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
   const { shared, framework } = labelsOf(task);
   const name = `${shared}.${framework}.containerip.${DCOS}`;

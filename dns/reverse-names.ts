@@ -27,21 +27,29 @@ export class ReverseNames {
 
   /**
    * Sets the served ranges. The `republish` callback must store the affected records again. The callback runs before
-   * zones are removed and again after zones are added.
+   * zones are removed and again after zones are added. Returns the zones of new ranges, which accept records but which
+   * the caller must open.
    */
-  claim(ranges: readonly Prefix[], republish: (change: AddressFilter) => void): void {
-    if (Bun.deepEquals(ranges, this.#ranges)) return;
+  claim(
+    ranges: readonly Prefix[],
+    republish: (isAffected: AddressFilter, change: "added" | "removed") => void,
+  ): ReadonlyMap<Name, Zone> {
+    if (Bun.deepEquals(ranges, this.#ranges)) return new Map();
     const before = this.#claimed;
     const after = buildReverseZones({ ranges, addresses: this.#addresses.keys(), forwarded: this.#forwarded });
     this.#ranges = ranges;
     this.#claimed = after;
     this.#closing = subtractZones(before, after);
-    if (this.#closing.size > 0) republish(buildAddressFilter(this.#closing));
+    if (this.#closing.size > 0) republish(buildAddressFilter(this.#closing), "removed");
     for (const name of this.#closing.keys()) this.#zones.close(name);
     this.#closing = new Map();
     const opening = subtractZones(after, before);
-    for (const zone of opening.values()) this.#zones.open(zone);
-    if (opening.size > 0) republish(buildAddressFilter(opening));
+    for (const zone of opening.values()) {
+      if (zone.countedAs === undefined) this.#zones.prepare(zone);
+      else this.#zones.open(zone);
+    }
+    if (opening.size > 0) republish(buildAddressFilter(opening), "added");
+    return new Map([...opening].filter(([, { countedAs }]) => countedAs === undefined));
   }
 
   /** Adjusts each address's reference count. Remove an address's records before releasing its last reference. */
@@ -93,7 +101,7 @@ function buildAddressFilter(zones: ReadonlyMap<Name, Zone>): AddressFilter {
   return (address) => isInZones(reverseName(address), zones);
 }
 
-function isInZones(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
+export function isInZones(name: Name, zones: ReadonlyMap<Name, Zone>): boolean {
   return zones.has(name) || isBelow(name, zones);
 }
 

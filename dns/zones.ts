@@ -106,11 +106,18 @@ export class Zones implements ZoneLookup {
    * are invalid or outside all zones.
    */
   put(origin: string, records: readonly DnsRecord[]): number {
-    const stored = records
-      .map((record) => (isSendable(record) ? this.#add(record) : NULL))
-      .filter((record) => record !== NULL);
+    const stored = this.#store(records);
     for (const record of this.#origins.swap(origin, stored)) this.#remove(record);
     return records.length - stored.length;
+  }
+
+  /** Like {@link put}, but keeps the origin's other records. */
+  add(origin: string, records: readonly DnsRecord[]): void {
+    this.#origins.swap(origin, this.#store(records).concat(this.#origins.swap(origin, [])));
+  }
+
+  #store(records: readonly DnsRecord[]): number[] {
+    return records.map((record) => (isSendable(record) ? this.#add(record) : NULL)).filter((record) => record !== NULL);
   }
 
   /** Every origin that has records. */

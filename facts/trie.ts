@@ -46,19 +46,47 @@ export class TrieMap<T> {
   }
 
   /**
-   * Returns a function that counts a map's matching values. It keeps the count of each subtree for as long as the
-   * subtree exists, so a call visits only the parts that earlier calls have not seen.
+   * Returns a function that combines the results of `select` for a map's values, in iteration order. It keeps the
+   * result of each subtree for as long as the subtree exists, so a call visits only the parts that earlier calls have
+   * not seen. Both callbacks must be pure, and `combine` must be associative with `empty` as its identity.
    */
-  static createCounter<T>(matches: (value: T) => boolean): (map: TrieMap<T>) => number {
-    const counts = new WeakMap<Branch<T>, number>();
-    const count = (node: TrieNode<T> | undefined): number => {
-      if (node === undefined) return 0;
-      if (isLeaf(node)) return Number(matches(node.value)) + count(node.next);
-      const total = counts.get(node) ?? node.children.reduce((sum, child) => sum + count(child), 0);
-      counts.set(node, total);
-      return total;
+  static createReducer<T, R extends {}>(
+    select: (value: T) => R,
+    combine: (a: R, b: R) => R,
+    empty: R,
+  ): (map: TrieMap<T>) => R {
+    const results = new WeakMap<Branch<T>, R>();
+    const reduce = (node: TrieNode<T> | undefined): R => {
+      if (node === undefined) return empty;
+      if (isLeaf(node)) return combine(select(node.value), reduce(node.next));
+      let result = results.get(node);
+      if (result === undefined) {
+        result = empty;
+        for (const child of node.children) result = combine(result, reduce(child));
+        results.set(node, result);
+      }
+      return result;
     };
-    return (map) => count(map.#root);
+    return (map) => reduce(map.#root);
+  }
+
+  /** Returns a {@link createReducer | reducer} that counts the matching values. */
+  static createCounter<T>(matches: (value: T) => boolean): (map: TrieMap<T>) => number {
+    return TrieMap.createReducer(
+      (value: T) => Number(matches(value)),
+      (a, b) => a + b,
+      0,
+    );
+  }
+
+  /** Returns a {@link createReducer | reducer} that lists the matching values. Use it only if few values match. */
+  static createFilter<T>(matches: (value: T) => boolean): (map: TrieMap<T>) => readonly T[] {
+    const none: readonly T[] = [];
+    return TrieMap.createReducer(
+      (value: T) => (matches(value) ? [value] : none),
+      (a, b) => (a === none ? b : b === none ? a : a.concat(b)),
+      none,
+    );
   }
 
   get(key: string): T | undefined {
@@ -86,17 +114,17 @@ export class TrieMap<T> {
     yield* differences(before.#root, this.#root);
   }
 
-  *keys(): Generator<string> {
-    for (const [key] of this) yield key;
+  keys(): Generator<string> {
+    return walk(this.#root, ({ key }) => key);
   }
 
-  *values(): Generator<T> {
-    for (const [, value] of this) yield value;
+  values(): Generator<T> {
+    return walk(this.#root, ({ value }) => value);
   }
 
   /** Iterates in hash order, which is arbitrary but deterministic. */
-  *[Symbol.iterator](): Generator<readonly [string, T]> {
-    if (this.#root !== undefined) yield* walk(this.#root);
+  [Symbol.iterator](): Generator<readonly [string, T]> {
+    return walk(this.#root, toEntry);
   }
 
   #find(key: string): Leaf<T> | undefined {
@@ -167,14 +195,18 @@ function remove<T>(node: TrieNode<T>, hash: number, key: string, shift: number):
 }
 
 /** Iterative, because recursion would pass each entry through one generator per level. */
-function* walk<T>(root: TrieNode<T>): Generator<readonly [string, T]> {
+function* walk<T, R>(root: TrieNode<T> | undefined, select: (leaf: Leaf<T>) => R): Generator<R> {
   const stack = [root];
   for (let node = stack.pop(); node !== undefined; node = stack.pop()) {
     if (isLeaf(node)) {
-      yield [node.key, node.value];
+      yield select(node);
       if (node.next !== undefined) stack.push(node.next);
-    } else stack.push(...node.children.toReversed());
+    } else for (let index = node.children.length - 1; index >= 0; index--) stack.push(node.children[index]);
   }
+}
+
+function toEntry<T>({ key, value }: Leaf<T>): readonly [string, T] {
+  return [key, value];
 }
 
 function* differences<T>(before: TrieNode<T> | undefined, after: TrieNode<T> | undefined): Generator<Difference<T>> {
@@ -186,8 +218,8 @@ function* differences<T>(before: TrieNode<T> | undefined, after: TrieNode<T> | u
     }
     return;
   }
-  const old = new Map(before && walk(before));
-  for (const [key, value] of after === undefined ? [] : walk(after)) {
+  const old = new Map(walk(before, toEntry));
+  for (const [key, value] of walk(after, toEntry)) {
     const oldValue = old.get(key);
     old.delete(key);
     if (oldValue !== value) yield { key, before: oldValue, after: value };

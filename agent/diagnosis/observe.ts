@@ -7,6 +7,7 @@ import type {
 } from "../../diagnosis/observations.ts";
 import type { DiagnosisRule } from "../../diagnosis/rule.ts";
 import { CORE_RULES } from "../../diagnosis/table.ts";
+import { listTroubledNodes } from "../../facts/node-queries.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
@@ -114,8 +115,8 @@ export function isCurrentMember(status: MemberState["status"]): boolean {
 }
 
 const listPeerProblems = memoLast((nodes: Snapshot["nodes"], self: string): readonly RemoteFinding[] =>
-  [...nodes].flatMap(([node, { fact }]) => {
-    const { name, troubles: problems = [] } = fact.body;
+  listTroubledNodes(nodes).flatMap(({ fact: { owner: node, body } }) => {
+    const { name, troubles: problems = [] } = body;
     return node === self ? [] : problems.map((reported) => ({ node, name, ...reported }));
   }),
 );

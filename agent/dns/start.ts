@@ -10,7 +10,7 @@ import type { Config } from "../../host/config.ts";
 import { findStandby, stopStandby } from "../../host/standby.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
-import { formatPrefix } from "../../lib/address.ts";
+import type { Prefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -18,6 +18,7 @@ import type { Log } from "../../lib/log.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
+import type { Cluster } from "../../overlay/cluster.ts";
 import type { AppliedOverlay, RunningFeature, StopReason } from "../feature.ts";
 import { createViewReadiness } from "../view-readiness.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
@@ -75,8 +76,6 @@ export class RunningDns implements RunningFeature {
   #hasFeatureNames = false;
   #isServing = false;
   #isStopped = false;
-  /** The overlay ranges last passed to the server. */
-  #overlayRanges: string | undefined;
 
   /** Throws a NetError `invalid` if the settings are invalid. */
   constructor(dependencies: DnsDependencies) {
@@ -94,6 +93,7 @@ export class RunningDns implements RunningFeature {
     this.dns = new AgentDns({
       settings,
       vipRanges: vipRanges(parseVipSettings(config)),
+      overlayRanges: listOverlayRanges(source.current()?.cluster),
       kernel,
       log,
       node: source.self.id,
@@ -108,8 +108,6 @@ export class RunningDns implements RunningFeature {
     this.#hostResolver = new HostResolver({ config, kernel, files, log, settings, dns: this.dns });
     const state = this.dns.state();
     this.state = { dns: () => state };
-    const known = source.current()?.cluster;
-    if (known !== undefined) this.overlayApplied({ cluster: known });
     this.#unsubscribeMasters = masters?.subscribe(() => this.dns.updateMasters());
     mesosDns?.start();
     const mirrorsMesosDns = mesosDns === undefined && config.migration_mode !== "none";
@@ -128,12 +126,8 @@ export class RunningDns implements RunningFeature {
   }
 
   /** Updates the reverse zones from the overlay ranges. */
-  overlayApplied({ cluster: { overlays } }: Pick<AppliedOverlay, "cluster">): void {
-    const ranges = overlays.flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
-    const text = ranges.map(formatPrefix).join();
-    if (text === this.#overlayRanges) return;
-    this.#overlayRanges = text;
-    this.dns.setOverlayRanges(ranges);
+  overlayApplied({ cluster }: AppliedOverlay): void {
+    this.dns.setOverlayRanges(listOverlayRanges(cluster));
   }
 
   /**
@@ -280,6 +274,10 @@ export class RunningDns implements RunningFeature {
       },
     });
   }
+}
+
+function listOverlayRanges(cluster: Cluster | undefined): Prefix[] {
+  return (cluster?.overlays ?? []).flatMap(({ v4, v6 }) => [v4, v6].flatMap((range) => range?.subnet ?? []));
 }
 
 /** Returns true if the node now reports a different Mesos leader. */

@@ -1,4 +1,6 @@
 import type { NodeFact } from "../../facts/fact.ts";
+import { listMasters, listOverlayLeaders } from "../../facts/node-queries.ts";
+import type { NodeView } from "../../facts/view.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
@@ -65,16 +67,20 @@ export function nodeEpoch(node: NodeFact | undefined): number {
 
 /** Returns the nodes that match, with the latest leader first. */
 export function findNodes(member: MastersMember, matches: (node: NodeFact) => boolean): NodeFact[] {
+  return selectNodes(member.view.snapshot().nodes.values(), matches);
+}
+
+function selectNodes(nodes: Iterable<NodeView>, matches: (node: NodeFact) => boolean): NodeFact[] {
   const found: NodeFact[] = [];
-  for (const { fact } of member.view.snapshot().nodes.values()) if (matches(fact)) found.push(fact);
+  for (const { fact } of nodes) if (matches(fact)) found.push(fact);
   return found.sort((a, b) => nodeEpoch(b) - nodeEpoch(a) || (a.key < b.key ? -1 : 1));
 }
 
 export function liveMasters(member: MastersMember): NodeFact[] {
-  return findNodes(member, ({ key, body }) => body.role === "master" && member.isAlive(key));
+  return selectNodes(listMasters(member.view.snapshot().nodes), ({ key }) => member.isAlive(key));
 }
 
 /** Returns the current and former leaders whose assignments are still published. */
 export function leadersWithAssignments(member: MastersMember): NodeFact[] {
-  return findNodes(member, (node) => nodeEpoch(node) > 0);
+  return selectNodes(listOverlayLeaders(member.view.snapshot().nodes), () => true);
 }

@@ -13,7 +13,7 @@ import { identityKind } from "../definition/kinds/identity.ts";
 import { CatchUp } from "./catch-up.ts";
 import { TrustCommands } from "./commands.ts";
 import { Identities } from "./identities.ts";
-import { findMember, findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
+import { findMember, findNewestRotation, findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
 import { excludesAll, nodeOfSubject, union } from "./rotation.ts";
 import { type LivePeer, type RotatorOptions, SecretRotator } from "./rotator.ts";
 
@@ -27,7 +27,8 @@ const STALL_MS = 15_000;
 const LOST_ROTATION_MS = 10_000;
 const OPERATION = "complete the secret rotation or node removal";
 
-export interface NodeTrustOptions extends Omit<RotatorOptions, "identities" | "livePeers" | "onChange"> {
+export interface NodeTrustOptions
+  extends Omit<RotatorOptions, "identities" | "livePeers" | "newestRotation" | "onChange"> {
   readonly publicKey: string;
   readonly member: Roster;
   readonly definition: ClusterDefinition;
@@ -75,6 +76,7 @@ export class NodeTrust {
       ...options,
       identities,
       livePeers: () => this.#livePeers(),
+      newestRotation: () => findNewestRotation(member.view.snapshot().nodes),
       onChange: () => this.#applyKeyring(),
     });
     this.identities = identities;

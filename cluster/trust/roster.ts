@@ -1,6 +1,9 @@
 import type { NodeBody } from "../../facts/kinds/node.ts";
+import { TrieMap } from "../../facts/trie.ts";
+import type { NodeView } from "../../facts/view.ts";
 import type { KnownMember } from "../member.ts";
 import type { NodeFacts } from "../node-facts.ts";
+import { isNewer, type RotationVersion } from "./rotation.ts";
 
 /** The membership and facts that this node has from gossip. */
 export interface Roster extends Pick<NodeFacts, "id" | "view"> {
@@ -15,6 +18,14 @@ export function findMember(roster: Roster, node: string): KnownMember | undefine
 export function findNodeBody(roster: Roster, node: string): NodeBody | undefined {
   return roster.view.snapshot().nodes.get(node)?.fact.body;
 }
+
+const NO_ROTATION: RotationVersion = { generation: 0, id: "" };
+
+export const findNewestRotation = TrieMap.createReducer(
+  ({ fact }: NodeView): RotationVersion => fact.body.keys?.rotation ?? NO_ROTATION,
+  (a, b) => (isNewer(b, a) ? b : a),
+  NO_ROTATION,
+);
 
 /** Returns true if the node's release has no identity keys. */
 export function runsOlderRelease(roster: Roster, node: string): boolean {

@@ -6,7 +6,16 @@ import type { Log } from "../../lib/log.ts";
 import { defineMethod, type Rpc } from "../rpc/rpc.ts";
 import type { Identities } from "./identities.ts";
 import type { Keyring } from "./keyring.ts";
-import { excludesAll, isNewer, type Rotation, rotationSchema, secretSchema, union, versionSchema } from "./rotation.ts";
+import {
+  excludesAll,
+  isNewer,
+  type Rotation,
+  type RotationVersion,
+  rotationSchema,
+  secretSchema,
+  union,
+  versionSchema,
+} from "./rotation.ts";
 
 /** If other nodes already encrypt with the new secret, this node's live peers get this long to fetch it. */
 const CATCH_UP_GRACE_MS = 2000;
@@ -41,6 +50,8 @@ export interface RotatorOptions {
   /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
   readonly livePeers: () => readonly LivePeer[];
+  /** Returns the newest rotation that any node advertises. Must be cheap. */
+  readonly newestRotation: () => RotationVersion;
   /** True once the list of live peers is complete. */
   readonly isSettled: () => boolean;
   /** Revokes this node's join tokens, which a removed host may still have. */
@@ -104,6 +115,7 @@ export class SecretRotator {
   /** Returns the live peers that have a newer rotation. */
   peersAhead(): string[] {
     const { rotation } = this.#options.keyring;
+    if (!isNewer(this.#options.newestRotation(), rotation)) return [];
     return this.#options.livePeers().flatMap(({ id, keys }) => {
       return keys !== undefined && isNewer(keys.rotation, rotation) && this.#participates(id) ? [id] : [];
     });

@@ -1,4 +1,5 @@
-import { formatPrefix } from "../../lib/address.ts";
+import { memoWeak } from "../../lib/memo.ts";
+import { prefixKey } from "../key.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { listAllocatedBlocks, type NodeRecord } from "./registry.ts";
 import type { Assignment, Refusal } from "./types.ts";
@@ -63,8 +64,8 @@ export function currentAssignments(all: Iterable<Assignment>): Assignment[] {
 }
 
 /** Returns the assignment's exclusive resources as strings. */
-function exclusiveResources({ vtep, subnets }: Assignment): string[] {
+const exclusiveResources = memoWeak(({ vtep, subnets }: Assignment): readonly string[] => {
   if (vtep === undefined) return [];
   const endpoint = { ip: vtep.ip.ip, ip6: vtep.ip6?.ip, mac: vtep.mac };
-  return [vtep.mac, ...listAllocatedBlocks({ vtep: endpoint, subnets }).map(({ block }) => formatPrefix(block))];
-}
+  return [vtep.mac, ...listAllocatedBlocks({ vtep: endpoint, subnets }).map(({ block }) => prefixKey(block))];
+});

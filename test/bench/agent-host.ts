@@ -7,7 +7,16 @@ import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./
 import { startReferenceStack } from "./agent-reference.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
-import { ADDRESS, agentStatus, DIRECTORY, memoryOf, SECRET, startSingleAgent, timeToKernel } from "./single-agent.ts";
+import {
+  ADDRESS,
+  addUplink,
+  agentStatus,
+  DIRECTORY,
+  memoryOf,
+  SECRET,
+  startAgent,
+  timeToKernel,
+} from "./single-agent.ts";
 
 // The host process for agent.ts. Runs a real agent and a simulated cluster in private namespaces.
 
@@ -64,8 +73,9 @@ let pids: readonly number[] | undefined;
 let joinSeconds = 0;
 let moves = 0;
 
-async function startAgent(): Promise<number[]> {
-  runTool(["ip", "route", "add", "local", "10.0.0.0/14", "dev", "lo"]);
+async function joinCluster(): Promise<number[]> {
+  addUplink();
+  runTool(["ip", "route", "add", "local", "10.0.0.0/14", "dev", "lo", "src", ADDRESS]);
   runTool(["nft", ECHO]);
   Bun.listen({ hostname: "0.0.0.0", port: BACKEND_PORT, socket: { data() {} } });
   const keys = { primary: deriveClusterKey(Buffer.from(SECRET), undefined), others: [] };
@@ -74,7 +84,7 @@ async function startAgent(): Promise<number[]> {
   mkdirSync(`${DIRECTORY}/state`, { recursive: true, mode: 0o700 });
   writeFileSync(`${DIRECTORY}/state/node-id`, `${GUEST.id}\n`);
   const startedAt = performance.now();
-  const agent = startSingleAgent([executable], {
+  const agent = startAgent([executable], {
     gossip_address: ADDRESS,
     join: cluster.seed,
     dns: runs === "overlay" ? "off" : "on",
@@ -100,7 +110,7 @@ async function isSynced(): Promise<boolean> {
 }
 
 await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
-  pids ??= await (runs === "reference" ? startReferenceStack(nodes) : startAgent());
+  pids ??= await (runs === "reference" ? startReferenceStack(nodes) : joinCluster());
   const sum = (of: (pid: number) => number): number => (pids ?? []).reduce((all, pid) => all + of(pid), 0);
   const megabytes = (key: Parameters<typeof memoryOf>[1]): number => sum((pid) => memoryOf(pid, key)) / 1e6;
   const [usedMs, sentBytes] = [sum(cpuTimeMs), cluster?.receivedBytes ?? 0];

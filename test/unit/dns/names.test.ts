@@ -44,7 +44,8 @@ class Reported {
   }
 
   ranges(list: readonly string[]): void {
-    this.names.ranges(list.map(parsePrefix), this.view.snapshot());
+    this.names.ranges(list.map(parsePrefix));
+    this.names.finishRanges();
   }
 
   /** Looks up an address's PTR records. Returns undefined if the query would be forwarded. */
@@ -91,6 +92,26 @@ describe("reverse lookups", () => {
     expect([reported.nameOf("10.128.3.4"), reported.nameOf("10.64.0.9")]).to.deep.equal([undefined, undefined]);
   });
 
+  it("are forwarded until a new zone has the records of all tasks, which may change in between", () => {
+    const reported = new Reported();
+    const numbers = [1, 2, 3, 4, 5, 6];
+    for (const number of numbers) reported.task(number, `10.128.0.${number}`);
+    const steps = reported.names.ranges([parsePrefix("10.128.0.0/16")]);
+    steps.next();
+    steps.next();
+    for (const number of [1, 2, 3]) reported.task(number, `10.128.1.${number}`);
+    reported.gone("t4");
+    reported.task(7, "10.128.0.7");
+    expect(reported.nameOf("10.128.0.5")).to.equal(undefined);
+    while (!steps.next().done);
+    const fresh = new Reported(["10.128.0.0/16"]);
+    for (const number of [1, 2, 3, 5, 6, 7]) fresh.task(number, `10.128.${number < 4 ? 1 : 0}.${number}`);
+    expect(reported.nameOf("10.128.0.5")).to.deep.equal([containerName(5)]);
+    expect(reported.content()).to.deep.equal(fresh.content());
+    for (const number of [...numbers, 7]) reported.gone(`t${number}`);
+    expect(reported.content()).to.deep.equal(new Reported(["10.128.0.0/16"]).content());
+  });
+
   it("return forward-confirmed node names for IPv4 and IPv6", () => {
     const reported = new Reported();
     reported.node("n1", ["172.16.5.1", "fd00::51"]);
@@ -129,6 +150,10 @@ describe("reverse lookups", () => {
     const list = fc.uniqueArray(address, { minLength: 1, maxLength: 2 });
     const step = fc.oneof(
       fc.uniqueArray(range, { maxLength: 3 }).map((ranges) => reported("ranges", (names) => names.ranges(ranges))),
+      fc.uniqueArray(range, { maxLength: 3 }).map((ranges) =>
+        // The following steps find this change half done.
+        reported("ranges", ({ names }) => void names.ranges(ranges.map(parsePrefix)).next()),
+      ),
       fc.tuple(number, list).map(([n, own]) => reported(`node ${n}`, (names) => names.node(`n${n}`, own))),
       number.map((n) => reported(`node ${n}`, (names) => names.gone(`n${n}`))),
       fc.tuple(number, address).map(([n, one]) => reported(`task ${n}`, (names) => names.task(n, one))),
@@ -141,6 +166,7 @@ describe("reverse lookups", () => {
         const [long, fresh] = [new Reported(), new Reported()];
         for (const { apply } of steps) apply(long);
         for (const { apply } of new Map(steps.map((each) => [each.key, each])).values()) apply(fresh);
+        for (const { names } of [long, fresh]) names.finishRanges();
         expect(long.zones()).to.deep.equal(fresh.zones());
         expect(long.content()).to.deep.equal(fresh.content());
         expect(long.names.zones.counts()).to.deep.equal(fresh.names.zones.counts());

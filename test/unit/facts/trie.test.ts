@@ -43,17 +43,28 @@ describe("TrieMap", () => {
     );
   });
 
-  it("counts the matching values of every version", () => {
+  it("counts and lists the matching values of every version", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const countOdd = TrieMap.createCounter((value: number) => value % 2 === 1);
+        const listOdd = TrieMap.createFilter((value: number) => value % 2 === 1);
         let map = TrieMap.empty<number>();
         for (const { key, value } of steps) {
           map = value === undefined ? map.without(key) : map.with(key, value);
-          expect(countOdd(map)).to.equal([...map.values()].filter((each) => each % 2 === 1).length);
+          const odd = [...map.values()].filter((each) => each % 2 === 1);
+          expect([countOdd(map), listOdd(map)]).to.deep.equal([odd.length, odd]);
         }
       }),
     );
+  });
+
+  it("evaluates only the neighbors of a changed entry again", () => {
+    let visits = 0;
+    const listNegative = TrieMap.createFilter((value: number) => ++visits > 0 && value < 0);
+    const map = build(Array.from({ length: 10_000 }, (_, value) => ({ key: `node-${value}`, value })));
+    expect([listNegative(map), visits]).to.deep.equal([[], 10_000]);
+    expect(listNegative(map.with("node-7", -7))).to.deep.equal([-7]);
+    expect(visits - 10_000).to.be.below(64);
   });
 
   it("behaves like a Map", () => {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { DcosMasterList } from "../../../../cluster/dcos/master-list.ts";
 import { listMesosMasterUrls } from "../../../../cluster/mesos-sources.ts";
-import { deriveClusterAddresses } from "../../../../dns/names.ts";
+import { deriveClusterAddresses } from "../../../../dns/cluster-addresses.ts";
 import { generateRecords } from "../../../../dns/naming.ts";
 import { formatRecordData } from "../../../../dns/record.ts";
 import { FactView } from "../../../../facts/view.ts";

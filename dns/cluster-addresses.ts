@@ -1,0 +1,49 @@
+import type { NodeFact } from "../facts/fact.ts";
+import { listLeaderReporters, listMasters } from "../facts/node-queries.ts";
+import type { NodeView, Snapshot } from "../facts/view.ts";
+import type { Cluster } from "./naming.ts";
+
+export interface ClusterAddressOptions {
+  /** The key of the fact that describes this node. */
+  readonly node: string;
+  /** This node's public addresses, in canonical form. */
+  readonly publicAddresses: readonly string[];
+  /** Returns all DC/OS masters, migrated or not. If the list is empty, the masters are taken from the node facts. */
+  readonly dcosMasters?: (() => readonly string[]) | undefined;
+}
+
+/** Derives the master, leader and local addresses from node facts. */
+export function deriveClusterAddresses(
+  { nodes }: Pick<Snapshot, "nodes">,
+  { node, publicAddresses, dcosMasters }: ClusterAddressOptions,
+): Cluster {
+  const masters = listMasters(nodes).toSorted((a, b) => (a.fact.key < b.fact.key ? -1 : 1));
+  const listed = dcosMasters?.() ?? [];
+  return {
+    masters: listed.length > 0 ? listed : masters.flatMap(({ fact }) => fact.body.addresses[0] ?? []),
+    leader: findLeaderAddresses(nodes),
+    node: nodes.get(node)?.fact.body.addresses ?? [],
+    publicNode: publicAddresses,
+  };
+}
+
+/**
+ * Returns the Mesos leader's address from the latest report by a live node. Older releases report only a timestamp. If
+ * no node reports an address, returns the address of the master that saw the leader most recently.
+ */
+function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
+  const last = findNewest(listLeaderReporters(nodes), ({ body }) => body.speaks.leading?.since);
+  const address = last?.body.speaks.leading?.address;
+  const masters = listMasters(nodes);
+  if (address === undefined)
+    return findNewest(masters, ({ body }) => body.speaks.masterSince)?.body.addresses.slice(0, 1) ?? [];
+  const isLeader = ({ fact, liveness }: NodeView) => liveness === "alive" && fact.body.addresses.includes(address);
+  const leader = masters.find(isLeader) ?? nodes.values().find(isLeader);
+  return [leader?.fact.body.addresses[0] ?? address];
+}
+
+/** Returns the live node with the latest time. */
+function findNewest(nodes: readonly NodeView[], since: (fact: NodeFact) => number | undefined): NodeFact | undefined {
+  const live = nodes.flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));
+  return live.reduce<NodeFact | undefined>((a, b) => ((since(b) ?? 0) > (a ? (since(a) ?? 0) : 0) ? b : a), undefined);
+}

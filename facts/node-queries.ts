@@ -1,0 +1,18 @@
+import { TrieMap } from "./trie.ts";
+import type { NodeView } from "./view.ts";
+
+// These queries run after every change of a node, so their cost must not grow with the cluster.
+
+/** Lists the nodes with the master role, whether or not they are alive. */
+export const listMasters = TrieMap.createFilter(({ fact }: NodeView) => fact.body.role === "master");
+
+/** Lists the current and former overlay leaders whose assignments are still published. */
+export const listOverlayLeaders = TrieMap.createFilter(
+  ({ fact }: NodeView) => (fact.body.speaks.overlayEpoch ?? 0) > 0,
+);
+
+/** Lists the nodes that report the leading Mesos master. */
+export const listLeaderReporters = TrieMap.createFilter(({ fact }: NodeView) => fact.body.speaks.leading !== undefined);
+
+/** Lists the nodes that publish problems. */
+export const listTroubledNodes = TrieMap.createFilter(({ fact }: NodeView) => (fact.body.troubles?.length ?? 0) > 0);
