@@ -46,6 +46,8 @@ const MAX_RESPONSE_DATAGRAMS = 4;
 /** Maximum log positions per request. Requests over UDP have the lower limit MAX_DATAGRAM_POSITIONS. */
 const MAX_POSITIONS = 512;
 const MAX_DATAGRAM_POSITIONS = 64;
+/** A full response holds only a few logs, so the request that continues it lists fewer positions. */
+const MAX_CONTINUED_POSITIONS = 32;
 /** Minimum wait before repeating a request. */
 const RETRY_MS = 300;
 /** An unanswered request is abandoned after this time. */
@@ -160,11 +162,14 @@ export class Reconciler {
     if (this.#source?.peer === peer) this.#source = undefined;
     if (more) this.#truncatedAt = this.#options.now();
     const rest: Position[] = [];
-    for (const [owner, { remote, requestedAt }] of this.#pendingRequests) {
-      if (rest.length === MAX_POSITIONS) break;
-      const missingRange = this.#missingRange(remote);
-      if (missingRange === undefined) this.#pendingRequests.delete(owner);
-      else if (more || requestedAt === Number.NEGATIVE_INFINITY) rest.push(missingRange.local);
+    for (const [owner, pending] of this.#pendingRequests) {
+      const isUnsent = pending.requestedAt === Number.NEGATIVE_INFINITY;
+      if (rest.length < (more ? MAX_CONTINUED_POSITIONS : MAX_POSITIONS)) {
+        const missingRange = this.#missingRange(pending.remote);
+        if (missingRange === undefined) this.#pendingRequests.delete(owner);
+        else if (more || isUnsent) rest.push(missingRange.local);
+      } else if (more && !isUnsent) pending.requestedAt = Number.NEGATIVE_INFINITY;
+      else break;
     }
     this.#sendRequests(via, peer, rest);
   }

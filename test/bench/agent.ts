@@ -12,6 +12,7 @@ import { type Benchmark, type Measurement, type Sample, summarize } from "./meas
 const RUN: Request = { seconds: 30 };
 /** Warm-up time for the JIT to compile the agent's idle code paths. */
 const WARM_UP: Request = { seconds: 60 };
+const RELEASE = `release ${LATEST_RELEASE}`;
 
 type Figure = Exclude<keyof Reply, "delays">;
 type Side = Omit<Spec, "nodes">;
@@ -36,19 +37,8 @@ export const AGENT: Benchmark = {
     if (referenceError === undefined) sides.push({ runs: "reference" });
     const replies = await measure(1000, sides, new Array(runs).fill(RUN));
     const [overlay = [], names = [], all = [], released = [], baselines] = replies;
-    const compareReleases = (name: string, unit: string, figure: Figure): Measurement => ({
-      name: `All features vs. ${LATEST_RELEASE}: ${name}`,
-      unit,
-      reference: `release ${LATEST_RELEASE}`,
-      dcosNet: sampleOf(all, figure),
-      baseline: sampleOf(released, figure),
-    });
-    const compare = (name: string, unit: string, figure: Figure): Measurement => {
-      const line = { name, unit, dcosNet: sampleOf(names, figure) };
-      return baselines === undefined
-        ? line
-        : { ...line, reference: "flanneld and CoreDNS", baseline: sampleOf(baselines, figure) };
-    };
+    const compare = comparing("Overlay and DNS: ", names, "flanneld and CoreDNS", baselines);
+    const compareReleases = comparing(`All features vs. ${LATEST_RELEASE}: `, all, RELEASE, released);
     return [
       { name: "Overlay only: RSS", unit: "MB", dcosNet: sampleOf(overlay, "resident"), budget: { max: 80 } },
       { name: "Overlay only: anonymous RSS", unit: "MB", dcosNet: sampleOf(overlay, "own") },
@@ -58,10 +48,10 @@ export const AGENT: Benchmark = {
         dcosNet: sampleOf(overlay, "processor"),
         budget: { max: 0.5 },
       },
-      compare("Overlay and DNS: RSS", "MB", "resident"),
-      compare("Overlay and DNS: anonymous RSS", "MB", "own"),
-      compare("Overlay and DNS: peak RSS", "MB", "peak"),
-      compare("Overlay and DNS: idle CPU", "%", "processor"),
+      compare("RSS", "MB", "resident"),
+      compare("anonymous RSS", "MB", "own"),
+      compare("peak RSS", "MB", "peak"),
+      compare("idle CPU", "%", "processor"),
       { name: "Overlay and DNS: initial sync", unit: "s", dcosNet: sampleOf(names, "joinSeconds") },
       compareReleases("RSS", "MB", "resident"),
       { ...compareReleases("idle CPU", "%", "processor"), budget: { max: 0.7 } },
@@ -70,22 +60,29 @@ export const AGENT: Benchmark = {
   },
 };
 
-/** Measures a real agent in a cluster of 10,000 nodes, 100,000 tasks and 10,000 virtual IPs. */
+/** Measures a real agent in a cluster of 10,000 nodes, 100,000 tasks and 10,000 virtual IPs, and the latest release. */
 export const SCALE: Benchmark = {
   name: "scale",
   runs: 100,
   whyNot,
   async run(changes) {
-    const [replies = []] = await measure(10_000, [{ runs: "vips" }], [{ ...RUN, changes }]);
-    const delays = replies.flatMap((reply) => reply.delays);
+    const sides: Side[] = [{ runs: "vips" }, { runs: "vips", executable: await releasedExecutable(LATEST_RELEASE) }];
+    const [replies = [], released = []] = await measure(10_000, sides, [{ ...RUN, changes }]);
+    const compare = comparing("", replies, RELEASE, released);
+    const compareDelays = (name: string, select: (delays: number[]) => number[]): Measurement => ({
+      name,
+      reference: RELEASE,
+      dcosNet: summarize(select(replies.flatMap(({ delays }) => delays))),
+      baseline: summarize(select(released.flatMap(({ delays }) => delays))),
+    });
     return [
-      { name: "Initial sync", unit: "s", dcosNet: sampleOf(replies, "joinSeconds") },
-      { name: "Task update to kernel, median", dcosNet: summarize(delays) },
-      { name: `Task update to kernel, worst of ${changes}`, dcosNet: summarize([Math.max(...delays)]) },
-      { name: "RSS", unit: "MB", dcosNet: sampleOf(replies, "resident") },
-      { name: "Peak RSS", unit: "MB", dcosNet: sampleOf(replies, "peak") },
-      { name: "Idle CPU", unit: "%", dcosNet: sampleOf(replies, "processor") },
-      { name: "Idle gossip traffic sent", unit: "B/s", dcosNet: sampleOf(replies, "sent") },
+      compare("Initial sync", "s", "joinSeconds"),
+      compareDelays("Task update to kernel, median", (delays) => delays),
+      compareDelays(`Task update to kernel, worst of ${changes}`, (delays) => [Math.max(...delays)]),
+      compare("RSS", "MB", "resident"),
+      compare("Peak RSS", "MB", "peak"),
+      compare("Idle CPU", "%", "processor"),
+      compare("Idle gossip traffic sent", "B/s", "sent"),
     ];
   },
 };
@@ -106,6 +103,21 @@ async function measure(nodes: number, sides: readonly Side[], requests: readonly
   } finally {
     await Promise.all(hosts.map((host) => host.close()));
   }
+}
+
+/** Returns a function that builds the measurement of one figure. */
+function comparing(
+  prefix: string,
+  replies: readonly Reply[],
+  reference: string,
+  baselines: readonly Reply[] | undefined,
+) {
+  return (name: string, unit: string, figure: Figure): Measurement => ({
+    name: `${prefix}${name}`,
+    unit,
+    dcosNet: sampleOf(replies, figure),
+    ...(baselines && { reference, baseline: sampleOf(baselines, figure) }),
+  });
 }
 
 function sampleOf(replies: readonly Reply[], figure: Figure): Sample {

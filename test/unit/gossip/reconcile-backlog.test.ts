@@ -55,6 +55,17 @@ describe("a node that is catching up", () => {
     expect(requests(1, 10_100, { type: "end", more: false })).to.equal(true);
   });
 
+  it("requests the owners that a shortened request left out", () => {
+    const { requests } = joiner(100);
+    requests(1, 0);
+    const complete: Message = { type: "end", more: false };
+    expect([requests(1, 10, MORE), requests(1, 20, complete), requests(1, 30, complete)]).to.deep.equal([
+      true,
+      true,
+      false,
+    ]);
+  });
+
   it("reports the backlog of a single owner until its responses stop", () => {
     const { requests, tick } = joiner(2);
     requests(1, 0);
