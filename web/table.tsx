@@ -1,5 +1,5 @@
 import type { ComponentChildren } from "preact";
-import { useRef, useState } from "preact/hooks";
+import { useEffect, useRef, useState } from "preact/hooks";
 import type { FactSource, Rows } from "../api/ui/shape.ts";
 import { type Address, linkTo } from "./address.ts";
 import { type Explanation, useExplain } from "./explain.tsx";
@@ -52,10 +52,11 @@ export function Table<Row>(props: TableProps<Row>) {
   const rows = isHovered ? preserveOrder(shown.current, props.rows, keyOf) : props.rows;
   shown.current = rows;
   const present = new Set(isHovered ? props.rows.map(keyOf) : []);
+  const limit = useRowLimit(rows.length);
   if (rows.length === 0) return <p class="empty">{empty}</p>;
   return (
     <div class="scroll">
-      <table>
+      <table aria-busy={limit < rows.length}>
         <caption>{caption}</caption>
         <thead>
           <tr>
@@ -68,7 +69,7 @@ export function Table<Row>(props: TableProps<Row>) {
           </tr>
         </thead>
         <tbody onPointerEnter={() => setHovered(true)} onPointerLeave={() => setHovered(false)}>
-          {rows.map((row) => {
+          {rows.slice(0, limit).map((row) => {
             const key = keyOf(row);
             return <TableRow key={key} row={row} isGone={isHovered && !present.has(key)} {...props} />;
           })}
@@ -76,6 +77,22 @@ export function Table<Row>(props: TableProps<Row>) {
       </table>
     </div>
   );
+}
+
+const ROWS_PER_FRAME = 20;
+/** Each frame compares all rows again, so larger steps keep the total work for a long table linear. */
+const MIN_GROWTH = 1.25;
+
+/**
+ * Returns the number of rows to render, which grows with each frame until it reaches `total`. The first layout of 100
+ * rows in a single frame would block input for about 100 ms.
+ */
+function useRowLimit(total: number): number {
+  const [limit, setLimit] = useState(ROWS_PER_FRAME);
+  useEffect(() => {
+    if (limit < total) setLimit(Math.max(limit + ROWS_PER_FRAME, Math.ceil(limit * MIN_GROWTH)));
+  }, [limit, total]);
+  return limit;
 }
 
 /** Each click advances from the default order to ascending, to descending, and back. */

@@ -1,4 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
+import { lazy } from "./lazy.ts";
 
 /** The agent's clock minus the browser's clock, in milliseconds. Ages are calculated with the agent's clock. */
 let offset = 0;
@@ -31,21 +32,17 @@ export function formatAge(milliseconds: number): string {
   return hours < 48 ? `${hours} h` : `${Math.round(hours / 24)} d`;
 }
 
-const CLOCK = new Intl.DateTimeFormat(undefined, { hour: "2-digit", minute: "2-digit", hourCycle: "h23" });
-const CLOCK_WITH_SECONDS = new Intl.DateTimeFormat(undefined, {
-  hour: "2-digit",
-  minute: "2-digit",
-  second: "2-digit",
-  hourCycle: "h23",
-});
-const DATE = new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" });
+const CLOCK: Intl.DateTimeFormatOptions = { hour: "2-digit", minute: "2-digit", hourCycle: "h23" };
+const getClockFormat = lazy(() => new Intl.DateTimeFormat(undefined, CLOCK));
+const getSecondsFormat = lazy(() => new Intl.DateTimeFormat(undefined, { ...CLOCK, second: "2-digit" }));
+const getDateFormat = lazy(() => new Intl.DateTimeFormat(undefined, { dateStyle: "medium", timeStyle: "medium" }));
 
 export function formatTime(at: number, withSeconds = false): string {
-  return (withSeconds ? CLOCK_WITH_SECONDS : CLOCK).format(at);
+  return (withSeconds ? getSecondsFormat() : getClockFormat()).format(at);
 }
 
 export function formatDate(at: number): string {
-  return DATE.format(at);
+  return getDateFormat().format(at);
 }
 
 const watchers = new Set<() => void>();

@@ -1,5 +1,5 @@
 import { useEffect, useRef, useState } from "preact/hooks";
-import uPlot from "uplot";
+import type uPlot from "uplot";
 import { type Counts, MINUTE_MS, type TrafficReport } from "../../traffic/report.ts";
 import { formatTime } from "../time.tsx";
 import { useIsDark, useWidth } from "./hooks.ts";
@@ -27,10 +27,11 @@ export function Chart({ kind, history }: { readonly kind: ChartKind; readonly hi
   const [cursor, setCursor] = useState<number | undefined>(undefined);
   const width = useWidth(canvas);
   const isDark = useIsDark();
+  const Plot = usePlotClass();
   useEffect(() => {
-    if (figure.current === null || canvas.current === null || width === 0) return;
-    const created = new uPlot(
-      buildOptions(kind, width, figure.current, setCursor),
+    if (Plot === undefined || figure.current === null || canvas.current === null || width === 0) return;
+    const created = new Plot(
+      buildOptions(Plot, kind, width, figure.current, setCursor),
       stack(kind, history),
       canvas.current,
     );
@@ -39,7 +40,7 @@ export function Chart({ kind, history }: { readonly kind: ChartKind; readonly hi
       plot.current = undefined;
       created.destroy();
     };
-  }, [kind, width, isDark]);
+  }, [Plot, kind, width, isDark]);
   useEffect(() => plot.current?.setData(stack(kind, history)), [kind, history]);
   const minute = cursor === undefined ? undefined : history[cursor];
   const sum = (value: (counts: Counts) => number): number =>
@@ -64,6 +65,13 @@ export function Chart({ kind, history }: { readonly kind: ChartKind; readonly hi
   );
 }
 
+/** Evaluates uPlot only when a chart is shown, because it creates `Intl` formatters, which would delay start-up. */
+function usePlotClass(): typeof uPlot | undefined {
+  const [library, setLibrary] = useState<{ readonly default: typeof uPlot } | undefined>(undefined);
+  useEffect(() => void import("uplot").then(setLibrary), []);
+  return library?.default;
+}
+
 /** uPlot does not stack, so each series includes the ones below it, and the tallest is drawn first. */
 function stack({ series }: ChartKind, history: History): uPlot.AlignedData {
   const stacked = series.map((_, index) =>
@@ -73,6 +81,7 @@ function stack({ series }: ChartKind, history: History): uPlot.AlignedData {
 }
 
 function buildOptions(
+  Plot: typeof uPlot,
   { format }: ChartKind,
   width: number,
   figure: HTMLElement,
@@ -83,7 +92,7 @@ function buildOptions(
     (each) => getComputedStyle(each).color,
   );
   const axis = { stroke: faint, font: `11px ${fontFamily}`, ticks: { show: false }, gap: 6 };
-  const paths = uPlot.paths.bars?.({ size: [0.78, 24, 1] });
+  const paths = Plot.paths.bars?.({ size: [0.78, 24, 1] });
   const xRange = (_: uPlot, first: number, last: number): uPlot.Range.MinMax => [
     Math.min(first, last - MIN_MINUTES * MINUTE_MS) - MINUTE_MS / 2,
     last + MINUTE_MS / 2,

@@ -1,6 +1,7 @@
 import { formatBytes, formatMissingNodes } from "../../traffic/format.ts";
 import type { TrafficReport } from "../../traffic/report.ts";
 import { formatTrafficCommand } from "../commands.ts";
+import { lazy } from "../lazy.ts";
 import { State, UserText } from "../state.tsx";
 import { Table } from "../table.tsx";
 import { formatTime } from "../time.tsx";
@@ -8,8 +9,10 @@ import { Chart, type ChartKind } from "./chart.tsx";
 import type { Filter, Polled } from "./poll.ts";
 import { listCountColumns } from "./tables.tsx";
 
-const COMPACT = new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 3 });
-const format = (count: number): string => (count < 100_000 ? count.toLocaleString() : COMPACT.format(count));
+const getCompactFormat = lazy(
+  () => new Intl.NumberFormat(undefined, { notation: "compact", maximumSignificantDigits: 3 }),
+);
+const format = (count: number): string => (count < 100_000 ? count.toLocaleString() : getCompactFormat().format(count));
 
 const CHARTS: readonly ChartKind[] = [
   {
