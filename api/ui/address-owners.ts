@@ -9,7 +9,8 @@ import { listOverlays } from "./overlays.ts";
 import type { SearchResult } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
 import { findTaskNode } from "./task-node.ts";
-import { type ListedVip, linkVip } from "./vips.ts";
+import type { ListedVip } from "./vip-list.ts";
+import { linkVip } from "./vips.ts";
 
 export interface AddressQuery {
   readonly ip: Ip;

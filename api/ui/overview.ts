@@ -12,7 +12,8 @@ import type { AttentionItem, Frame, OverviewView, Verdict } from "./shape.ts";
 import type { IndexedTask } from "./task-index.ts";
 import { assessIndexedTask, listTasks } from "./tasks.ts";
 import { rankCondition, Verdicts } from "./verdicts.ts";
-import { countConditions, linkVip, listLocalVips } from "./vips.ts";
+import { listLocalVips } from "./vip-list.ts";
+import { countConditions, linkVip } from "./vips.ts";
 
 const MAX_ATTENTION_ITEMS = 20;
 const CHANGES_SHOWN = 12;
@@ -44,10 +45,14 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
   const vips = listLocalVips(state, verdicts);
   const leader = findLeader(state);
   const items: AttentionItem[] = [
-    ...nodes.map(({ id, name, assessment }) => toItem("node", name, buildLink("nodes", id), assessment)),
+    ...nodes
+      .filter(({ assessment }) => assessment.condition !== "ok")
+      .map(({ id, name, assessment }) => toItem("node", name, buildLink("nodes", id), assessment)),
     ...networks.map((network) => toItem("network", network.name, buildLink("networks", network.name), network)),
     ...vips
-      .filter(({ condition }) => condition !== "unknown")
+      .filter(({ condition }) => condition === "failing" || condition === "degraded")
+      // The list is sorted by condition, so later entries cannot appear among the items.
+      .slice(0, MAX_ATTENTION_ITEMS)
       .map((vip) => toItem("vip", vip.label, linkVip(vip), vip)),
     ...listApplications(state, verdicts).map(({ row }) => {
       const name = row.routes.find(({ link }) => link !== undefined)?.text ?? row.backend;

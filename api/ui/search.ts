@@ -10,7 +10,8 @@ import type { SearchResult, SearchView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
 import { assessIndexedTask, taskSearchTerms } from "./tasks.ts";
 import { Verdicts } from "./verdicts.ts";
-import { groupAddresses, linkVip, listLocalVips } from "./vips.ts";
+import { listLocalVips } from "./vip-list.ts";
+import { groupAddresses, linkVip } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
 
 /** A possible result and its search terms. The result is built only for the matches that are shown. */

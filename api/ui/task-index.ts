@@ -31,6 +31,8 @@ export class TaskIndex {
   readonly #countByNetwork = new Map<string, number>();
   #snapshot: Pick<Snapshot, "tasks" | "lostTasks"> | undefined;
   #ranges = "";
+  /** Tasks in the same networks share one list. */
+  readonly #networkLists = new Map<string, readonly string[]>();
 
   update(snapshot: Snapshot): void {
     const ranges = listOverlays(snapshot.assignments)
@@ -58,7 +60,7 @@ export class TaskIndex {
 
   #rebuild(snapshot: Snapshot, ranges: string): void {
     this.#ranges = ranges;
-    for (const map of [this.#byKey, this.#countByNode, this.#countByNetwork]) map.clear();
+    for (const map of [this.#byKey, this.#countByNode, this.#countByNetwork, this.#networkLists]) map.clear();
     for (const [key, fact] of snapshot.tasks) this.#indexTask(key, fact, false, snapshot);
     for (const [key, fact] of snapshot.lostTasks) this.#indexTask(key, fact, true, snapshot);
     this.sorted.splice(0, this.sorted.length, ...[...this.#byKey.values()].sort(compare));
@@ -83,10 +85,20 @@ export class TaskIndex {
 
   #indexTask(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
     const condition = assessTask(fact.body, lost);
-    const task = { fact, lost, condition, nodeKey: taskNodeKey(fact), networks: networkNames(fact, snapshot) };
+    const networks = this.#shareList(networkNames(fact, snapshot));
+    const task = { fact, lost, condition, nodeKey: taskNodeKey(fact), networks };
     this.#byKey.set(key, task);
     this.#count(task, 1);
     return task;
+  }
+
+  /** Only single networks are shared, because their names need no combined key and nearly all tasks have one. */
+  #shareList(networks: readonly string[]): readonly string[] {
+    const name = networks[0];
+    if (name === undefined || networks.length > 1) return networks;
+    const shared = this.#networkLists.get(name) ?? networks;
+    this.#networkLists.set(name, shared);
+    return shared;
   }
 
   #count({ nodeKey, networks }: IndexedTask, delta: number): void {
@@ -131,14 +143,23 @@ function taskNodeKey({ owner, body: { agent, observer } }: TaskFact): string {
   return observer === "node" ? owner : (agent.addresses[0] ?? agent.id);
 }
 
-/** One index per agent, kept only while the web UI is in use. */
-const indexes = new WeakMap<ApiState["facts"], TaskIndex>();
+/** One index per agent, kept only while a view uses it. */
+const indexes = new WeakMap<ApiState["facts"], { readonly index: TaskIndex; readonly usedAt: number }>();
 
-export function getTaskIndex({ facts }: Pick<ApiState, "facts">): TaskIndex {
-  const index = indexes.get(facts) ?? new TaskIndex();
-  indexes.set(facts, index);
+/** Longer than the refresh interval of a view, so that an open view keeps the index. */
+const MAX_UNUSED_MS = 10_000;
+
+export function getTaskIndex({ facts, now }: Pick<ApiState, "facts" | "now">): TaskIndex {
+  const index = indexes.get(facts)?.index ?? new TaskIndex();
+  indexes.set(facts, { index, usedAt: now() });
   index.update(facts());
   return index;
+}
+
+/** An index that is no longer updated retains every task that has since changed or ended. */
+export function releaseUnusedTaskIndex({ facts, now }: Pick<ApiState, "facts" | "now">): void {
+  const entry = indexes.get(facts);
+  if (entry !== undefined && now() - entry.usedAt > MAX_UNUSED_MS) indexes.delete(facts);
 }
 
 export function releaseTaskIndex({ facts }: Pick<ApiState, "facts">): void {

@@ -11,7 +11,8 @@ import type { ServiceLink, TaskView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
 import { assessIndexedTask, toTaskRow } from "./tasks.ts";
 import { Verdicts } from "./verdicts.ts";
-import { linkVip, listLocalVips } from "./vips.ts";
+import { listLocalVips } from "./vip-list.ts";
+import { linkVip } from "./vips.ts";
 
 const CHANGES_SHOWN = 20;
 

@@ -24,14 +24,18 @@ const CANARY_KIND = "traffic-fails";
 
 /** Returns the most severe assessment, with the findings of all. The earlier assessment wins a tie. */
 export function combine(...all: readonly Assessment[]): Assessment {
-  // A list calls this for each of its backends on every refresh, and nearly all of them are healthy.
-  if (all.every(isPlainOk)) return all[0] ?? OK;
+  // A list calls this for each of its rows on every refresh, and nearly all of them have no findings.
+  if (all.every(hasNoFindings)) return all.reduce(selectWorse, all[0] ?? OK);
   const sorted = all.toSorted((a, b) => rankCondition(a) - rankCondition(b));
   return { ...(sorted[0] ?? OK), findings: [...new Set(sorted.flatMap(({ findings }) => findings))] };
 }
 
-function isPlainOk({ condition, findings }: Assessment): boolean {
-  return condition === "ok" && findings.length === 0;
+function hasNoFindings({ findings }: Assessment): boolean {
+  return findings.length === 0;
+}
+
+function selectWorse(a: Assessment, b: Assessment): Assessment {
+  return rankCondition(b) < rankCondition(a) ? b : a;
 }
 
 export function rankCondition({ condition }: { readonly condition: Condition }): number {
@@ -60,8 +64,12 @@ export function toVerdict({ condition, state, findings: [first] }: Assessment): 
 /** Derives the condition of objects from the findings about them and about the objects that they depend on. */
 export class Verdicts {
   readonly #findings: readonly Finding[];
-  readonly #bySubject = new Map<string, Finding[]>();
-  readonly #paths: ReadonlyMap<string, PathObservation>;
+  /** Findings by subject type, then by ID. A combined key would allocate a string for each lookup. */
+  readonly #bySubject = new Map<Subject["type"], Map<string, Finding[]>>();
+  readonly #silentPeers = new Set<string>();
+  readonly #readPaths: ApiState["paths"];
+  /** Built on demand, because only the node views show the probe results. */
+  #paths: ReadonlyMap<string, PathObservation> | undefined;
   readonly #byPeer = new Map<string, Assessment>();
   readonly #self: string;
   readonly #nodes: Snapshot["nodes"];
@@ -70,21 +78,23 @@ export class Verdicts {
     this.#findings = state.findings();
     this.#self = state.self.id;
     this.#nodes = state.facts().nodes;
-    this.#paths = new Map(state.paths().map((path) => [path.node, path]));
+    this.#readPaths = () => state.paths();
+    for (const path of state.paths()) if (isSilent(path)) this.#silentPeers.add(path.node);
     for (const finding of this.#findings)
       for (const { type, id } of finding.subjects) {
-        const key = `${type} ${id}`;
-        this.#bySubject.set(key, [...(this.#bySubject.get(key) ?? []), finding]);
+        const byId = this.#bySubject.get(type) ?? new Map<string, Finding[]>();
+        this.#bySubject.set(type, byId.set(id, [...(byId.get(id) ?? []), finding]));
       }
   }
 
   /** False if no task can be affected, so that callers can skip a pass over all tasks. */
   get mayAffectTasks(): boolean {
-    return this.#findings.length > 0 || this.#paths.values().some(isSilent);
+    return this.#findings.length > 0 || this.#silentPeers.size > 0;
   }
 
   about(type: Subject["type"], ...ids: readonly string[]): Finding[] {
-    return [...new Set(ids.flatMap((id) => this.#bySubject.get(`${type} ${id}`) ?? []))];
+    const byId = this.#bySubject.get(type);
+    return byId === undefined ? [] : [...new Set(ids.flatMap((id) => byId.get(id) ?? []))];
   }
 
   ofKind(kind: string): Finding[] {
@@ -92,12 +102,13 @@ export class Verdicts {
   }
 
   pathTo(node: string): PathObservation | undefined {
+    this.#paths ??= new Map(this.#readPaths().map((path) => [path.node, path]));
     return this.#paths.get(node);
   }
 
   /** Assesses the overlay path from this node to the containers of a node. */
   assessPath(node: string): Assessment {
-    if (node === this.#self) return OK;
+    if (node === this.#self || !this.#mayAffectPath(node)) return OK;
     const assessment = this.#byPeer.get(node) ?? this.#assessPeer(node);
     this.#byPeer.set(node, assessment);
     return assessment;
@@ -116,8 +127,7 @@ export class Verdicts {
   }
 
   #assessTaskFindings({ body }: TaskFact): Assessment {
-    if (this.#findings.length === 0) return OK;
-    const findings = this.#bySubject.get(`task ${body.id}`);
+    const findings = this.#bySubject.get("task")?.get(body.id);
     if (findings === undefined) return OK;
     // A node relays only failing findings. They rank lower here because this node needs no fix.
     const relayed = findings.find(({ kind }) => kind === "elsewhere");
@@ -127,7 +137,7 @@ export class Verdicts {
   /** Assesses a task as a backend on one of its ports. */
   assessBackend(fact: TaskFact): Assessment {
     const own = this.#assessTaskFindings(fact);
-    if (own === OK) return combine(this.#assessPathToTask(fact));
+    if (own === OK) return this.#assessPathToTask(fact);
     // A finding names no port, so the task's other ports may still work.
     const hasSeveralPorts = new Set(fact.body.ports.map(({ container, host }) => container ?? host)).size > 1;
     const isUncertain = own.condition === "failing" && hasSeveralPorts;
@@ -139,19 +149,23 @@ export class Verdicts {
     return fact.body.mode === "container" ? this.assessPath(findTaskNode(fact, this.#nodes)) : OK;
   }
 
+  /** Rules out most peers without allocating, because lists assess every peer on every refresh. */
+  #mayAffectPath(node: string): boolean {
+    const byNode = this.#bySubject.get("node");
+    return byNode?.has(node) || byNode?.has(this.#self) || this.#silentPeers.has(node);
+  }
+
   #assessPeer(node: string): Assessment {
-    if (this.#findings.length === 0 && !this.#paths.has(node)) return OK;
     const isAboutPath = ({ kind, severity, area }: Finding): boolean =>
       PATH_KINDS.test(kind) || (kind === "elsewhere" && area === "network" && severity === "failing");
     const remote = this.about("node", node).filter((finding) => isAboutPath(finding) || finding.kind === CANARY_KIND);
     const local = this.about("node", this.#self).filter(
       (finding) => isAboutPath(finding) && finding.subjects.length === 1,
     );
-    const path = this.#paths.get(node);
     const name = this.#nodes.get(node)?.fact.body.name ?? node;
     const { condition, findings } = assessFindings(remote);
     // A local fault can concern only some peers, so only the probes show whether this peer is one of them.
-    if (path !== undefined && isSilent(path))
+    if (this.#silentPeers.has(node))
       return { condition: "failing", state: `no tunnel to ${name}`, findings: [...remote, ...local] };
     if (remote.some(cutsPath)) return { condition: "failing", state: `path to ${name} fails`, findings };
     if (condition !== "ok") return { condition: "degraded", state: `path to ${name} is impaired`, findings };

@@ -9,6 +9,7 @@ import { frame, overviewView } from "./overview.ts";
 import { searchView } from "./search.ts";
 import type { HistoryView, Views } from "./shape.ts";
 import { taskView } from "./task.ts";
+import { releaseUnusedTaskIndex } from "./task-index.ts";
 import { tasksView } from "./tasks.ts";
 import { vipsView, vipView } from "./vips.ts";
 import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
@@ -37,6 +38,7 @@ const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
 
 /** Rejects with a NetError `not-found` if the view does not exist. */
 export async function buildViewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
+  releaseUnusedTaskIndex(state);
   if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query);
   const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
   throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });

@@ -1,102 +1,31 @@
 import { parseEndpoint } from "../../gossip/endpoint.ts";
-import type { BackendCounters } from "../../l4lb/dataplane.ts";
+import type { BackendCounters, ServiceCounters } from "../../l4lb/dataplane.ts";
 import type { VipReport } from "../../l4lb/report.ts";
-import { collectBackends, type Member, type VipBackend, type VipRow } from "../../l4lb/row.ts";
+import { collectBackends, type VipBackend, type VipRow } from "../../l4lb/row.ts";
 import { backendName, serviceName } from "../../l4lb/service.ts";
 import { formatIp } from "../../lib/address.ts";
-import { compareText } from "../../lib/compare-text.ts";
-import { formatCount } from "../../lib/count.ts";
-import { memoLast } from "../../lib/memo.ts";
+import { memoLast, memoWeak } from "../../lib/memo.ts";
 import { readQuery } from "../query.ts";
 import type { ApiState } from "../state.ts";
 import { buildVipTraceBody } from "../vip-trace.ts";
-import { requireVips, vipName } from "../vips.ts";
+import { requireVips } from "../vips.ts";
 import { buildLink } from "./link.ts";
 import { toProblems } from "./problems.ts";
 import type { BackendRow, Condition, Hop, VipRowView, VipsView, VipView } from "./shape.ts";
 import { findTaskNode } from "./task-node.ts";
 import { assessReportedState } from "./tasks.ts";
-import {
-  type Assessment,
-  assessAs,
-  assessBackends,
-  assessFindings,
-  combine,
-  rankCondition,
-  toVerdict,
-  Verdicts,
-} from "./verdicts.ts";
+import { type Assessment, assessAs, assessBackends, combine, rankCondition, toVerdict, Verdicts } from "./verdicts.ts";
+import { assessServingMembers, countTasks, type ListedVip, listLocalVips } from "./vip-list.ts";
 import { hasWords, paginateRows, readWindow, sortRows, toFactSource, WINDOW_KEYS } from "./window.ts";
 
 /** Returns the connection counters of a service, keyed by backend. */
 type CounterLookup = (service: string) => ReadonlyMap<string, BackendCounters>;
 
-/** A virtual IP with one row per address. */
-interface Group {
-  readonly name: string;
-  readonly protocol: string;
-  readonly rows: readonly VipRow[];
-}
-
-function groupRowsByVip(vips: VipReport): Group[] {
-  const groups = new Map<string, { name: string; protocol: string; rows: VipRow[] }>();
-  for (const row of vips.rows()) {
-    const [name, { protocol }] = [vipName(row.vip), row.vip];
-    const group = groups.get(`${protocol} ${name}`);
-    if (group === undefined) groups.set(`${protocol} ${name}`, { name, protocol, rows: [row] });
-    else group.rows.push(row);
-  }
-  return [...groups.values()];
-}
-
-/** A virtual IP with the fields needed for sorting and filtering. */
-export interface ListedVip extends Group, Assessment {
-  /** The name as in a label and in a finding, such as `web.marathon:80`. */
-  readonly label: string;
-  /** The assessment of each task that receives new connections. */
-  readonly serving: readonly Assessment[];
-}
-
-/** Lists all virtual IPs, failing ones first. The list is empty if no data plane is running. */
-export function listLocalVips(state: ApiState, verdicts: Verdicts): ListedVip[] {
-  const vips = state.vips()?.current();
-  if (vips === undefined) return [];
-  const dataplane = assessFindings(verdicts.ofKind("vips-failing"));
-  return groupRowsByVip(vips)
-    .map((group) => {
-      const label = toLabel(group);
-      const serving = listServingMembers(group).map(({ fact }) => verdicts.assessBackend(fact));
-      const assessment = combine(
-        assessAs(...assessVip(group.rows, vips)),
-        assessBackends(serving),
-        assessFindings(verdicts.about("vip", label)),
-        // After a data plane error, a virtual IP that is still in the kernel may work.
-        dataplane.condition === "failing" ? { ...dataplane, condition: "degraded" } : dataplane,
-      );
-      return { ...group, label, serving, ...assessment };
-    })
-    .sort((a, b) => rankCondition(a) - rankCondition(b) || compareText(a.name, b.name));
-}
-
-function toLabel({ name, rows: [row] }: Group): string {
-  if (row === undefined) return name;
-  const { host, port } = row.vip;
-  return host.kind === "name" ? `${host.name}:${port}` : backendName({ ip: host.ip, port });
-}
-
-export function linkVip({ name, protocol }: Group): string {
+export function linkVip({ name, protocol }: ListedVip): string {
   return buildLink("vips", name, protocol);
 }
 
-/** Lists each task once, although a dual-stack task is a backend in two rows. */
-function listServingMembers({ rows }: Group): Member[] {
-  const members = rows.flatMap((row) =>
-    row.lost ? [] : collectBackends(row).flatMap(({ weight, members }) => (weight > 0 ? members : [])),
-  );
-  return [...new Map(members.map((member) => [member.fact.key, member])).values()];
-}
-
-export function groupAddresses({ rows }: Group): string[] {
+export function groupAddresses({ rows }: ListedVip): string[] {
   return rows.map(({ service }) => formatIp(service.ip));
 }
 
@@ -109,7 +38,8 @@ export function countConditions(rows: readonly { readonly condition: Condition }
 export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
   const vips = requireVips(state.vips());
-  const all = listLocalVips(state, new Verdicts(state));
+  const verdicts = new Verdicts(state);
+  const all = listLocalVips(state, verdicts);
   const listSearchTerms = (vip: ListedVip): string[] => [
     vip.name,
     vip.label,
@@ -123,14 +53,14 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const sorted = sortRows(found, window, {
     name: ({ name }) => name,
     state: rankCondition,
-    backends: (vip) => toVipRow(vip, counters).ready,
-    connections: (vip) => toVipRow(vip, counters).connections ?? 0,
+    backends: (vip) => countReady(vip, verdicts),
+    connections: (vip) => countConnections(vip, counters) ?? 0,
     address: (vip) => groupAddresses(vip)[0] ?? "",
   });
   return {
     conditions: countConditions(all),
     dataplane: `${kind}: ${reason}`,
-    ...paginateRows(sorted, window, (vip) => toVipRow(vip, counters)),
+    ...paginateRows(sorted, window, (vip) => toVipRow(vip, verdicts, counters)),
   };
 }
 
@@ -146,7 +76,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const service = group?.rows[0]?.service;
   const counters = readCounters(vips);
   return {
-    ...(group && { vip: toVipRow(group, counters) }),
+    ...(group && { vip: toVipRow(group, verdicts, counters) }),
     scheduler: service?.scheduler ?? "",
     affinity: service?.affinity ?? 0,
     findings: toProblems(group?.findings ?? [], state),
@@ -159,7 +89,7 @@ export function vipView(state: ApiState, query: URLSearchParams): VipView {
     backends: (group?.rows ?? []).flatMap((row) =>
       listEndpoints(row).map((each) => toBackendRow(each, row, state, verdicts, counters)),
     ),
-    hops: [...hops, ...traceBackends(group?.serving ?? [])],
+    hops: [...hops, ...traceBackends(group === undefined ? [] : assessServingMembers(group, verdicts))],
   };
 }
 
@@ -169,9 +99,15 @@ function traceBackends(serving: readonly Assessment[]): Hop[] {
   return condition === "failing" ? [{ hop: "backend", ok: false, text: state }] : [];
 }
 
+/** The counters are read less often than a view is refreshed. */
+const indexByService = memoWeak(
+  (counters: readonly ServiceCounters[]): ReadonlyMap<string, ServiceCounters["backends"]> =>
+    new Map(counters.map(({ key, backends }) => [serviceName(key), backends])),
+);
+
 /** Indexes a service's backends only on demand, because a page shows few of the services. */
 function readCounters(vips: VipReport): CounterLookup {
-  const byService = new Map(vips.cachedCounters().map(({ key, backends }) => [serviceName(key), backends]));
+  const byService = indexByService(vips.cachedCounters());
   return memoLast((service: string) => new Map(byService.get(service)?.map((each) => [backendName(each), each])));
 }
 
@@ -193,44 +129,36 @@ function getActiveConnections({ service }: VipRow, backend: VipBackend, counters
   return counters(serviceName(service)).get(backendName(backend))?.active;
 }
 
-function toVipRow(vip: ListedVip, counters: CounterLookup): VipRowView {
-  const { name, protocol, rows, serving } = vip;
-  const backends = rows.flatMap((row) => listEndpoints(row).map((backend) => ({ row, backend })));
-  const connections = backends.flatMap(({ row, backend }) => getActiveConnections(row, backend, counters) ?? []);
+/** Includes endpoints that receive no new connections. Returns undefined if no endpoint has a counter. */
+function countConnections({ rows }: ListedVip, counters: CounterLookup): number | undefined {
+  let total: number | undefined;
+  for (const { service, members } of rows) {
+    const byBackend = counters(serviceName(service));
+    if (byBackend.size === 0) continue;
+    const endpoints = members.flatMap(({ endpoints }) => endpoints).filter(({ ip }) => ip.family === service.ip.family);
+    for (const name of new Set(endpoints.map(backendName))) {
+      const active = byBackend.get(name)?.active;
+      if (active !== undefined) total = (total ?? 0) + active;
+    }
+  }
+  return total;
+}
+
+function countReady(group: ListedVip, verdicts: Verdicts): number {
+  return assessServingMembers(group, verdicts).filter(({ condition }) => condition !== "failing").length;
+}
+
+function toVipRow(vip: ListedVip, verdicts: Verdicts, counters: CounterLookup): VipRowView {
+  const connections = countConnections(vip, counters);
   return {
-    vip: name,
-    protocol,
+    vip: vip.name,
+    protocol: vip.protocol,
     ...toVerdict(vip),
-    addresses: rows.map(({ service }) => formatIp(service.ip)),
-    ready: serving.filter(({ condition }) => condition !== "failing").length,
-    backends: new Set(rows.flatMap(({ members }) => members.map(({ fact }) => fact.key))).size,
-    ...(connections.length > 0 && { connections: connections.reduce((sum, each) => sum + each, 0) }),
+    addresses: groupAddresses(vip),
+    ready: countReady(vip, verdicts),
+    backends: countTasks(vip.rows),
+    ...(connections !== undefined && { connections }),
   };
-}
-
-/** Returns the worst condition among a virtual IP's addresses, with a short description. */
-function assessVip(rows: readonly VipRow[], vips: VipReport): readonly [Condition, string] {
-  const kernel = rows.map(({ service }) => vips.stateOf(service).kernel);
-  const found = (["refused", "missing", "differs"] as const).find((each) => kernel.includes(each));
-  const members = rows.flatMap((row) => row.members);
-  if (found === "refused") return ["failing", "rejected by the kernel"];
-  if (found === "missing") return ["failing", "not in the kernel"];
-  if (rows.some(({ service }) => service.backends.every(({ weight }) => weight === 0)))
-    return ["failing", members.every(isUnhealthy) ? "all backends unhealthy" : "no available backends"];
-  // The kept backends may still work. A finding reports the failure if their hosts are down.
-  if (rows.some((row) => row.lost)) return ["degraded", "backend nodes unreachable"];
-  if (found === "differs") return ["degraded", "kernel out of sync"];
-  const unnamed = rows.some(({ vip, service }) => vip.host.kind === "name" && !vips.isNamed(vip.host.name, service.ip));
-  if (unnamed) return ["degraded", "not in DNS"];
-  if (rows.some(({ problems }) => problems.length > 0)) return ["degraded", "conflicting labels"];
-  const unhealthy = new Set(members.filter(isUnhealthy).map(({ fact }) => fact.key)).size;
-  if (unhealthy > 0) return ["degraded", `${formatCount(unhealthy, "backend")} unhealthy`];
-  if (kernel.includes("unknown")) return ["unknown", "not reconciled yet"];
-  return ["ok", "ok"];
-}
-
-function isUnhealthy({ drain }: Member): boolean {
-  return drain?.cause === "unhealthy";
 }
 
 function assessEndpoint({ members: [member], weight }: VipBackend, verdicts: Verdicts): Assessment {

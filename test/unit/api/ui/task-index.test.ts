@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { getTaskIndex } from "../../../../api/ui/task-index.ts";
+import { getTaskIndex, releaseUnusedTaskIndex } from "../../../../api/ui/task-index.ts";
 import { type FactChange, FactView } from "../../../../facts/view.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
 
@@ -32,12 +32,12 @@ describe("the task index", () => {
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const view = new FactView();
         for (const owner of ["n1", "n2"]) view.apply([{ type: "put", fact: nodeFact(owner, { agents: [owner] }) }]);
-        const state = { facts: () => view.snapshot() };
+        const state = { facts: () => view.snapshot(), now: () => 0 };
         for (const [index, each] of steps.entries()) {
           view.apply([changeOf(each, index + 2)]);
           getTaskIndex(state);
         }
-        const [followed, fresh] = [getTaskIndex(state), getTaskIndex({ facts: () => view.snapshot() })];
+        const [followed, fresh] = [getTaskIndex(state), getTaskIndex({ ...state, facts: () => view.snapshot() })];
         expect(followed.sorted).to.deep.equal(fresh.sorted);
         expect(followed.networks).to.deep.equal(fresh.networks);
         for (const nodeKey of ["n1", "n2"])
@@ -46,5 +46,18 @@ describe("the task index", () => {
         expect(followed.sorted).to.have.lengthOf(tasks.size + lostTasks.size);
       }),
     );
+  });
+
+  it("is released after ten seconds without use", () => {
+    const view = new FactView();
+    let now = 0;
+    const state = { facts: () => view.snapshot(), now: () => now };
+    const first = getTaskIndex(state);
+    const isKeptAfter = (milliseconds: number): boolean => {
+      now += milliseconds;
+      releaseUnusedTaskIndex(state);
+      return getTaskIndex(state) === first;
+    };
+    expect([10_000, 10_000, 10_001].map(isKeptAfter)).to.deep.equal([true, true, false]);
   });
 });
