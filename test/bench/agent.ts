@@ -112,12 +112,10 @@ function comparing(
   reference: string,
   baselines: readonly Reply[] | undefined,
 ) {
-  return (name: string, unit: string, figure: Figure): Measurement => ({
-    name: `${prefix}${name}`,
-    unit,
-    dcosNet: sampleOf(replies, figure),
-    ...(baselines && { reference, baseline: sampleOf(baselines, figure) }),
-  });
+  return (name: string, unit: string, figure: Figure): Measurement => {
+    const line = { name: `${prefix}${name}`, unit, dcosNet: sampleOf(replies, figure) };
+    return baselines === undefined ? line : { ...line, reference, baseline: sampleOf(baselines, figure) };
+  };
 }
 
 function sampleOf(replies: readonly Reply[], figure: Figure): Sample {
