@@ -1,4 +1,3 @@
-import { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Prefix, parsePrefix } from "../lib/address.ts";
 import { type ClusterAddressOptions, deriveClusterAddresses } from "./cluster-addresses.ts";
@@ -45,7 +44,8 @@ export class Names {
   readonly #nodes = new Map<string, NamedNode>();
   readonly #reverse: ReverseNames;
   readonly #mesos = new Map<Name, readonly Subject[]>();
-  #tasks: Snapshot["tasks"] = TrieMap.empty();
+  /** Undefined until `begin`. */
+  #tasks: Snapshot["tasks"] | undefined;
   /** The remaining steps of the last change of ranges. */
   #rangeSteps: IteratorObject<void> = [].values();
 
@@ -82,7 +82,7 @@ export class Names {
       for (const [key, node] of this.#nodes) if (node.addresses.some(isAffected)) this.#putNodeRecords(key, node);
       for (const [key, vip] of this.#vips) if (vip.addresses.some(isAffected)) this.#putVipRecords(key, vip);
       if (change === "added") return;
-      for (const [key, { body }] of this.#tasks) {
+      for (const [key, { body }] of this.#tasks ?? []) {
         if (body.addresses.some(({ address }) => isAffected(address)))
           this.#putTaskRecords(key, generateRecords({ kind: "task", task: body }));
       }
@@ -98,9 +98,9 @@ export class Names {
 
   *#fillZones(zones: ReadonlyMap<Name, Zone>): Generator<void> {
     if (zones.size === 0) return;
-    for (const key of this.#tasks.keys()) {
+    for (const key of this.#tasks?.keys() ?? []) {
       // The task may have changed or ended since the first step.
-      const task = this.#tasks.get(key)?.body;
+      const task = this.#tasks?.get(key)?.body;
       const records = (task ? buildContainerPtrRecords(task) : []).filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${TASK_ORIGIN}${key}`, records);
       yield;
