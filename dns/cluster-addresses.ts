@@ -1,5 +1,4 @@
 import type { NodeFact } from "../facts/fact.ts";
-import { listLeaderReporters, listMasters } from "../facts/node-queries.ts";
 import type { NodeView, Snapshot } from "../facts/view.ts";
 import type { Cluster } from "./naming.ts";
 
@@ -12,12 +11,15 @@ export interface ClusterAddressOptions {
   readonly dcosMasters?: (() => readonly string[]) | undefined;
 }
 
+const isMaster = ({ fact }: NodeView): boolean => fact.body.role === "master";
+const reportsLeader = ({ fact }: NodeView): boolean => fact.body.speaks.leading !== undefined;
+
 /** Derives the master, leader and local addresses from node facts. */
 export function deriveClusterAddresses(
   { nodes }: Pick<Snapshot, "nodes">,
   { node, publicAddresses, dcosMasters }: ClusterAddressOptions,
 ): Cluster {
-  const masters = listMasters(nodes).toSorted((a, b) => (a.fact.key < b.fact.key ? -1 : 1));
+  const masters = nodes.select(isMaster).toSorted((a, b) => (a.fact.key < b.fact.key ? -1 : 1));
   const listed = dcosMasters?.() ?? [];
   return {
     masters: listed.length > 0 ? listed : masters.flatMap(({ fact }) => fact.body.addresses[0] ?? []),
@@ -32,9 +34,9 @@ export function deriveClusterAddresses(
  * no node reports an address, returns the address of the master that saw the leader most recently.
  */
 function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
-  const last = findNewest(listLeaderReporters(nodes), ({ body }) => body.speaks.leading?.since);
+  const last = findNewest(nodes.select(reportsLeader), ({ body }) => body.speaks.leading?.since);
   const address = last?.body.speaks.leading?.address;
-  const masters = listMasters(nodes);
+  const masters = nodes.select(isMaster);
   if (address === undefined)
     return findNewest(masters, ({ body }) => body.speaks.masterSince)?.body.addresses.slice(0, 1) ?? [];
   const isLeader = ({ fact, liveness }: NodeView) => liveness === "alive" && fact.body.addresses.includes(address);

@@ -11,8 +11,5 @@ export const listOverlayLeaders = TrieMap.createFilter(
   ({ fact }: NodeView) => (fact.body.speaks.overlayEpoch ?? 0) > 0,
 );
 
-/** Lists the nodes that report the leading Mesos master. */
-export const listLeaderReporters = TrieMap.createFilter(({ fact }: NodeView) => fact.body.speaks.leading !== undefined);
-
 /** Lists the nodes that publish problems. */
 export const listTroubledNodes = TrieMap.createFilter(({ fact }: NodeView) => (fact.body.troubles?.length ?? 0) > 0);

@@ -20,6 +20,8 @@ interface Branch<T> {
 
 type TrieNode<T> = Leaf<T> | Branch<T>;
 
+const filters = new WeakMap<object, unknown>();
+
 /** An entry that differs between two maps. Undefined means absent. */
 export interface Difference<T> {
   readonly key: string;
@@ -87,6 +89,12 @@ export class TrieMap<T> {
       (a, b) => (a === none ? b : b === none ? a : a.concat(b)),
       none,
     );
+  }
+
+  /** Runs a {@link createFilter | filter} that is kept for each `matches`. Pass the same function on every call. */
+  select(matches: (value: T) => boolean): readonly T[] {
+    const filter = filters.getOrInsertComputed(matches, () => TrieMap.createFilter(matches));
+    return (filter as (map: TrieMap<T>) => readonly T[])(this);
   }
 
   get(key: string): T | undefined {

@@ -98,7 +98,7 @@ const KERNEL_TYPES = new Set([
 /** Features may import the fact types, which define the data that nodes exchange. */
 const FACT_TYPES = new Set(["facts/fact.ts"]);
 /** Shared helpers that interpret facts. Features may import their values as well as their types. */
-const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.ts", "facts/node-queries.ts"]);
+const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.ts"]);
 
 /**
  * Allowed Node.js and npm imports outside the application directories, mostly for sockets, cryptography and third-party

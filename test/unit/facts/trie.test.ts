@@ -67,6 +67,13 @@ describe("TrieMap", () => {
     expect(visits - 10_000).to.be.below(64);
   });
 
+  it("keeps the filter of a function between calls of select", () => {
+    let visits = 0;
+    const isSeven = (value: number) => ++visits > 0 && value === 7;
+    const map = build(Array.from({ length: 100 }, (_, value) => ({ key: `node-${value}`, value })));
+    expect([map.select(isSeven), map.select(isSeven), visits]).to.deep.equal([[7], [7], 100]);
+  });
+
   it("behaves like a Map", () => {
     fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
