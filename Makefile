@@ -1,7 +1,7 @@
 # dcos-net: container networking for Mesos, Docker and CNI hosts.
 #
-# Each target first installs its missing dependencies: npm packages from package-lock.json and Debian packages from
-# scripts/packages. Without root, it lists the missing Debian packages and continues if possible.
+# Each target first fetches its missing dependencies: npm packages into node_modules, and the Debian packages in
+# scripts/packages into .cache (see scripts/with-packages).
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
@@ -21,6 +21,8 @@ FILE =
 TEST ?=
 # The number of cores that tests may use. CORES=0.5 runs one job at a time.
 CORES =
+# RESUME=1 runs only the jobs that have not passed yet.
+RESUME =
 # `make bench BENCH=startup RUNS=400` runs one benchmark, with more runs.
 BENCH ?=
 RUNS ?=
@@ -33,8 +35,10 @@ SUITE ?= bookworm
 FULL ?=
 ALL ?=
 
-# Status 3 means that packages cannot be installed here. Continue; the steps that need them report the problem.
-install = scripts/install-packages $(1) || [ $$? -eq 3 ]
+WITH := scripts/with-packages
+# CI hides all other packages, to prove that the list is complete.
+WITH_ONLY := $(WITH) $(if $(filter true,$(CI)),--only)
+SUBMAKE := $(MAKE) --no-print-directory
 
 .PHONY: help
 help: ## list the targets (default)
@@ -55,21 +59,19 @@ $(BUILD_STAMP):
 
 .PHONY: check
 check: npm ## check types, formatting, lint rules and repository rules
-	@$(call install,build)
 	node_modules/.bin/tsc -p .
 	node_modules/.bin/tsc -p web
 	node_modules/.bin/biome check --error-on-warnings
 	$(BUN) --bun node_modules/mocha/bin/mocha.js --forbid-only 'test/tidy/*.test.ts'
 
 RUN_TESTS = $(BUN) test/runner/test.ts $(if $(TIER),--tier '$(TIER)') $(if $(TEST),--grep="$$TEST") \
-  $(if $(CORES),--cores '$(CORES)') $(FILE)
+  $(if $(CORES),--cores '$(CORES)') $(if $(RESUME),--resume) $(FILE)
 
 .PHONY: test-setup
 test-setup: npm
-	@$(call install,test)
-	@for name in podman firewalls; do scripts/install-beside $$name || [ $$? -eq 3 ] || exit 1; done
+	@for name in podman firewalls; do $(WITH) test scripts/install-beside $$name || [ $$? -eq 3 ] || exit 1; done
 	@scripts/install-old-glibc || [ $$? -eq 3 ]
-	@$(MAKE) --no-print-directory build
+	@$(WITH) test $(SUBMAKE) build
 
 .PHONY: test-quick
 test-quick: npm ## run the unit tests; needs no root and no system packages
@@ -78,17 +80,16 @@ test-quick: npm ## run the unit tests; needs no root and no system packages
 
 .PHONY: test
 test: test-setup ## test every feature against its real peers (as root); select with TIER=, FILE=, TEST=
-	@TEST_LEVEL=standard $(RUN_TESTS)
+	@TEST_LEVEL=standard $(WITH_ONLY) test $(RUN_TESTS)
 
 .PHONY: test-full
-test-full: test-setup ## also run version matrices, long repetitions, all faults, QEMU and a fresh Debian (as root)
-	@$(call install,fresh)
-	@scripts/install-beside || [ $$? -eq 3 ]
-	@TEST_LEVEL=full $(RUN_TESTS)
+test-full: test-setup ## also run version matrices, long repetitions, all faults, QEMU and a fresh Debian (as root); RESUME=1 continues
+	@$(WITH) test scripts/install-beside || [ $$? -eq 3 ]
+	@TEST_LEVEL=full $(WITH_ONLY) test $(RUN_TESTS)
 
 .PHONY: fuzz
 fuzz: test-setup ## run all fuzz, property and seeded tests with a random seed; SEED=7, FUZZ_SECONDS=60
-	@SEED=$${SEED:-$$(shuf -i 1-2000000000 -n 1)} FUZZ_SECONDS=$(FUZZ_SECONDS) $(RUN_TESTS) --seeded
+	@SEED=$${SEED:-$$(shuf -i 1-2000000000 -n 1)} FUZZ_SECONDS=$(FUZZ_SECONDS) $(WITH_ONLY) test $(RUN_TESTS) --seeded
 
 .PHONY: sim
 sim: npm ## simulate a cluster with injected faults; SEED=7, SIM_NODES=30, SIM_SECONDS=60, SIM_RUNS=1
@@ -97,20 +98,17 @@ sim: npm ## simulate a cluster with injected faults; SEED=7, SIM_NODES=30, SIM_S
 
 .PHONY: demo
 demo: npm ## start a three-node cluster on this machine, send traffic, and clean up (as root)
-	@scripts/install-packages demo
-	@$(MAKE) --no-print-directory build
-	@$(BUN) scripts/demo.ts
+	@$(WITH) demo $(SUBMAKE) build
+	@$(WITH) demo $(BUN) scripts/demo.ts
 
 .PHONY: fresh
 fresh: ## run the demo in a minimal Debian 12 chroot; SUITE=trixie, FULL=1 also runs the tests (as root)
-	@scripts/install-packages fresh
-	@TIER='$(TIER)' TEST='$(TEST)' scripts/fresh '$(SUITE)' demo $(if $(FULL),test)
+	@TIER='$(TIER)' TEST='$(TEST)' $(WITH) fresh scripts/fresh '$(SUITE)' demo $(if $(FULL),test)
 
 .PHONY: userspace
 userspace: npm ## run the kernel tests with another Debian release's libraries; SUITE=bullseye, bookworm or trixie (as root)
-	@scripts/install-packages fresh
-	@$(MAKE) --no-print-directory build
-	@scripts/userspace '$(SUITE)' $(TEST)
+	@$(WITH) fresh $(SUBMAKE) build
+	@$(WITH) fresh scripts/userspace '$(SUITE)' $(TEST)
 
 .PHONY: docs
 docs: npm ## regenerate the CLI reference, the list of findings and the layer 7 compatibility table
@@ -118,14 +116,13 @@ docs: npm ## regenerate the CLI reference, the list of findings and the layer 7 
 
 .PHONY: screenshots
 screenshots: npm ## update the manual's web UI screenshots; ALL=1 saves every view in dist/screenshots
-	@scripts/install-packages test
-	@$(MAKE) --no-print-directory build
-	@$(BUN) scripts/screenshots.ts $(if $(ALL),--all)
+	@$(WITH) test $(SUBMAKE) build
+	@$(WITH) test $(BUN) scripts/screenshots.ts $(if $(ALL),--all)
 
 .PHONY: lab-up
 lab-up: npm ## start a test cluster on this machine and leave it running; NODES=3
-	@scripts/install-packages demo
-	@$(MAKE) --no-print-directory build
+	@scripts/install-packages lab
+	@$(SUBMAKE) build
 	@dist/dcos-net lab up --nodes $(NODES)
 
 .PHONY: lab-down
@@ -134,10 +131,9 @@ lab-down: build ## stop and remove the test cluster
 
 .PHONY: bench
 bench: npm ## benchmark against reference implementations; BENCH=name, RUNS=200; PAGE=1 writes docs/performance.md (as root)
-	@scripts/install-packages bench
-	@scripts/install-beside docker || [ $$? -eq 3 ]
-	@$(MAKE) --no-print-directory build
-	@$(if $(filter true,$(CI)),scripts/enclosed --only bench) $(BUN) test/runner/bench.ts $(BENCH) $(if $(RUNS),--runs '$(RUNS)') \
+	@$(WITH) bench scripts/install-beside docker || [ $$? -eq 3 ]
+	@$(WITH) bench $(SUBMAKE) build
+	@$(WITH_ONLY) bench $(if $(filter true,$(CI)),scripts/enclosed) $(BUN) test/runner/bench.ts $(BENCH) $(if $(RUNS),--runs '$(RUNS)') \
 	  $(if $(PAGE),--page)
 
 .PHONY: dist
@@ -146,9 +142,8 @@ dist: build ## pack the executable, CNI links, systemd unit and manual into dist
 
 .PHONY: packages
 packages: npm ## build the archive and the .deb and .rpm packages for x86-64 and ARM64 in dist
-	@scripts/install-packages packages
-	@$(MAKE) --no-print-directory dist
-	@$(BUN) packaging/packages.ts
+	@$(WITH) packages $(SUBMAKE) dist
+	@$(WITH) packages $(BUN) packaging/packages.ts
 
 .PHONY: clean
 clean: ## remove build output, benchmark results and test logs, but keep node_modules

@@ -4,18 +4,22 @@ on:
   push:
     branches: [main]
   pull_request:
+  # These two events run `make test-full`.
+  schedule:
+    - cron: "17 2 * * *"
+  workflow_dispatch:
 
 permissions:
   contents: read
 
 concurrency:
-  group: ${{ github.workflow }}-${{ github.ref }}
+  group: ${{ github.workflow }}-${{ github.event_name }}-${{ github.ref }}
   cancel-in-progress: true
 
 jobs:
   test:
     runs-on: ubuntu-24.04
-    timeout-minutes: 90
+    timeout-minutes: ${{ (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') && 360 || 60 }}
     # The tests install Debian packages and create namespaces, mounts and cgroups.
     container:
       image: debian:12
@@ -36,6 +40,8 @@ jobs:
           fetch-depth: 0
           persist-credentials: false
       - run: .ci/run
+      - if: ${{ !cancelled() && (github.event_name == 'schedule' || github.event_name == 'workflow_dispatch') }}
+        run: make test-full
       - if: failure()
         uses: actions/upload-artifact@v4
         with:

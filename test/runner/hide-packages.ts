@@ -1,12 +1,11 @@
-import { linkSync, mkdirSync, mkdtempSync, readFileSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { linkSync, mkdirSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { findUnlistedPackages, type Package } from "./package-closure.ts";
 
-// Hides unlisted Debian packages under /usr and programs in /usr/local, so that an incomplete package list fails as it
-// would on a fresh machine. The base system, the prerequisites of `make` and the lists named as arguments (see
-// scripts/packages) stay visible, with their dependencies. Requires a private mount namespace: use `scripts/enclosed
-// --only`.
+// Usage: hide-packages.ts DIRECTORY PURPOSE, run by `scripts/with-packages --only`.
+// Writes an overlay layer that hides unlisted Debian packages under /usr and programs in /usr/local, so that an
+// incomplete package list fails as it would on a fresh machine. The base system, the prerequisites of `make` and the
+// named list (see scripts/packages) stay visible, with their dependencies.
 
 const LISTS = join(import.meta.dir, "../../scripts/packages");
 const FIELDS = ["Package", "Essential", "Priority", "Provides", "Pre-Depends", "Depends"] as const;
@@ -44,16 +43,15 @@ function listed(name: string): string[] {
     .filter((line) => line !== "");
 }
 
+const [layer = "", purpose = ""] = process.argv.slice(2);
 const packages = installed();
-const unlisted = findUnlistedPackages(packages, ["bare", ...process.argv.slice(2)].flatMap(listed));
+const unlisted = findUnlistedPackages(packages, ["bare", purpose].flatMap(listed));
 const kept = new Set(["/usr", ...pathsOf(packages.map(({ name }) => name).filter((name) => !unlisted.includes(name)))]);
 const hiddenPaths = new Set(["/usr/local/bin", "/usr/local/sbin"]);
 // Hiding a directory also hides its contents.
 for (const path of pathsOf(unlisted)) if (!kept.has(path) && kept.has(dirname(path))) hiddenPaths.add(path);
 
 // overlayfs treats a character device numbered 0:0 as a deleted file (a whiteout).
-const layer = mkdtempSync(join(tmpdir(), "hidden-"));
-Bun.spawnSync(["mount", "-t", "tmpfs", "hidden", layer]);
 const whiteout = join(layer, "whiteout");
 Bun.spawnSync(["mknod", whiteout, "c", "0", "0"]);
 for (const path of hiddenPaths) {
@@ -61,7 +59,3 @@ for (const path of hiddenPaths) {
   mkdirSync(dirname(whiteoutPath), { recursive: true });
   linkSync(whiteout, whiteoutPath);
 }
-const { exitCode, stderr } = Bun.spawnSync([
-  ...["mount", "-t", "overlay", "-o", `ro,lowerdir=${join(layer, "usr")}:/usr`, "listed", "/usr"],
-]);
-if (exitCode !== 0) throw new Error(`cannot hide packages: ${stderr}`);

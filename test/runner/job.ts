@@ -1,7 +1,7 @@
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Job } from "./plan.ts";
-import { type Isolation, runProcess } from "./process.ts";
+import { runProcess } from "./process.ts";
 import { readRecords, type TestRecord } from "./record.ts";
 import type { Tier } from "./tiers.ts";
 
@@ -15,7 +15,7 @@ export interface JobOptions {
   readonly grep: string;
   readonly logDirectory: string;
   readonly isolate: boolean;
-  /** Treats missing prerequisites as failures, and hides unlisted packages to prove that the lists are complete. */
+  /** Treats missing prerequisites as failures. */
   readonly strict: boolean;
   /** The job is considered hung if no test finishes for this long. Its total duration is unlimited. */
   readonly stallSeconds: number;
@@ -60,7 +60,7 @@ async function runTests({ name, tier, files }: Job, logFile: string, options: Jo
   const script = join(import.meta.dir, `run-${tier.runner}.ts`);
   const status = await runProcess([process.execPath, "--bun", script, recordFile, options.grep, ...files], {
     logFile,
-    isolation: options.isolate ? chooseIsolation(tier, options.strict) : undefined,
+    isolation: options.isolate ? { offline: tier.fetches !== true } : undefined,
     signal: AbortSignal.any([options.signal, stalled.signal]),
   }).finally(() => clearInterval(watchdog));
 
@@ -83,8 +83,4 @@ export function stallDetector(limitMs: number, startMs: number): (progress: numb
     if (progress !== last.progress) last = { progress, atMs: nowMs };
     return nowMs - last.atMs > limitMs;
   };
-}
-
-function chooseIsolation({ fetches = false, packages = "test" }: Tier, strict: boolean): Isolation {
-  return { offline: !fetches, packages: strict && Bun.which("dpkg-query") !== null ? packages : undefined };
 }

@@ -9,11 +9,9 @@ const GRACE_MS = 60_000;
 const ENCLOSED = ["setpriv", "--pdeathsig", "TERM", join(ROOT, "scripts/enclosed")];
 
 /** Options of scripts/enclosed. */
-export interface Isolation {
+interface Isolation {
   /** Restricts the network to a private loopback interface. */
   readonly offline: boolean;
-  /** A list in scripts/packages. All other Debian packages are hidden. */
-  readonly packages: string | undefined;
 }
 
 export interface ProcessOptions {
@@ -54,11 +52,8 @@ export async function runProcess(command: readonly string[], options: ProcessOpt
   return await child.exited;
 }
 
-function enclose(command: readonly string[], { offline, packages }: Isolation): string[] {
-  const argv = [...ENCLOSED];
-  if (offline) argv.push("--offline");
-  if (packages !== undefined) argv.push("--only", packages);
-  return [...argv, ...command];
+function enclose(command: readonly string[], { offline }: Isolation): string[] {
+  return [...ENCLOSED, ...(offline ? ["--offline"] : []), ...command];
 }
 
 function signalGroup(leader: number, signal: NodeJS.Signals): void {

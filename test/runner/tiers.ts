@@ -22,8 +22,6 @@ export interface Tier {
   readonly cpuBound?: boolean;
   /** The tier downloads packages, so it keeps the machine's network. */
   readonly fetches?: boolean;
-  /** The list in scripts/packages that provides the tier's programs. Defaults to `test`. */
-  readonly packages?: string;
 }
 
 export const TIERS: readonly Tier[] = [
@@ -145,6 +143,5 @@ export const TIERS: readonly Tier[] = [
     needsRoot: true,
     programs: ["bats", "debootstrap", "zstd"],
     level: "full",
-    packages: "fresh",
   },
 ];
