@@ -1,22 +1,11 @@
-import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { computePreferredAddress, nextAddress, poolHas, poolSize, type VipPool } from "../../../l4lb/address.ts";
 import { lookup2 } from "../../../l4lb/hash.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
-import { skipBecause } from "../../support/needs-root.ts";
+import vectors from "../../golden/vip-hash-vectors.json";
 
 const pool = (min: string, max: string): VipPool => ({ min: parseIp(min), max: parseIp(max) });
 const POOL = pool("11.0.0.0", "11.0.0.254");
-const FIXTURES = process.env["DCOS_NET_FIXTURES"];
-
-interface Vector {
-  readonly name: string;
-  readonly phash2_full: number;
-  readonly upstream_test_pool: string;
-  readonly app_default_pool: string;
-  readonly dcos_default_pool: string;
-  readonly v6_default_pool: string;
-}
 
 describe("firstAddress", () => {
   it("matches the address that DC/OS tries first", () => {
@@ -29,9 +18,7 @@ describe("firstAddress", () => {
     expect(formatIp(computePreferredAddress("qux.ipv6", v6))).to.equal("fd01:c::6d6d:9c64:fd19:f251");
   });
 
-  it("matches the recorded vectors", function () {
-    if (FIXTURES === undefined) skipBecause(this, "DCOS_NET_FIXTURES is not set");
-    const vectors = JSON.parse(readFileSync(`${FIXTURES}/l4lb/vip-hash-vectors.json`, "utf8")) as Vector[];
+  it("matches the vectors computed with Erlang's hash function", () => {
     expect(vectors).not.to.deep.equal([]);
     for (const vector of vectors) {
       const at = (min: string, max: string) => formatIp(computePreferredAddress(vector.name, pool(min, max)));
@@ -63,5 +50,10 @@ describe("virtual IP pool", () => {
       poolHas(POOL, parseIp(ip)),
     );
     expect(inside).to.deep.equal([true, true, false, false, false]);
+  });
+
+  it("excludes an address of the other family that has the same numeric value", () => {
+    expect(poolHas(POOL, parseIp("::b00:1"))).to.equal(false);
+    expect(poolHas(pool("::b00:0", "::b00:fe"), parseIp("11.0.0.1"))).to.equal(false);
   });
 });

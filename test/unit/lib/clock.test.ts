@@ -16,6 +16,8 @@ describe("the system clock", () => {
         resolve();
       });
     });
+    // Timers fire in order, so a repeating timer would run again before this one.
+    await new Promise((resolve) => setTimeout(resolve, 20));
     expect(runs).to.equal(1);
   });
 
