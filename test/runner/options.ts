@@ -16,6 +16,8 @@ export interface Options {
   readonly grep: string;
   readonly cores: number;
   readonly logRoot: string;
+  /** Keeps the results of the jobs that passed in earlier runs. */
+  readonly resume: boolean;
   readonly strict: boolean;
   readonly stallSeconds: number;
 }
@@ -29,6 +31,7 @@ export function parseOptions(args: readonly string[], env: Readonly<Record<strin
       tier: { type: "string" },
       grep: { type: "string", default: "" },
       seeded: { type: "boolean", default: false },
+      resume: { type: "boolean", default: false },
       cores: { type: "string", default: String(Math.min(availableParallelism(), MAX_DEFAULT_CORES)) },
       logs: { type: "string", default: "test-logs" },
     },
@@ -44,6 +47,7 @@ export function parseOptions(args: readonly string[], env: Readonly<Record<strin
     grep: values.grep,
     cores: parsePositive("the number of cores", values.cores),
     logRoot: resolve(ROOT, values.logs),
+    resume: values.resume,
     strict: CI === "true",
     stallSeconds: (level === "full" ? FULL_STALL_SECONDS : STALL_SECONDS) + fuzzSeconds,
   };

@@ -3,6 +3,10 @@ import type { Job } from "./plan.ts";
 /** The share of a core reserved for a job that spends most of its time waiting for other programs. */
 const WAITING_JOB_CORES = 0.5;
 
+export function reservedCores({ tier }: Job): number {
+  return tier.cpuBound === true ? 1 : WAITING_JOB_CORES;
+}
+
 /** Starting long jobs first keeps all cores busy until the end. A job that was never measured may be long. */
 export function longestFirst(jobs: readonly Job[], durations: Readonly<Record<string, number>>): Job[] {
   const estimate = ({ name }: Job): number => durations[name] ?? Number.MAX_SAFE_INTEGER;
@@ -22,7 +26,7 @@ export async function runQueue(
   for (const job of jobs) {
     while (reserved >= cores) await Promise.race(running);
     if (signal.aborted) break;
-    const share = job.tier.cpuBound === true ? 1 : WAITING_JOB_CORES;
+    const share = reservedCores(job);
     reserved += share;
     const finished: Promise<void> = run(job).then(() => {
       reserved -= share;

@@ -19,7 +19,7 @@ export function withOutcome(results: readonly JobResult[], outcome: TestRecord["
   );
 }
 
-/** Marks a tier without any result as failed. A single job may be empty, because its tests run only at full level. */
+/** Marks a tier without any result as failed. */
 export function failEmptyTiers(results: readonly JobResult[]): JobResult[] {
   const nonEmpty = new Set(results.filter(({ records }) => records.length > 0).map(({ job }) => job.tier.name));
   return results.map((result) => {

@@ -9,11 +9,12 @@ import { canIsolate } from "./process.ts";
 import { Progress } from "./progress.ts";
 import { longestFirst, runQueue } from "./queue.ts";
 import { failEmptyTiers, formatCounts, formatReport, withOutcome } from "./report.ts";
+import { describeResumed, findPassedJobs, identifySource, journalResult, type RunIdentity } from "./resume.ts";
 import { TIERS } from "./tiers.ts";
 
 // The test runner (see docs/testing.md):
 //
-//   bun test/runner/test.ts [--tier NAME,...] [--grep PATTERN] [--seeded] [--cores N] [--logs DIRECTORY] [PATH...]
+//   bun test/runner/test.ts [--tier NAME,...] [--grep PATTERN] [--seeded] [--resume] [--cores N] [--logs DIR] [PATH...]
 //
 // Exit status: 0 success, 1 a test failed or none matched, 2 invalid usage, 128 + N interrupted by signal N.
 
@@ -36,7 +37,12 @@ function abortOnInterrupt(): AbortSignal {
   return controller.signal;
 }
 
-async function runJobs(jobs: readonly Job[], cores: number, options: JobOptions): Promise<JobResult[]> {
+async function runJobs(
+  jobs: readonly Job[],
+  cores: number,
+  run: RunIdentity,
+  options: JobOptions,
+): Promise<JobResult[]> {
   using progress = new Progress(jobs.length);
   const results: JobResult[] = [];
   await runQueue(jobs, cores, options.signal, async (job) => {
@@ -44,6 +50,7 @@ async function runJobs(jobs: readonly Job[], cores: number, options: JobOptions)
     const result = await runJob(job, options);
     if (options.signal.aborted) return;
     results.push(result);
+    journalResult(options.logDirectory, run, result, Date.now());
     progress.finish(result);
   });
   return results;
@@ -54,15 +61,23 @@ async function main(): Promise<number> {
   const { selection, cores, grep, strict, stallSeconds } = options;
   const signal = abortOnInterrupt();
   const logDirectory = createLogDirectory(options.logRoot);
-  const settings = `Level: ${selection.level}, cores: ${cores}, SEED=${SEED}\nLogs: ${logDirectory}`;
+  const run = { settings: JSON.stringify([selection.level, SEED, grep]), source: identifySource() };
+  const kept = options.resume ? findPassedJobs(options.logRoot, run.settings, jobs) : [];
+  const settings = [
+    `Level: ${selection.level}, cores: ${cores}, SEED=${SEED}`,
+    `Logs: ${logDirectory}`,
+    ...(options.resume ? [describeResumed(kept, run.source)] : []),
+  ].join("\n");
   console.log(`${settings}\n`);
 
-  const isolate = canIsolate();
-  const finished = await runJobs(jobs, cores, { grep, logDirectory, isolate, strict, stallSeconds, signal });
+  const remaining = jobs.filter((job) => !kept.some((result) => result.job === job));
+  const jobOptions = { grep, logDirectory, isolate: canIsolate(), strict, stallSeconds, signal };
+  const finished = [...kept, ...(await runJobs(remaining, cores, run, jobOptions))];
   const results = grep === "" && !signal.aborted ? failEmptyTiers(finished) : finished;
   writeDurations(logDirectory, results);
   console.log(`${formatReport(results)}\n${settings}`);
   if (signal.aborted) {
+    console.log("To continue, repeat the command with RESUME=1.");
     console.log(`Interrupted after ${results.length} of ${jobs.length} jobs.`);
     return signal.reason;
   }
