@@ -1,4 +1,11 @@
-import { type ConfigSources, DEFAULT_CONFIG_FILE, inspectConfig, readConfig, type Settings } from "../host/config.ts";
+import {
+  CONFIG_VARIABLE,
+  type ConfigSources,
+  DEFAULT_CONFIG_FILE,
+  inspectConfig,
+  readConfig,
+  type Settings,
+} from "../host/config.ts";
 import type { Output } from "../host/output.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
@@ -9,9 +16,6 @@ import { readTextFile } from "../lib/text-file.ts";
 
 /** Exit statuses, as documented in the help text. */
 export const EXIT = { good: 0, bad: 1, usage: 2 } as const;
-
-/** The environment variable that selects the configuration file if `--config` is absent. */
-export const CONFIG_VARIABLE = "DCOS_NET_CONFIG";
 
 /** The dependencies and state shared by all commands. */
 export interface App {

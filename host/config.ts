@@ -17,6 +17,8 @@ import { VIPS_SETTINGS } from "./settings/vips.ts";
 
 /** Used if `--config` is absent. The file is optional. */
 export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
+/** The environment variable that selects the configuration file if `--config` is absent. */
+export const CONFIG_VARIABLE = "DCOS_NET_CONFIG";
 const ENVIRONMENT_PREFIX = "DCOS_NET_";
 const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
 

@@ -75,8 +75,8 @@ function engineSocket(docker: string): string {
 }
 
 /** Returns environment variables that point the Docker CLI at the host's engine. */
-export function dockerEnvironment(host: NodeLayout | undefined): Record<string, string> {
-  return host === undefined ? {} : { DOCKER_HOST: `unix://${engineSocket(host.docker)}` };
+export function dockerEnvironment(host: NodeLayout): Record<string, string> {
+  return { DOCKER_HOST: `unix://${engineSocket(host.docker)}` };
 }
 
 /**

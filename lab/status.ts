@@ -55,8 +55,10 @@ export interface LabStatus {
   readonly containers: readonly LabContainerStatus[];
 }
 
+type StatusContext = Pick<LabContext, "kernel" | "files">;
+
 /** Collects a lab's status from each host's agent and network namespace. */
-export async function collectLabStatus(context: LabContext, lab: Lab, now: number): Promise<LabStatus> {
+export async function collectLabStatus(context: StatusContext, lab: Lab, now: number): Promise<LabStatus> {
   const nodes = await Promise.all(
     lab.record.nodes.map((node, index) => collectNodeStatus(context, node, lab.nodes[index], now)),
   );
@@ -71,7 +73,7 @@ export async function collectLabStatus(context: LabContext, lab: Lab, now: numbe
 }
 
 async function collectNodeStatus(
-  { kernel, files }: LabContext,
+  { kernel, files }: StatusContext,
   node: LabNode,
   paths: NodeLayout | undefined,
   now: number,

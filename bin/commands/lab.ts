@@ -2,9 +2,9 @@ import { type Command, InvalidArgumentError, Option } from "commander";
 import { formatCount, show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
 import { NODE_SETTINGS } from "../../host/settings/node.ts";
-import { containerEnvironment, findContainer, findProgram, runContainer, stopContainer } from "../../lab/container.ts";
-import { dockerEnvironment } from "../../lab/docker.ts";
+import { runContainer, stopContainer } from "../../lab/container.ts";
 import { labDown } from "../../lab/down.ts";
+import { planExec } from "../../lab/exec.ts";
 import { findLabNode, inNamespace, type LabContext, listLabNames, openLab } from "../../lab/lab.ts";
 import { checkName } from "../../lab/layout.ts";
 import { serveLabPage } from "../../lab/page.ts";
@@ -14,7 +14,7 @@ import { collectLabStatus, formatLabStatus, formatPort } from "../../lab/status.
 import { type LabOverlay, MAX_NODES, parseOverlay, UNDERLAYS, type Underlay } from "../../lab/topology.ts";
 import { labUp } from "../../lab/up.ts";
 import { NetError } from "../../lib/error.ts";
-import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
+import { type App, EXIT } from "../app.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../checked.ts";
 import { addTrafficCommands } from "./lab-traffic.ts";
 
@@ -232,21 +232,10 @@ function addExec(lab: Command, app: App): void {
       if ((name === undefined) === (node === undefined)) self.error("error: specify either --name or --node");
       const context = createLabContext(app);
       const opened = openLab(context.root, labName);
-      const host = name === undefined ? findLabNode(opened, node ?? "") : undefined;
-      const netnsPath = host?.netns ?? findContainer(context.files, opened, name ?? "").attachment.netns;
-      const program = findProgram(command, opened.layout);
-      const child = await inNamespace(context.kernel, netnsPath, (inside) =>
-        inside.enter(() =>
-          Bun.spawn([program, ...command.slice(1)], {
-            env: {
-              ...containerEnvironment(opened.layout, name ?? node ?? ""),
-              ...dockerEnvironment(host),
-              // Lets commands find this lab host's agent, as they would on a real host.
-              ...(host && { [CONFIG_VARIABLE]: host.config }),
-            },
-            stdio: ["inherit", "inherit", "inherit"],
-          }),
-        ),
+      const target = name === undefined ? { node: node ?? "" } : { name };
+      const { netns, argv, env } = planExec(context.files, opened, target, command);
+      const child = await inNamespace(context.kernel, netns, (inside) =>
+        inside.enter(() => Bun.spawn(argv, { env, stdio: ["inherit", "inherit", "inherit"] })),
       );
       app.exitCode = await waitForExit(child.exited);
     });

@@ -4,7 +4,7 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClientLab, OUTSIDE } from "../support/canary-clients.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 import { ATTACH_XDP } from "../support/xdp.ts";
 
@@ -151,8 +151,9 @@ const FAULTS: readonly ClientFault[] = [
   },
 ];
 
+restAtFullLevel();
+
 describeLab("failures of real clients", () => {
-  if (!IS_FULL) return;
   const lab = new ClientLab();
   const listFindings = () => [1, 2].flatMap((host) => lab.findings(host));
   const countCaptures = (result: string) => lab.metric(1, `dcos_net_canary_client_captures_total{result="${result}"}`);

@@ -4,7 +4,7 @@ import type { CheckKind } from "../../diagnosis/canary/report.ts";
 import { CanaryLab, CLUSTER_CHECKS } from "../support/canary-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 interface PathFault {
@@ -124,8 +124,9 @@ const FAULTS: readonly PathFault[] = [
   },
 ];
 
+restAtFullLevel();
+
 describeLab("faults that only the canary's traffic shows", () => {
-  if (!IS_FULL) return;
   const lab = new CanaryLab();
   let upstream: Bun.Subprocess | undefined;
   let variables = "";

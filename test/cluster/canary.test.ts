@@ -1,9 +1,10 @@
 import { writeFileSync } from "node:fs";
+import { isIP } from "node:net";
 import { expect } from "chai";
 import { CanaryLab, CLUSTER_CHECKS } from "../support/canary-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Omits the traffic counters, whose elements expire. */
@@ -43,11 +44,18 @@ describeLab("the canary", () => {
     expect(status).to.match(/^not checked +backends: the cluster has no virtual IP$/m);
     const [subnet = ""] = await lab.subnetsOf(1);
     expect(lab.agentStatus(1).canary?.attachment?.addresses[0]).to.equal(subnet.split("/")[0]);
-    expect(await lab.shell(1, `find ${lab.config(1)["data_dir"]} -type f || true`)).to.equal("");
     for (const listing of ["task ls", "vip ls", "dns names"])
       expect(await lab.command(1, ...listing.split(" "))).not.to.match(/canary|62510/);
     const metrics = await lab.shell(1, "curl -fsS 127.0.0.1:62080/metrics");
     expect(metrics).to.include('dcos_net_canary_up{check="peer"} 1').and.not.include("198.51.100.8");
+    // A container's leases prove that this is the directory in which a lease of the canary would appear.
+    await lab.labs.ok("lab", "run", "--node", "1", "--name", "leased", "--", "sleep", "1d");
+    const files = await lab.shell(1, `find ${lab.config(1)["data_dir"]} -type f -printf '%f\\n'`);
+    const addresses = (await lab.status()).containers.flatMap((container) => container.addresses);
+    expect(files.split("\n").filter((name) => isIP(name) !== 0))
+      .to.have.members(addresses)
+      .and.have.length(2);
+    await lab.labs.ok("lab", "stop", "--name", "leased");
   });
 
   it("removes all of its objects when it is turned off", async () => {
@@ -59,7 +67,7 @@ describeLab("the canary", () => {
     expect(await listObjects(2)).not.to.match(/canary|198\.51\.100\.8 \. |dcos_masquerade|dcos_host_ports/);
   });
 
-  if (!IS_FULL) return;
+  restAtFullLevel();
 
   it("does not report a peer whose canary is off", async () => {
     await lab.skips(1, "peer", /no other live node has a canary/);
@@ -128,7 +136,7 @@ describeLab("the canary", () => {
     const canary = lab.agentStatus(2).canary?.attachment?.addresses[0];
     // Packets for an address without a workload are dropped, so `timeout` ends the attempt.
     const connect = ["timeout", "5", "bash", "-c", `: </dev/tcp/${canary}/62510`];
-    expect((await lab.labs.run("lab", "exec", "--name", "web", "--", ...connect)).status).to.equal(124);
+    expect((await lab.labs.exec({ name: "web" }, ...connect)).status).to.equal(124);
     await lab.command(1, "policy", "rm", "deny");
   });
 

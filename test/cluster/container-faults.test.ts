@@ -4,7 +4,7 @@ import type { TraceOutput } from "../../bin/trace/hop.ts";
 import { ClientLab, OUTSIDE } from "../support/canary-clients.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { listCommands } from "../support/remedies.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -36,8 +36,9 @@ print("full", flush=True); time.sleep(1e6)
 const SINK =
   "import socket\ns = socket.create_server(('', 81), backlog=500); kept = []\nwhile 1: kept.append(s.accept())";
 
+restAtFullLevel();
+
 describeLab("faults inside a container", () => {
-  if (!IS_FULL) return;
   const lab = new ClientLab();
   const children: Bun.Subprocess[] = [];
   let netns = "";

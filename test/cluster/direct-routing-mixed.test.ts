@@ -3,11 +3,13 @@ import { expect } from "chai";
 import { DirectCluster } from "../support/direct-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-for (const release of byLevel([], ["a5a9f4e"])) {
+restAtFullLevel();
+
+for (const release of ["a5a9f4e"]) {
   describeLab(`direct routing in a cluster with ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
     const lab = new DirectCluster();
@@ -32,14 +34,14 @@ for (const release of byLevel([], ["a5a9f4e"])) {
   });
 }
 
-for (const [option, expectation] of byLevel([], [
+for (const [option, expectation] of [
   [
     "--underlay=ipv6",
     /1 in part\n +direct +n2 for .*\(IPv6\)\n +tunnel +n2 for dcos \(IPv4\): eth0 on this node has no IPv4 address/,
   ],
   ["--underlay=ipv4", /1 of 1 peer\n +direct +n2\n(?! +tunnel)/],
   ["--static", /direct routing +not in use: the nodes of a static cluster/],
-] as const)) {
+] as const) {
   describeLab(`direct routing in a lab with ${option}`, function () {
     this.timeout(TEST_LIMIT_MS);
     const lab = new DirectCluster();

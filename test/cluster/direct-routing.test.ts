@@ -5,7 +5,7 @@ import type { Trace } from "../../overlay/trace.ts";
 import { DirectCluster, findIpv6 } from "../support/direct-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
@@ -132,7 +132,7 @@ describeLab("direct routing", function () {
     expect(metrics).to.match(/^dcos_net_direct_fallbacks_total [1-9]/m);
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("returns when the underlay stops filtering", async () => {
       await expectHealthy();
       await lab.filterUnderlay();
@@ -308,7 +308,7 @@ describeLab("direct routing", function () {
       await cluster.start(2);
       await lab.expectDirect(1, 2);
     });
-  }
+  });
 
   it("removes everything from both nodes when one turns it off", async () => {
     await lab.turn(2, "off");
@@ -326,7 +326,7 @@ describeLab("direct routing", function () {
     await lab.expectPeer(1, 2, "direct_routing is off there");
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("leaves nothing after `cleanup`, nor on the peer once the node is forgotten", async () => {
       await restartProbes();
       await cluster.signal(2, "SIGKILL");
@@ -335,5 +335,5 @@ describeLab("direct routing", function () {
       await retry(() => lab.run(1, "node forget n2"));
       await retry(async () => expect(await lab.listObjects(1)).to.deep.equal([]));
     });
-  }
+  });
 });

@@ -126,7 +126,7 @@ describeLab("third-party resolvers in a container", function () {
   async function resolving(...command: string[]): Promise<string> {
     const files = ["resolv.conf", "nsswitch.conf"].map((name) => join(directory, name));
     const inside = ["unshare", "--mount", "sh", "-c", WITH_FILES, "sh", ...files, ...command];
-    const { stdout, stderr } = await labs.run("lab", "exec", "--name", "client", "--", ...inside);
+    const { stdout, stderr } = await labs.exec({ name: "client" }, ...inside);
     return stdout + stderr;
   }
 

@@ -132,7 +132,7 @@ describeLab("DNS names in a three-host cluster", function () {
   });
 
   it("resolve for thousands of queries without loss while the local agent restarts twice", async () => {
-    const load = labs.run("lab", "exec", "--name", "client", "--", process.execPath, LOAD, "198.51.100.1", web, "5000");
+    const load = labs.exec({ name: "client" }, process.execPath, LOAD, "198.51.100.1", web, "5000");
     for (const _ of [1, 2]) {
       await Bun.sleep(1000);
       await cluster.signal(2, "SIGTERM");
@@ -172,7 +172,7 @@ describeLab("DNS names in a three-host cluster", function () {
     await cluster.signal(3, "SIGTERM");
     await cluster.start(3);
     await labs.ok("lab", "run", "--node", "3", "--name", "mute", "--", "sleep", "1h");
-    const addresses = () => labs.ok("lab", "exec", "--node", "3", "--", "ip", "-brief", "address");
+    const addresses = () => labs.execOk({ node: "3" }, "ip", "-brief", "address");
     await eventually(HANG_MS, addresses, (listed) => !listed.includes("198.51.100."));
     const failure = await digIn("mute", "198.51.100.1", `+timeout=${PROBE_SECONDS}`, web).catch(String);
     expect(failure).to.include("no servers could be reached");

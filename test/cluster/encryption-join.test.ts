@@ -1,14 +1,14 @@
 import { expect } from "chai";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeLab } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const BLOCK_PORT = `nft 'add table inet filter; add chain inet filter input { type filter hook input priority 0; }
   add rule inet filter input udp dport 64001 drop'`;
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeLab("init --encrypt, join and restore", function () {
     this.timeout(TEST_LIMIT_MS);
     this.bail(true);
@@ -79,4 +79,4 @@ if (IS_FULL) {
       );
     });
   });
-}
+});

@@ -3,12 +3,14 @@ import { expect } from "chai";
 import { EncryptionCluster } from "../support/encryption-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-for (const release of byLevel([], ["a5a9f4e"])) {
+restAtFullLevel();
+
+for (const release of ["a5a9f4e"]) {
   describeLab(`tunnel encryption in a cluster with ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
     this.bail(true);

@@ -4,7 +4,7 @@ import type { NodeEntry } from "../../api/nodes.ts";
 import { EncryptionCluster, pathWithout } from "../support/encryption-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel, IS_FULL } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -61,7 +61,7 @@ describeLab("tunnel encryption in a running cluster", function () {
     expect(metrics).to.include('dcos_net_encryption_peers{state="encrypted"} 2');
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("rotates all keys, and keeps the private keys out of logs, reports and backups", async () => {
       const before = lab.hosts.map(privateKey);
       await lab.run(1, "encryption rotate --all");
@@ -136,7 +136,7 @@ describeLab("tunnel encryption in a running cluster", function () {
         await lab.run(1, "encryption set required");
       });
     }
-  }
+  });
 
   it("revokes a removed node on every node, also on one that was away, and after a restart", async () => {
     const tunnelAddress = async (name: string): Promise<string> =>
@@ -163,7 +163,7 @@ describeLab("tunnel encryption in a running cluster", function () {
   });
 });
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeLab("tunnel encryption in a static cluster", function () {
     this.timeout(TEST_LIMIT_MS);
     const lab = new EncryptionCluster();
@@ -175,4 +175,4 @@ if (IS_FULL) {
         expect(await lab.refused(1, `encryption ${command}`)).to.include("static cluster have no identities");
     });
   });
-}
+});

@@ -4,7 +4,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { FAULTS, type Fault, type RunPrinted } from "../support/faults.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel, casesByLevel } from "../support/level.ts";
 import { listCommands, Remedies } from "../support/remedies.ts";
 import { INSPECTIONS, listPrintedCommands, RUN_BY_FAULT } from "../support/remedy-coverage.ts";
 import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -27,7 +27,7 @@ describeLab("fault diagnosis in a cluster", () => {
   after(() => lab.labs.clear());
 
   const request = async (host: number, ...command: string[]): Promise<string> =>
-    (await lab.labs.run("lab", "exec", "--node", String(host), "--", "dcos-net", ...command)).stdout;
+    (await lab.labs.exec({ node: String(host) }, "dcos-net", ...command)).stdout;
   const findings = async (host: number): Promise<Diagnosis[]> => {
     const status = JSON.parse(await request(host, "status", "--json")) as { readonly findings: readonly Finding[] };
     return status.findings.map(({ object, cause, remedy }) => ({ text: `${object}: ${cause}`, remedy }));
@@ -63,12 +63,12 @@ describeLab("fault diagnosis in a cluster", () => {
 
   it("reports no findings initially", isHealthy);
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("suggests inspection commands that run as printed", async () => {
       const commands = new Set(listPrintedCommands().map(({ command }) => command));
       for (const command of commands) {
         if (!INSPECTIONS.test(command)) continue;
-        const { status, stdout, stderr } = await lab.labs.run("lab", "exec", "--node", "1", "--", "sh", "-c", command);
+        const { status, stdout, stderr } = await lab.labs.exec({ node: "1" }, "sh", "-c", command);
         // The lab has no layer 7 load balancer to list.
         if (command === "dcos-net l7 ls") expect(stdout + stderr).to.match(/load balancer/);
         else expect(status, `${command}: ${stdout}${stderr}`).to.equal(0);
@@ -120,9 +120,9 @@ describeLab("fault diagnosis in a cluster", () => {
       for (const name of ["meshed", "plain"]) await lab.labs.ok("lab", "stop", "--name", name);
       await isHealthy();
     });
-  }
+  });
 
-  for (const fault of FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
+  for (const fault of casesByLevel(FAULTS, ({ isQuick }) => isQuick === true)) {
     const { name, on, seenOn = on, breaks, cause, fix, after } = fault;
     it(`reports the cause and suggests a fix that works: ${name}`, async () => {
       if (typeof breaks === "string") await lab.onHost(on, "bash", "-c", breaks);

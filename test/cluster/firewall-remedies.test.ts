@@ -4,14 +4,13 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { itAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const NAME = "web.lab.l4lb.thisdcos.directory";
 /** How long a state must last. The agent needs about 10 seconds to measure a path with pings and then with TCP. */
 const WATCH_MS = 20_000;
 const ESTABLISHED = "ct state established,related accept";
-const itAtFullLevel = IS_FULL ? it : () => {};
 
 describeLab("firewalls of other programs", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -27,7 +26,7 @@ describeLab("firewalls of other programs", function () {
     JSON.parse((await lab.tryCommand(host, "status", "--json")).stdout).findings;
   const allFindings = async () => (await Promise.all([1, 2].map(findings))).flat();
   const succeeds = async (container: string, ...command: string[]) =>
-    (await lab.labs.run("lab", "exec", "--name", container, "--", ...command)).status === 0;
+    (await lab.labs.exec({ name: container }, ...command)).status === 0;
   const dig = (...options: string[]) => [
     "dig",
     `+time=${PROBE_SECONDS}`,

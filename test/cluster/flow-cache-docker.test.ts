@@ -3,13 +3,13 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { DROP_INVALID, FAMILIES, FlowCacheLab } from "../support/flow-cache-lab.ts";
 import { sweepLabs } from "../support/lab.ts";
 import { runDockerContainer } from "../support/lab-docker.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { runIn } from "../support/namespace-shell.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { MIB } from "../support/raw-flow.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
-if (IS_FULL)
+atFullLevel(() => {
   describePeer("the flow cache with Docker", { programs: ["dockerd", "busybox", "ethtool"] }, function () {
     this.timeout(TEST_LIMIT_MS);
     let lab: FlowCacheLab;
@@ -42,3 +42,4 @@ if (IS_FULL)
       expect(lab.log(2)).not.to.include('"level":"error"');
     });
   });
+});

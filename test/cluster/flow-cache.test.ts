@@ -16,7 +16,7 @@ import { describeCacheLifecycle } from "../support/flow-cache-lifecycle.ts";
 import { describeCachedFiltering } from "../support/flow-cache-netfilter.ts";
 import { describeCachedPackets } from "../support/flow-cache-packets.ts";
 import { describeLab } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import type { LabContainer } from "../support/policy-lab.ts";
 import { type FlowPath, MIB, type RawFlow, REQUEST } from "../support/raw-flow.ts";
 import { RawSocket } from "../support/raw-socket.ts";
@@ -88,7 +88,7 @@ describeLab("the flow cache", function () {
       }, "a datagram at the remaining backend");
     });
 
-    if (!IS_FULL) return;
+    restAtFullLevel();
 
     it("cuts flows as soon as a node reports that their network is isolated", async () => {
       await lab.command(1, "network", "create", "late", "--open", "--ipv6");
@@ -140,7 +140,7 @@ describeLab("the flow cache", function () {
       });
     });
 
-    if (!IS_FULL) return;
+    restAtFullLevel();
 
     it("count the bytes of cached flows once", async () => {
       const paths = [lab.newPath(4), lab.newPath(6)];

@@ -3,7 +3,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { hasProtectedTables } from "../support/kernel-release.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { casesByLevel, itAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -20,7 +20,6 @@ describeLab("the guards of isolated networks", function () {
   const lab = new ClusterLab();
   const { labs } = lab;
   const addresses = new Map<string, readonly string[]>();
-  const itAtFullLevel = IS_FULL ? it : () => {};
 
   const shell = (host: number, script: string) => lab.onHost(host, "sh", "-ec", script);
   const runArguments = (name: string, overlay: string, host = 1) =>
@@ -45,7 +44,7 @@ describeLab("the guards of isolated networks", function () {
 
   async function reaches(from: string, target: string, ...options: string[]): Promise<boolean> {
     const ping = ["ping", "-c", "1", "-W", String(PROBE_SECONDS), ...options, target];
-    return (await labs.run("lab", "exec", "--name", from, "--", ...ping)).status === 0;
+    return (await labs.exec({ name: from }, ...ping)).status === 0;
   }
 
   const expectReach = (from: string, target: string, ...options: string[]) =>
@@ -192,7 +191,7 @@ describeLab("the guards of isolated networks", function () {
     for (const name of ["early", "peer"]) await labs.ok("lab", "stop", "--name", name);
   });
 
-  for (const signal of IS_FULL ? (["SIGKILL", "SIGTERM"] as const) : (["SIGTERM"] as const)) {
+  for (const signal of casesByLevel(["SIGKILL", "SIGTERM"] as const, (each) => each === "SIGTERM")) {
     it(`stays isolated and attaches containers after ${signal}`, async () => {
       await lab.signal(1, signal);
       await run(`late-${signal.toLowerCase()}`, "blue");

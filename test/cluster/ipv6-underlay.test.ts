@@ -21,7 +21,7 @@ describeLab("hosts on an IPv6-only underlay", function () {
     const name = "far.lab.containerip.dcos.thisdcos.directory";
     for (const host of [v4, `[${v6}]`, name]) {
       const options = ["--resolver", "198.51.100.1", `http://${host}/bytes/100000`];
-      const fetch = () => lab.labs.run("lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch", ...options);
+      const fetch = () => lab.labs.exec({ name: "near" }, "dcos-net", "lab", "fetch", ...options);
       await eventually(HANG_MS, fetch, ({ status }) => status === 0);
     }
   });

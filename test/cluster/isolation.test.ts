@@ -3,7 +3,7 @@ import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, sweepLabs } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { LATEST_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { REPLY_SECONDS, retry } from "../support/wait.ts";
 
@@ -71,7 +71,7 @@ describeLab("isolated overlays in a cluster", () => {
     await awaitServed(VIP, ["red"]);
   });
 
-  if (byLevel(true, false)) return;
+  restAtFullLevel();
 
   it("name the overlay in the trace of a direct connection", async () => {
     expect(await trace("open", `${server}:80`)).to.include("network red is isolated, which blocks direct connections");

@@ -6,7 +6,7 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { buildDefinition } from "../support/pool-api.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -25,7 +25,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
   /** Sends 30 requests and returns the backends that responded, or the error if a request fails. */
   const servers = async (balancer: string) => {
     const fetch = ["dcos-net", "lab", "fetch", "--resolver", "198.51.100.1", "--count", "30", `http://${balancer}/`];
-    const { status, stdout, stderr } = await lab.labs.run("lab", "exec", "--name", "client", "--", ...fetch);
+    const { status, stdout, stderr } = await lab.labs.exec({ name: "client" }, ...fetch);
     return status === 0 ? [...new Set(stdout.match(/^shop\d$/gm))].sort().join() : stderr + stdout;
   };
   const killBalancer = (host: number) => {
@@ -44,7 +44,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   after(() => lab.labs.clear());
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("report a task without a health check that they cannot reach, until it recovers", async () => {
       const unreachable = async () => {
         const { findings } = JSON.parse((await lab.tryCommand(1, "status", "--json")).stdout) as {
@@ -63,7 +63,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
       await eventually(HANG_MS, unreachable, ({ length }) => length === 0);
       expect((await lab.labs.run(...trace)).status).to.equal(0);
     });
-  }
+  });
 
   it("keep serving while one is killed and restarted by its agent", async () => {
     killBalancer(3);
@@ -78,7 +78,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
   };
   const pools = async () => (existsSync(lab.path(3, "run/l7")) ? readdirSync(lab.path(3, "run/l7")).join() : "");
   const haproxyListeners = async () => {
-    const { stdout } = await lab.labs.run("lab", "exec", "--node", "3", "--", "ss", "-Hltnp");
+    const { stdout } = await lab.labs.exec({ node: "3" }, "ss", "-Hltnp");
     return stdout.split("\n").filter((line) => line.includes("haproxy"));
   };
 

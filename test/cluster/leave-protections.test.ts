@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeLab } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const POLICY = "name: db\ntasks: { name: db }\ningress: []\n";
@@ -13,7 +13,7 @@ const LIST_PROTECTIONS = `nft list tables | grep -E 'dcos_(bind|encryption|overl
 const LIST_OBJECTS = `nft list tables; ip -o link | cut -d: -f2; ip rule; ip -6 rule; ip route show table all proto 171
   tc filter show dev eth0 egress; pgrep -x wireguard-go; true`;
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeLab("leave and cleanup with a policy and required encryption", function () {
     this.timeout(TEST_LIMIT_MS);
     this.bail(true);
@@ -65,4 +65,4 @@ if (IS_FULL) {
       expect(await a.must(LIST_OBJECTS)).to.equal(initial.get(a));
     });
   });
-}
+});

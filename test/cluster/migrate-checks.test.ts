@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { REFRESH_FAILURE_FILE } from "../../host/dcos/refresh-failure.ts";
 import { DcosCluster, type Host } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -105,4 +105,4 @@ function defineTests(this: Mocha.Suite): void {
   });
 }
 
-if (IS_FULL) describePeer("the checks before and after a DC/OS migration", NEEDS, defineTests);
+atFullLevel(() => describePeer("the checks before and after a DC/OS migration", NEEDS, defineTests));

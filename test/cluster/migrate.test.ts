@@ -4,7 +4,7 @@ import { PUBLISHER_UNIT } from "../../host/dcos/publisher.ts";
 import type { MigrationPlan } from "../../migrate/plan.ts";
 import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig, withDnsProbe } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { byLevel, casesByLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
@@ -361,7 +361,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     expect(await run(cluster.hosts[1] as Host, plan)).to.match(/blockers:\n.*: libnftables .*\nnot ready/);
   });
 
-  for (const isUpgraded of byLevel([], [true, false])) {
+  for (const isUpgraded of casesByLevel([true, false], () => false)) {
     it(`undoes a migration by release a5a9f4e exactly, ${isUpgraded ? "after" : "without"} an upgrade`, async function () {
       requireRelease(this, "a5a9f4e");
       const host = cluster.hosts[2] as Host;

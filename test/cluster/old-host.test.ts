@@ -8,7 +8,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { MASTER_FILES, withDaemonKeys } from "../support/dcos-files.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { buildOldLinuxExecutable, HAS_OLD_GLIBC, OLD_LINUX_NEEDS, OLD_RELEASE } from "../support/old-linux.ts";
 import { Machine } from "../support/peer-machine.ts";
@@ -38,7 +38,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
 
   const searchPath = () => `PATH=${directory}:${process.env["PATH"]}`;
   const onHost = (number: number, ...command: string[]): Promise<Finished> =>
-    lab.labs.run("lab", "exec", "--node", String(number), "--", "env", searchPath(), ...command);
+    lab.labs.exec({ node: String(number) }, "env", searchPath(), ...command);
   const run = (number: number, ...args: string[]) =>
     onHost(number, executable, "--config", lab.path(number, "config.json"), ...args);
   const awaitOutput = (request: () => Promise<Finished>, text: string) =>
@@ -46,7 +46,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
   const dig = (number: number, name: string, ...options: string[]) =>
     onHost(number, "dig", "+short", "+tries=1", `+time=${PROBE_SECONDS}`, ...options, `@${SPARTAN}`, name);
   const fetchFromClient = (host: string) =>
-    lab.labs.run("lab", "exec", "--name", "client", "--", "curl", "-sSm", `${PROBE_SECONDS}`, `http://${host}/`);
+    lab.labs.exec({ name: "client" }, "curl", "-sSm", `${PROBE_SECONDS}`, `http://${host}/`);
   const expectHealthy = () => Promise.all(HOSTS.map((number) => awaitOutput(() => run(number, "status"), "healthy")));
   const readProcessFile = async (name: string) =>
     readFileSync(`/proc/${(await lab.node(1)).agent.pid}/${name}`, "utf8");
@@ -141,7 +141,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     await awaitOutput(() => fetchFromClient(server), "served");
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("repairs the tunnel", async () => {
       const repairs = async () => (await lab.node(1)).repairs;
       const before = await repairs();
@@ -157,7 +157,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
       await expectHealthy();
       await lab.agree(HOSTS, 2);
     });
-  }
+  });
 
   it("has logged no missing kernel interface", () => {
     for (const number of HOSTS) expect(lab.log(number)).to.not.match(/ENOSYS|ENOTTY|ENOPROTOOPT|libnftables/);

@@ -6,7 +6,7 @@ import { browserPath, openBrowser, type TestBrowser } from "../support/browser.t
 import { TestAuthority } from "../support/certificates.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -213,7 +213,7 @@ describeLab("operator tasks in the web UI", function () {
   });
 
   // These tests wait for polls, detection deadlines and restarts.
-  if (byLevel(true, false)) return;
+  restAtFullLevel();
 
   it("shows what changed at a given time", async () => {
     await openTab("History");

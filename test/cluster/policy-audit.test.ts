@@ -5,7 +5,7 @@ import { formatDeniedPort, formatParty } from "../../policy/denials/denial.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const AUDIT = "name: audit\nmode: audit\ntasks: { framework: lab }\ningress: []\negress: []\n";
@@ -36,7 +36,7 @@ describeLab("a policy audit on two hosts", function () {
 
   async function connects(client: string, server: string, seconds = REPLY_SECONDS): Promise<boolean> {
     const fetch = ["dcos-net", "lab", "fetch", "--timeout", `${seconds}`, `http://${addresses.get(server)}/`];
-    return (await lab.labs.run("lab", "exec", "--name", client, "--", ...fetch)).stdout.includes("served");
+    return (await lab.labs.exec({ name: client }, ...fetch)).stdout.includes("served");
   }
 
   async function apply(documents: string): Promise<void> {
@@ -83,7 +83,7 @@ describeLab("a policy audit on two hosts", function () {
     ]);
   });
 
-  if (IS_FULL)
+  atFullLevel(() => {
     it("names a node that is down, and keeps its records and counts across a restart", async () => {
       const before = await listDenied(1);
       await lab.signal(2, "SIGTERM");
@@ -96,6 +96,7 @@ describeLab("a policy audit on two hosts", function () {
       const counts = ({ rows, denials }: typeof before) => rows.map((row, n) => `${row} ${denials[n]?.count}`);
       expect(counts(await listDenied(1))).to.have.members(counts(before));
     });
+  });
 
   it("suggests policies under which only the observed traffic passes", async () => {
     await apply(await lab.command(1, "policy", "suggest"));

@@ -2,7 +2,7 @@ import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
@@ -10,7 +10,7 @@ const CLOSED = { name: "closed", tasks: { name: "server" }, ingress: [] };
 const OPEN = { ...CLOSED, name: "open", ingress: [{ from: [{ name: "client" }] }] };
 const ROUNDS = 5;
 
-if (IS_FULL)
+atFullLevel(() => {
   describeLab("the revocation of access", function () {
     this.timeout(TEST_LIMIT_MS);
     let lab: PolicyLab;
@@ -53,3 +53,4 @@ if (IS_FULL)
       });
     }
   });
+});

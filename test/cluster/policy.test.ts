@@ -3,7 +3,7 @@ import { expect } from "chai";
 import type { CheckBody } from "../../api/policy-check.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { PolicyCommandLab } from "../support/policy-command-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -107,7 +107,7 @@ describeLab("the policy commands", function () {
     expect(JSON.parse((await lab.run(1, "policy ls --json")).stdout).policies).to.have.length(2);
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("reports that an isolated overlay blocks a connection that the policies allow", async () => {
       await lab.command(1, "network", "create", "red", "--isolated");
       await lab.prints(1, "network inspect red", /^n1 .* ok/m);
@@ -128,7 +128,7 @@ describeLab("the policy commands", function () {
       await lab.prints(1, "policy ls", /enforced on 2 of 2 nodes/);
       await lab.expectConnection("web", "db", "allowed");
     });
-  }
+  });
 
   it("includes the policies in a backup, and removes the rules with the last policy", async () => {
     const backup = join(lab.labs.root, "lab", "backup.json");

@@ -4,7 +4,7 @@ import type { NodeEntry } from "../../api/nodes.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { atFullLevel, byLevel } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
 import { Remedies } from "../support/remedies.ts";
@@ -60,7 +60,7 @@ describeLab("promotion with a file store", function () {
     });
   }
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     /** Lets two masters allocate one subnet to hosts 3 and 4, which run the containers "old" and "c4". */
     const allocateTwice = async () => {
       await lab.up("--nodes", "4");
@@ -134,5 +134,5 @@ describeLab("promotion with a file store", function () {
       for (const host of [1, 2])
         await retry(async () => expect((await lab.command(host, "network", "ls")).match(/^net\d/gm)).to.have.length(1));
     });
-  }
+  });
 });

@@ -20,7 +20,7 @@ describeLab("the suggested fix for an error in a cluster", function () {
   after(() => labs.clear());
 
   const onHost = (words: readonly string[], ...variables: readonly string[]) =>
-    labs.run("lab", "exec", "--node", "1", "--", "env", ...variables, "dcos-net", ...words);
+    labs.exec({ node: "1" }, "env", ...variables, "dcos-net", ...words);
   const fails = async (run: Promise<Finished>, message: string): Promise<Finished> => {
     const finished = await run;
     expect(finished.status, finished.stdout).to.be.greaterThan(0);

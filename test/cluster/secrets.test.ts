@@ -4,7 +4,7 @@ import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -97,7 +97,7 @@ describeLab("cluster secrets and node identities", function () {
     expect(secretOf(1)).to.equal(secretOf(2));
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("converge after both sides of a partition rotate", async () => {
       await cluster.plug(3, false);
       await Promise.all([run(1, "secret rotate"), run(3, "secret rotate")]);
@@ -113,7 +113,7 @@ describeLab("cluster secrets and node identities", function () {
       await run(3, await awaitStatus(2, /node trust \S+ [0-9a-f]{64}/));
       await cluster.agree([1, 2, 3], 3);
     });
-  }
+  });
 
   it("exclude a removed node with its tasks and routes, also under a new ID", async () => {
     const [subnet = ""] = await cluster.subnetsOf(3);
@@ -133,7 +133,7 @@ describeLab("cluster secrets and node identities", function () {
   });
 });
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeLab("join tokens and node removal", function () {
     this.timeout(TEST_LIMIT_MS);
     let hosts: BareHosts;
@@ -169,4 +169,4 @@ if (IS_FULL) {
       await b.must("dcos-net node promote");
     });
   });
-}
+});

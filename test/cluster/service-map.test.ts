@@ -8,7 +8,7 @@ import { browserPath, openBrowser, type TestBrowser } from "../support/browser.t
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { OpenApi } from "../support/open-api.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -33,7 +33,7 @@ describeLab("the service map", function () {
   /** Opens one connection for each request, whatever the result. */
   const request = (client: string, url: string, count: number, seconds = REPLY_SECONDS) => {
     const curl = ["curl", "-4so", "/dev/null", "-m", `${seconds}`, "-H", "Connection: close", `${url}?[1-${count}]`];
-    return lab.labs.run("lab", "exec", "--name", client, "--", ...curl);
+    return lab.labs.exec({ name: client }, ...curl);
   };
   /** A lab container does not use the cluster's DNS server. */
   const findVip = (name: string): Promise<string> =>
@@ -174,7 +174,7 @@ describeLab("the service map", function () {
     await page.setViewportSize({ width: 1280, height: 800 });
   });
 
-  if (!IS_FULL) return;
+  restAtFullLevel();
 
   it("counts the requests of the layer 7 load balancer", async () => {
     const curl = ["curl", "-sf", "-o", "/dev/null", "-H", "Host: web.example", "http://127.0.0.1/?[1-7]"];

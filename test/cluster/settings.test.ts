@@ -5,7 +5,7 @@ import { readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
@@ -40,7 +40,7 @@ describeLab("settings and networks in a running cluster", function () {
     );
 
   async function fails(host: number, line: string): Promise<string> {
-    const result = await cluster.labs.run("lab", "exec", "--node", String(host), "--", "dcos-net", ...line.split(" "));
+    const result = await cluster.labs.exec({ node: String(host) }, "dcos-net", ...line.split(" "));
     expect(result.status, line).not.to.equal(0);
     return result.stdout + result.stderr;
   }
@@ -177,7 +177,7 @@ describeLab("settings and networks in a running cluster", function () {
     }
   });
 
-  if (!IS_FULL) return;
+  restAtFullLevel();
 
   it("applies edits of the leader's files, and reports an edit on another node", async () => {
     const path = cluster.path(1, "overlays.json");

@@ -6,7 +6,7 @@ import { MIN_ATTEMPTS } from "../../bin/trace/repeat.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { TRACE_FAULTS } from "../support/trace-faults.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -66,7 +66,7 @@ describeLab("trace", () => {
 
   const shell = (host: number, script: string) => {
     const variables = Object.entries(scene).map(([name, value]) => `${name}=${value}`);
-    return lab.labs.run("lab", "exec", "--node", String(host), "--", "env", ...variables, "bash", "-ec", script);
+    return lab.labs.exec({ node: String(host) }, "env", ...variables, "bash", "-ec", script);
   };
   const run = async (host: number, script: string): Promise<string> => {
     const { status, stdout, stderr } = await shell(host, script);
@@ -166,7 +166,7 @@ describeLab("trace", () => {
     expect(text).to.include(`name: big.site.test resolves to ${scene["WEB"]} using ${scene["RESOLVER"]} over TCP`);
   });
 
-  for (const fault of TRACE_FAULTS.filter(({ isQuick }) => isQuick === true || IS_FULL)) {
+  for (const fault of casesByLevel(TRACE_FAULTS, ({ isQuick }) => isQuick === true)) {
     it(`explains the failure${fault.hasNoCommand ? "" : " and prints a command that fixes it"}: ${fault.name}`, async () => {
       const { on, tracedOn = 1 } = fault;
       await works(fault.traffic);
@@ -186,7 +186,7 @@ describeLab("trace", () => {
     });
   }
 
-  if (!IS_FULL) return;
+  restAtFullLevel();
 
   it("sends a request through the layer 7 load balancer", async () => {
     const { stdout } = await works("dcos-net trace l7 http://web.test/");

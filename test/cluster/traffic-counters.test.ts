@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -47,14 +47,14 @@ describeLab("traffic counters in a running cluster", function () {
     ]);
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("reports the traffic that passed while the agent was killed, and no earlier traffic", async () => {
       await cluster.signal(1, "SIGKILL");
       await client.peer.probe(target, 7);
       await cluster.start(1);
       await reaches("traffic_accepted_total", 7);
     });
-  }
+  });
 
   it("stops and resumes the sampling of bytes on reload, and reports the omission", async () => {
     const readTable = () => cluster.onHost(1, "nft", "list", "chain", "inet", "dcos_traffic", "forward");

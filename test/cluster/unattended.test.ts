@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { NodeEntry } from "../../api/nodes.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeLab } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { parseSteps } from "../support/manual.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
@@ -87,7 +87,7 @@ describeLab("unattended installation", function () {
     expect(await b.refused(JOIN.replace("node-a", "10.5.0.1"))).to.contain("is not a live node of that cluster");
   });
 
-  if (!IS_FULL) return;
+  restAtFullLevel();
 
   it("starts a stopped agent while the first host is down", async () => {
     for (const host of [a, b]) await host.must(KILL_AGENT);

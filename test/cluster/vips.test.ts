@@ -270,7 +270,7 @@ describeLab("virtual IPs on three hosts", function () {
       const wanted = /^kernel: (?:restored missing kernel objects: |service .* is (?:not|out of sync) in the kernel)/;
       // The agent's periodic check sometimes repairs the damage before the trace runs.
       const deletedAndTraced = async () => {
-        await lab.labs.run("lab", "exec", "--node", "1", "--", "nft", "delete", "table", "inet", "dcos_l4lb");
+        await lab.labs.exec({ node: "1" }, "nft", "delete", "table", "inet", "dcos_l4lb");
         return broken("web.lab:80");
       };
       await eventually(HANG_MS, deletedAndTraced, (message) => wanted.test(message));
@@ -282,7 +282,7 @@ describeLab("virtual IPs on three hosts", function () {
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "ipvs" });
       await lab.start(2);
-      const request = () => lab.labs.run("lab", "exec", "--node", "2", "--", "dcos-net", "trace", "vip", "web.lab");
+      const request = () => lab.labs.exec({ node: "2" }, "dcos-net", "trace", "vip", "web.lab");
       await eventually(HANG_MS, request, ({ stderr }) => /this node's virtual IPs: .*(?:IPVS|ipvs|ip_vs)/.test(stderr));
       await lab.signal(2, "SIGTERM");
       lab.configure(2, { ...config, l4lb: "off" });

@@ -8,7 +8,7 @@ import { EncryptedLab } from "../support/encrypted-lab.ts";
 import { FIND_WIREGUARD_GO } from "../support/encryption-suite.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, Labs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
@@ -159,4 +159,4 @@ function declareFaults(): void {
   });
 }
 
-if (IS_FULL) describeLab("faults of the encrypted tunnel", declareFaults);
+atFullLevel(() => describeLab("faults of the encrypted tunnel", declareFaults));

@@ -1,6 +1,6 @@
 import type { AgentStatus } from "../../host/status-file.ts";
 import { describeLab } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { SECRET_FILE, TASK_DIR } from "./host.ts";
 import type { Model } from "./model.ts";
 import { readNetwork, readNftables } from "./observe.ts";
@@ -37,9 +37,9 @@ const model: Model = {
 };
 
 // A seeded sequence expects the state to outlive a stopped agent, but the canary ends with its agent.
-describeLab("convergence: canary", () => {
-  if (!IS_FULL) return;
+restAtFullLevel();
 
+describeLab("convergence: canary", () => {
   it("matches a fresh start after changes, crashes and interference", () =>
     runScenario(model, {
       steps: [

@@ -1,5 +1,5 @@
 import { EXECUTABLE, eventually } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import { COUNT_TUNNELS, MARKED_PING_BYTES, parseUsedTunnels } from "../support/wire-tunnels.ts";
 import { BASE_SETTINGS, DEADLINE_MS, type Host, PEER, SECRET_FILE, SELF } from "./host.ts";
@@ -110,4 +110,4 @@ const model: Model = {
   ],
 };
 
-if (IS_FULL) describeConvergence(model);
+atFullLevel(() => describeConvergence(model));

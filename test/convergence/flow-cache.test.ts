@@ -1,5 +1,5 @@
 import { EXECUTABLE } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { NODES_FILE, SELF } from "./host.ts";
 import type { Model } from "./model.ts";
 import { describeConvergence } from "./suite.ts";
@@ -30,4 +30,4 @@ const model: Model = {
   ],
 };
 
-if (IS_FULL) describeConvergence(model);
+atFullLevel(() => describeConvergence(model));

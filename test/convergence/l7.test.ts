@@ -1,6 +1,6 @@
 import { messageOf } from "../../lib/error.ts";
 import { HAPROXIES } from "../support/l7-balancer.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { atFullLevel, byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
@@ -45,7 +45,7 @@ describePeer("convergence: layer 7 sequences", { programs: ["haproxy"] }, functi
   });
 });
 
-if (IS_FULL) describeConvergence(L7_MODEL);
+atFullLevel(() => describeConvergence(L7_MODEL));
 
 async function runSequence(seed: number, servers: readonly number[]): Promise<void> {
   const haproxy = HAPROXIES[seed % HAPROXIES.length] ?? "";

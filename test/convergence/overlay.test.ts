@@ -1,5 +1,5 @@
 import { EXECUTABLE } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import { BASE_SETTINGS, type Host, NODES_FILE, PEER, SECRET_FILE, SELF } from "./host.ts";
 import type { Input, Model } from "./model.ts";
@@ -181,4 +181,4 @@ const gossipCluster: Model = {
 describeConvergence(staticCluster, {
   "removes its CNI files from the previous cni_dir": { steps: [{ kind: "SIGKILL", set: { cni_dir: CNI_DIRS[1] } }] },
 });
-if (IS_FULL) describeConvergence(gossipCluster);
+atFullLevel(() => describeConvergence(gossipCluster));

@@ -1,5 +1,5 @@
 import { describeLab } from "../support/lab.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { atFullLevel, byLevel, IS_FULL } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { Host } from "./host.ts";
@@ -26,12 +26,12 @@ export function describeConvergence(model: Model, scenarios: Readonly<Record<str
 
     for (const [title, scenario] of Object.entries(scenarios)) it(title, () => runScenario(model, scenario));
 
-    if (IS_FULL) {
+    atFullLevel(() => {
       it("repairs every kind of interference", () => {
         const commands = model.interference(initialInput(model));
         return runScenario(model, { steps: commands.map((command) => ({ kind: "interfere", command })) });
       });
-    }
+    });
   });
 }
 

@@ -1,4 +1,4 @@
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { NODES_FILE, PEER, SELF } from "./host.ts";
 import type { Model } from "./model.ts";
 import { readNftables } from "./observe.ts";
@@ -38,4 +38,4 @@ const model: Model = {
     setting !== "off" ? [/^counted$/, /^traffic-counters$/] : [/^not counted$/],
 };
 
-if (IS_FULL) describeConvergence(model);
+atFullLevel(() => describeConvergence(model));

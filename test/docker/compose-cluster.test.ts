@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { ProjectResult } from "../../bin/compose/project.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDockers } from "../support/docker-engines.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
 import { nameServer } from "../support/peer-image.ts";
 import { describePeer, namedProgram } from "../support/peer-needs.ts";
@@ -32,7 +32,7 @@ const BLOG = JSON.stringify({
 });
 const BLOG_OVERRIDE = JSON.stringify({ services: { web: { environment: { THEME: "dark" } } } });
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeDockers("Compose projects on two hosts", ["docker-compose", "podman", "curl"], function (engine) {
     this.bail(true);
     let hosts: BareHosts;
@@ -48,7 +48,7 @@ if (IS_FULL) {
     describe("with docker-compose", () => testProjects(() => hosts, "docker-compose"));
     describePeer("with a newer Compose", NEWER_COMPOSE, () => testProjects(() => hosts, NEWER_COMPOSE.path));
   });
-}
+});
 
 function testProjects(getHosts: () => BareHosts, program: string): void {
   let a: BareHost;

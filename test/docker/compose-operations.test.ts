@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDockers } from "../support/docker-engines.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { prepareHost, startDocker, WORK_DIR } from "../support/manual-hosts.ts";
 import { nameServer } from "../support/peer-image.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
@@ -26,7 +26,7 @@ const PROJECT = JSON.stringify({
 });
 const SERVED = ["closed", "internal", "published"];
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeDockers("operating a Compose project", ["docker-compose", "podman", "curl", "haproxy"], function (engine) {
     this.bail(true);
     let hosts: BareHosts;
@@ -117,4 +117,4 @@ if (IS_FULL) {
       expect(await hosts.b.must(inProject("ls -A"))).to.equal("compose.yaml\n");
     });
   });
-}
+});

@@ -8,7 +8,7 @@ import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, mountsWith, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -50,8 +50,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     expect(controlGroups(cgroupName(labLayout(labs.root, "lab"), "")), "control groups").to.deep.equal([]);
   });
 
-  const onHost = (host: number, ...command: string[]) =>
-    labs.ok("lab", "exec", "--node", String(host), "--", ...command);
+  const onHost = (host: number, ...command: string[]) => labs.execOk({ node: String(host) }, ...command);
   const docker = async (host: number, ...args: string[]) => (await onHost(host, "docker", ...args)).trim();
 
   async function dockerContainer(host: number): Promise<Member> {
@@ -72,9 +71,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
 
   /** Runs a command in a container and returns its output. */
   const within = ({ name, host }: Member, ...command: string[]) =>
-    name.startsWith("docker")
-      ? docker(host, "exec", name, ...command)
-      : labs.ok("lab", "exec", "--name", name, "--", ...command);
+    name.startsWith("docker") ? docker(host, "exec", name, ...command) : labs.execOk({ name }, ...command);
 
   /** Sends an HTTP request from a container and returns the response. */
   async function fetchFrom(member: Member, address: string): Promise<string> {
@@ -116,7 +113,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     );
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("follow the creation and removal of a cluster-wide network", async () => {
       await onHost(2, "dcos-net", "network", "create", "red");
       await docker(2, "run", "--detach", "--name", "red", "--network", "red", IMAGE, ...nameServer("red"));
@@ -129,7 +126,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
         await eventually(HANG_MS, list, (text) => !/\bred\b|10\.255\./.test(text));
       }
     });
-  }
+  });
 
   for (const family of [4, 6] as const) {
     it(`connect all Docker and CNI containers on both hosts over IPv${family}`, async () => {
@@ -223,7 +220,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       await resolvesRemote();
     });
 
-    if (IS_FULL) {
+    atFullLevel(() => {
       for (const setting of ["DCOS_NET_SHORT_NAMES=off", "DCOS_NET_DNS=off"]) {
         it(`leave nothing in a container with ${setting}`, async () => {
           await lab.signal(1, "SIGTERM");
@@ -235,7 +232,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
           await resolvesRemote();
         });
       }
-    }
+    });
   });
 
   it("leave the machine's own Docker installation unchanged", async () => {

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { describeDockers } from "../support/docker-engines.ts";
 import { CLUSTER, DockerNode } from "../support/docker-node.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 
 const OVERLAYS = [
   ...CLUSTER.overlays,
@@ -54,7 +54,7 @@ describeDockers("Docker containers on closed networks", ["curl", "ping"], (engin
     await node.docker("network", "rm", "shop_db");
   });
 
-  if (!IS_FULL) return;
+  restAtFullLevel();
 
   it("keep their addresses after a parallel restart and after an engine restart", async () => {
     const names = ["one", "two", "three"];

@@ -4,7 +4,7 @@ import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { REPLY_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
@@ -159,7 +159,9 @@ function declareNetworks({ underlay, addressOf, mtu }: (typeof UNDERLAYS)[number
   });
 }
 
-for (const each of IS_FULL ? UNDERLAYS : []) {
+restAtFullLevel();
+
+for (const each of UNDERLAYS) {
   describeDocker(`required encryption on an ${each.underlay} underlay`, ["perl", "wireguard-go"], function () {
     this.timeout(TEST_LIMIT_MS);
     // The tests build on each other.

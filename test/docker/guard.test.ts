@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import { describeDockers } from "../support/docker-engines.ts";
 import { CLUSTER, DockerNode, IMAGE } from "../support/docker-node.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 const SPARE = "9.0.0.250";
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeDockers("Docker containers on isolated networks", ["ping", "nft"], (engine) => {
     let node: DockerNode;
     const bindings = () => node.machine.script("nft list table bridge dcos_bind 2>/dev/null || true");
@@ -82,4 +82,4 @@ if (IS_FULL) {
       expect(await reaches("web", "9.0.0.1")).to.equal(false);
     });
   });
-}
+});

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { NetworkDetails, NetworkEntry } from "../../api/networks.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDocker } from "../support/docker-engines.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { prepareHost } from "../support/manual-hosts.ts";
 import { retry } from "../support/wait.ts";
 
@@ -11,7 +11,7 @@ const PROJECTS = 180;
 const SHARED = 20;
 const BATCH = 20;
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeDocker("cluster networks on two Docker hosts", ["podman", "curl"], function (engine) {
     this.bail(true);
     let hosts: BareHosts;
@@ -98,4 +98,4 @@ if (IS_FULL) {
       await expectHealthy();
     });
   });
-}
+});

@@ -5,7 +5,7 @@ import type { HostPortsFact } from "../../facts/fact.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -19,7 +19,7 @@ const CLIENTS: Readonly<Record<string, Readonly<Record<string, string>>>> = {
   verbose: Object.fromEntries(Array.from({ length: 70 }, (_, n) => [`label${n}`, "x"])),
 };
 
-if (IS_FULL)
+atFullLevel(() => {
   describePeer(
     "the identities of Docker containers",
     { programs: ["dockerd", "docker", "runc", "busybox"] },
@@ -132,3 +132,4 @@ if (IS_FULL)
       });
     },
   );
+});

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { ShortNameEntry } from "../../api/short-names.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDockers } from "../support/docker-engines.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { prepareHost } from "../support/manual-hosts.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
@@ -11,7 +11,7 @@ const RECORDS = "/run/dcos-net/dns-records.jsonl";
 const STANDBY = "/run/dcos-net/dns-linger.json";
 const FIRST_QUERIES = 10;
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeDockers("short names while an agent fails", ["podman", "dig"], function (engine) {
     this.bail(true);
     let hosts: BareHosts;
@@ -134,4 +134,4 @@ if (IS_FULL) {
       await waitFor(b, `! test -e ${RECORDS} && ! pgrep -P ${AGENT} -f '^/bin/sh.*linger'`);
     });
   });
-}
+});

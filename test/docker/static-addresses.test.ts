@@ -2,7 +2,7 @@ import { expect } from "chai";
 import type { ProjectResult } from "../../bin/compose/project.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDockers } from "../support/docker-engines.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
 import { nameServer } from "../support/peer-image.ts";
 import { describePeer, namedProgram } from "../support/peer-needs.ts";
@@ -45,7 +45,7 @@ const expectInSync = (host: BareHost) =>
     expect(await host.must("dcos-net status")).not.to.match(/172\.2[01]\./);
   });
 
-if (IS_FULL) {
+atFullLevel(() => {
   describeDockers("static addresses on two hosts", ["docker-compose", "podman", "jq"], function (engine) {
     this.bail(true);
     let hosts: BareHosts;
@@ -62,7 +62,7 @@ if (IS_FULL) {
     describePeer("with a newer Compose", NEWER_COMPOSE, () => testProject(() => hosts, NEWER_COMPOSE.path));
     describe("with network create", () => testNetwork(() => hosts));
   });
-}
+});
 
 function testProject(getHosts: () => BareHosts, program: string): void {
   let a: BareHost;

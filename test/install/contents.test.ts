@@ -5,7 +5,7 @@ import { expect } from "chai";
 import manifest from "../../package.json" with { type: "json" };
 import { NOTICES } from "../../packaging/notices.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { atFullLevel, byLevel } from "../support/level.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const TREE = join(import.meta.dir, "../..");
@@ -60,7 +60,7 @@ describe("release artifacts", function () {
     expect(manifest.files).to.include(NOTICES);
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("pass lintian without errors or warnings", async () => {
       const { exitCode, stdout, stderr } = await Bun.$`lintian --fail-on error,warning *.deb`
         .cwd(directory)
@@ -68,5 +68,5 @@ describe("release artifacts", function () {
         .quiet();
       expect(exitCode, `${stdout}${stderr}`).to.equal(0);
     });
-  }
+  });
 });

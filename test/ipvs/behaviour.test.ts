@@ -3,7 +3,7 @@ import { expect } from "chai";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { MAX_BACKENDS_BY_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
 import { UNIT_MASQUERADE } from "../support/dcos-rules.ts";
-import { byLevel } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { withSyncConntrack } from "../support/sync-conntrack.ts";
@@ -60,7 +60,7 @@ const harness: VipHarness = {
 vipBehaviour({ ...harness, sharesAddresses: true, dropsSharedIpv4: true });
 
 // The modes share all code but the host rules, which dcos-mode.test.ts covers at every level.
-if (byLevel(false, true)) {
+atFullLevel(() => {
   vipBehaviour({
     ...harness,
     name: "IPVS in the DC/OS mode",
@@ -73,4 +73,4 @@ if (byLevel(false, true)) {
       return openIpvsDataplane(withSyncConntrack(node), { release: release(), random, dcos });
     },
   });
-}
+});

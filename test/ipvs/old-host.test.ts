@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { eventually } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { buildOldLinuxExecutable, OLD_LINUX_NEEDS } from "../support/old-linux.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
@@ -15,7 +15,9 @@ const VIP = { address: "11.0.0.1", port: 80 };
 const [FIRST, SECOND] = ADDRESS[4].far;
 
 // Starting the executable is slow in user-mode Linux. That kernel has no nftables.
-if (IS_FULL) describePeer("the DC/OS mode with IPVS and the system calls of Linux 3.10", OLD_LINUX_NEEDS, declareTests);
+atFullLevel(() =>
+  describePeer("the DC/OS mode with IPVS and the system calls of Linux 3.10", OLD_LINUX_NEEDS, declareTests),
+);
 
 function declareTests(this: Mocha.Suite): void {
   this.timeout(TEST_LIMIT_MS);

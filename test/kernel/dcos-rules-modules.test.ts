@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { runInUml } from "../support/uml.ts";
 
 // The test boots its own kernel, because the IPVS tier's kernel has already loaded IPVS.
-if (IS_FULL) {
+atFullLevel(() => {
   describe("an agent in the DC/OS mode that starts without IPVS", () => {
     it("is unhealthy until it can load IPVS, and then serves virtual IPs without a restart", async () => {
       const lines: string[] = [];
@@ -18,4 +18,4 @@ if (IS_FULL) {
       expect(output.match(/-j (?:ACCEPT|RETURN|MASQUERADE)$/gm), output).to.have.length(4);
     });
   });
-}
+});

@@ -1,7 +1,7 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, NODE, PLUGIN_PATH } from "../support/peer-machine.ts";
@@ -146,7 +146,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
     expect(await showAddress()).to.equal(address);
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("is killed by the relay if both it and the agent hang during an ADD", async () => {
       try {
         expect(await addDuring(`kill -STOP ${AGENT} ${SERVER}`)).not.to.have.property("via");
@@ -154,7 +154,7 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
         await machine.script(`kill -CONT ${AGENT}`);
       }
     });
-  }
+  });
 
   it("is restarted by the agent if killed during an ADD, which the plugin process completes", async () => {
     const line = await addDuring(`kill -KILL ${SERVER}`);

@@ -5,7 +5,7 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { listCommands, Remedies } from "../support/remedies.ts";
@@ -218,7 +218,7 @@ describePeer("a host firewall", NEEDS, function () {
     await stopAgent();
   });
 
-  if (IS_FULL) {
+  atFullLevel(() => {
     it("is opened by the printed firewall-cmd commands, which survive a reload", async () => {
       const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
       const zones = "/etc/firewalld/zones";
@@ -286,7 +286,7 @@ describePeer("a host firewall", NEEDS, function () {
       await eventuallyEquals(HANG_MS, open, OPEN);
       await stopAgent();
     });
-  }
+  });
 
   it("contains no dcos-net rules after a cleanup", async () => {
     const zones = () => machine.must(["firewall-cmd", "--permanent", "--list-all-zones"]);

@@ -3,12 +3,12 @@ import { readdirSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { type Issued, openssl, TestAuthority } from "../support/certificates.ts";
-import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { until } from "../support/wait.ts";
 
 const RSA = { algorithm: "rsa:2048" };
 
-for (const program of HAPROXIES) suite(program);
+for (const program of eachHaproxy()) suite(program);
 
 function suite(program: string): void {
   describe(`layer 7 certificate formats and changes (${program})`, () => {

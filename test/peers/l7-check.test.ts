@@ -4,7 +4,7 @@ import type { AddressInfo } from "node:net";
 import { expect } from "chai";
 import type { CheckReport } from "../../l7lb/check/report.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
-import { HAPROXIES } from "../support/l7-balancer.ts";
+import { eachHaproxy, HAPROXIES } from "../support/l7-balancer.ts";
 import { CheckDirectory, listVerdicts, sampleApp, samplePool } from "../support/l7-check.ts";
 import { EXECUTABLE } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -20,7 +20,7 @@ describePeer("layer 7: the dry run, with a real HAProxy", { programs: ["haproxy"
   });
   afterEach(() => directory.remove());
 
-  for (const program of HAPROXIES) {
+  for (const program of eachHaproxy()) {
     it(`attributes the errors of ${program} to their application or pool`, async () => {
       directory.settings = { l7_haproxy: program, l7_templates: "on" };
       directory.write("certificates/shop.pem", createSelfSigned("shop.example", Date.now()));

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
 import { Rollout } from "../support/l7-rollout.ts";
 import { byLevel } from "../support/level.ts";
@@ -8,7 +8,7 @@ import { describePeer } from "../support/peer-needs.ts";
 const APPS = ["shop", "news", "mail"] as const;
 const ROUNDS = 4;
 
-for (const program of HAPROXIES) {
+for (const program of eachHaproxy()) {
   describePeer(`layer 7: deployments under load (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const deploys = new Deploys(byFacts(balancer));

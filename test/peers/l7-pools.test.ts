@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import { listDocumentEntries, writePool } from "../../api/pools.ts";
 import { freePort } from "../support/free-port.ts";
-import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { createPoolState } from "../support/pool-api.ts";
 import { until } from "../support/wait.ts";
 
-for (const program of HAPROXIES) {
+for (const program of eachHaproxy()) {
   describePeer(`layer 7: Edge-LB pools (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const state = createPoolState(balancer.source);

@@ -5,7 +5,7 @@ import { directive, trustRawLine } from "../../l7lb/directive.ts";
 import { PortClaims } from "../../l7lb/listeners.ts";
 import type { Backend, Check, Frontend } from "../../l7lb/pool.ts";
 import { freePort } from "../support/free-port.ts";
-import { HAPROXIES } from "../support/l7-balancer.ts";
+import { eachHaproxy } from "../support/l7-balancer.ts";
 import { buildPool, EchoTask, httpBackend, Reconciler, serviceFrontend } from "../support/l7-reconciler.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";
@@ -33,7 +33,7 @@ async function getAll(port: number, count: number): Promise<string[]> {
   return [...answers].sort();
 }
 
-for (const program of HAPROXIES) {
+for (const program of eachHaproxy()) {
   describePeer(`layer 7: the reconciler (${program})`, { programs: ["haproxy"] }, function () {
     this.timeout(TEST_LIMIT_MS);
     let cleanups: (() => unknown)[];

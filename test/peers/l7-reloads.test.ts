@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
 import { byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -9,7 +9,7 @@ const RELOADS = Number(process.env["RELOADS"] ?? byLevel(20, 200));
 /** The agent rate-limits reloads after this many. Restarting it resets the limit and leaves HAProxy running. */
 const BURST = 4;
 
-for (const program of HAPROXIES) {
+for (const program of eachHaproxy()) {
   describePeer(`layer 7: reloads under load (${program})`, { programs: ["haproxy"] }, function () {
     this.timeout(TEST_LIMIT_MS + RELOADS * 10_000);
     const balancer = new L7Balancer();

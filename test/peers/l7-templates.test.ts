@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { extractL7Labels } from "../../facts/l7-labels.ts";
-import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import type { L7Result } from "../support/l7-case.ts";
 import { listMismatches, listProblems } from "../support/l7-questions.ts";
 import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
@@ -53,7 +53,7 @@ describePeer("layer 7: templates, through a real HAProxy", HAPROXY, () => {
   });
 });
 
-for (const program of HAPROXIES) {
+for (const program of eachHaproxy()) {
   describePeer(`layer 7: template labels and error pages (${program})`, { programs: ["haproxy"] }, () => {
     const balancer = new L7Balancer();
     const request = (app: string) =>

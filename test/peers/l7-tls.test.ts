@@ -3,11 +3,11 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:
 import type { PeerCertificate } from "node:tls";
 import { expect } from "chai";
 import { type Issued, TestAuthority } from "../support/certificates.ts";
-import { HAPROXIES, L7Balancer } from "../support/l7-balancer.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { requestHttp2, shownCertificate } from "../support/l7-clients.ts";
 import { REPLY_SECONDS, until } from "../support/wait.ts";
 
-for (const program of HAPROXIES) suite(program);
+for (const program of eachHaproxy()) suite(program);
 
 function suite(program: string): void {
   describe(`layer 7 certificates (${versionOf(program)})`, () => {

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { SEARCH_DOMAIN } from "../../bin/netavark/names.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/container-records.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
-import { byLevel, IS_FULL } from "../support/level.ts";
+import { byLevel, casesByLevel, restAtFullLevel } from "../support/level.ts";
 import { installSystemctl, prepareHost } from "../support/manual-hosts.ts";
 import { DOCKER, type NamedRuntime, NERDCTL_RUNTIME, PODMAN_4, PODMAN_5 } from "../support/named-runtimes.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -79,7 +79,7 @@ class Containers {
   }
 }
 
-for (const runtime of byLevel([PODMAN_4], [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME])) {
+for (const runtime of casesByLevel([PODMAN_4, PODMAN_5, NERDCTL_RUNTIME], (each) => each === PODMAN_4)) {
   const programs = ["dig", "dnsmasq", "runc", "busybox", "dockerd", "podman", "jq", ...(runtime.needs.programs ?? [])];
   describePeer(`names of ${runtime.title} containers`, { ...runtime.needs, programs }, function () {
     this.bail(true);
@@ -134,7 +134,7 @@ for (const runtime of byLevel([PODMAN_4], [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME])
         expect(await local.runOnce("--network blog", "busybox wget -qO- http://db")).to.equal("blog_db");
     });
 
-    if (!IS_FULL) return;
+    restAtFullLevel();
 
     it("include virtual IPs", async () => {
       await local.expectAnswer("blog_web", "store.docker.l4lb.thisdcos.directory", "shop_db");

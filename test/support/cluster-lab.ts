@@ -27,8 +27,8 @@ export class ClusterLab {
   }
 
   /** Returns the status even if the lab is unhealthy. */
-  async status(): Promise<LabStatus> {
-    return JSON.parse((await this.labs.run("lab", "status", "--json")).stdout) as LabStatus;
+  status(): Promise<LabStatus> {
+    return this.labs.status();
   }
 
   async node(number: number): Promise<LabNodeStatus> {
@@ -53,7 +53,7 @@ export class ClusterLab {
   }
 
   onHost(number: number, ...command: string[]): Promise<string> {
-    return this.labs.ok("lab", "exec", "--node", String(number), "--", ...command);
+    return this.labs.execOk({ node: String(number) }, ...command);
   }
 
   /** Runs a `dcos-net` command with a host's settings. */
@@ -64,11 +64,11 @@ export class ClusterLab {
   /** Like {@link command}, but also returns the result of a failed command. */
   tryCommand(number: number, ...args: string[]): ReturnType<Labs["run"]> {
     const command = ["dcos-net", "--config", this.path(number, "config.json"), ...args];
-    return this.labs.run("lab", "exec", "--node", String(number), "--", ...command);
+    return this.labs.exec({ node: String(number) }, ...command);
   }
 
   inContainer(name: string, ...command: string[]): Promise<string> {
-    return this.labs.ok("lab", "exec", "--name", name, "--", ...command);
+    return this.labs.execOk({ name }, ...command);
   }
 
   /** Path of a container's network namespace. */
@@ -220,7 +220,7 @@ export class ClusterLab {
     const config = this.path(number, "config.json");
     const show = ["dcos-net", "--config", config, "overlay", "show", "--json"];
     // The command reads state that the agent saves periodically.
-    const request = () => this.labs.run("lab", "exec", "--node", String(number), "--", ...show);
+    const request = () => this.labs.exec({ node: String(number) }, ...show);
     const { stdout } = await eventually(HANG_MS, request, ({ status }) => status === 0);
     return JSON.parse(stdout) as Explained;
   }

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { IS_FULL } from "./level.ts";
+import { atFullLevel } from "./level.ts";
 import { describePeer } from "./peer-needs.ts";
 
 /** The directory where scripts/install-beside stores a newer Docker, or the reason the installation failed. */
@@ -56,10 +56,11 @@ export function describeDockers(
   body: (this: Mocha.Suite, engine: DockerEngine) => void,
 ): void {
   describeDocker(title, programs, body);
-  if (!IS_FULL) return;
   const needs = { programs: [...BESIDE, ...programs], unavailable: newerDockerMissing() };
-  describePeer(`${title} (newer: ${NEWER_DOCKER.name})`, needs, function () {
-    body.call(this, NEWER_DOCKER);
+  atFullLevel(() => {
+    describePeer(`${title} (newer: ${NEWER_DOCKER.name})`, needs, function () {
+      body.call(this, NEWER_DOCKER);
+    });
   });
 }
 

@@ -74,7 +74,7 @@ export class EncryptionCluster extends VipLab {
 
   async reaches({ name }: VipContainer, address: string): Promise<boolean> {
     const ping = ["ping", "-c1", `-W${PROBE_SECONDS}`, address];
-    return (await this.cluster.labs.run("lab", "exec", "--name", name, "--", ...ping)).status === 0;
+    return (await this.cluster.labs.exec({ name }, ...ping)).status === 0;
   }
 
   /** Reads the public keys of a host's peers from its WireGuard device. */

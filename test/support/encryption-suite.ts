@@ -3,7 +3,7 @@ import type { EncryptionStatus } from "../../diagnosis/encryption.ts";
 import type { WireguardImplementation } from "../../kernel/wireguard.ts";
 import type { EncryptedLab } from "./encrypted-lab.ts";
 import { printsLogsOfFailures } from "./failure-logs.ts";
-import { IS_FULL } from "./level.ts";
+import { casesByLevel, IS_FULL, itAtFullLevel } from "./level.ts";
 import { PROBE_SECONDS, retry } from "./wait.ts";
 
 const NODES = ["n1", "n2"];
@@ -18,7 +18,6 @@ export function describeEncryptedTunnel(
 ): void {
   let lab: EncryptedLab;
   let logs = "";
-  const fullOnly = (title: string, test: () => Promise<void>) => IS_FULL && it(title, test);
   const linkIndex = (node: string) => lab.in(node, "ip -oneline link show dcos-wg | cut -d : -f 1");
   // The canary's link and virtual IP appear shortly after start-up, independently of encryption. So do the
   // flow cache's filters, which have the last priority.
@@ -75,7 +74,7 @@ export function describeEncryptedTunnel(
     for (const node of NODES) expect(await lab.in(node, "ip link show type vxlan")).to.equal("");
   });
 
-  fullOnly("carries full-sized packets of a container that has the MTU of VXLAN", async () => {
+  itAtFullLevel("carries full-sized packets of a container that has the MTU of VXLAN", async () => {
     expect(await lab.in("client", "ip link show eth0")).to.include("mtu 1450");
     for (const address of lab.addressesOf("server")) {
       const size = address.includes(":") ? 1402 : 1422;
@@ -108,7 +107,7 @@ export function describeEncryptedTunnel(
   });
 
   if (implementation === "wireguard-go") {
-    for (const signal of IS_FULL ? ["KILL", "STOP"] : []) {
+    for (const signal of casesByLevel(["KILL", "STOP"], () => false)) {
       it(`shows nothing when wireguard-go gets SIG${signal}, and replaces the process`, async () => {
         const index = await linkIndex("n1");
         await lab.in("n1", `kill -${signal} $(${FIND_WIREGUARD_GO})`);
@@ -118,14 +117,14 @@ export function describeEncryptedTunnel(
     }
   }
 
-  fullOnly("shows nothing when the link is set down, and keeps the device", async () => {
+  itAtFullLevel("shows nothing when the link is set down, and keeps the device", async () => {
     const index = await linkIndex("n1");
     await lab.in("n1", "ip link set dcos-wg down");
     await expectSecrecy("answered");
     expect(await linkIndex("n1")).to.equal(index);
   });
 
-  fullOnly("stays closed without agents, rulesets and devices", async () => {
+  itAtFullLevel("stays closed without agents, rulesets and devices", async () => {
     for (const node of NODES) await lab.stopAgent(node);
     for (const node of NODES) await lab.in(node, "nft flush ruleset");
     // The flush also removes masquerading, so new flows reach the other node with the container's address.
@@ -145,7 +144,7 @@ export function describeEncryptedTunnel(
     await expectSecrecy("answered");
   });
 
-  fullOnly("shows nothing through a reboot, and starts no container before the agent", async () => {
+  itAtFullLevel("shows nothing through a reboot, and starts no container before the agent", async () => {
     await lab.stopTraffic();
     await lab.cutPower("n1");
     const refusal = await lab.runContainer("n1", "early").catch((error: Error) => error.message);
@@ -158,7 +157,7 @@ export function describeEncryptedTunnel(
   });
 
   if (hasIpvs) {
-    fullOnly("encrypts a container's traffic through IPVS to a backend on another node's address", async () => {
+    itAtFullLevel("encrypts a container's traffic through IPVS to a backend on another node's address", async () => {
       await lab.stopTraffic();
       await lab.stopAgent("n1");
       await lab.in("n1", `sed -i 's/"nftables"/"ipvs"/' ${lab.path("n1", "config.json")}`);

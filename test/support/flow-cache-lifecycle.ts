@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { DROP_INVALID, drain, FAMILIES, type FlowCacheLab, keepBusy, settle } from "./flow-cache-lab.ts";
-import { IS_FULL } from "./level.ts";
+import { restAtFullLevel } from "./level.ts";
 import { MIB, RawFlow, REQUEST } from "./raw-flow.ts";
 import { RawSocket } from "./raw-socket.ts";
 import { retry } from "./wait.ts";
@@ -114,7 +114,7 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
       await expectCached([...busy, ...idle]);
     });
 
-    if (!IS_FULL) return;
+    restAtFullLevel();
 
     it("returns connections to the kernel when the agent stops", async () => {
       const flows = await openFragileFlows();

@@ -8,7 +8,7 @@ import {
   LEASE_END_MS,
   NODES,
 } from "./flow-cache-lab.ts";
-import { byLevel, IS_FULL } from "./level.ts";
+import { byLevel, restAtFullLevel } from "./level.ts";
 import { runIn } from "./namespace-shell.ts";
 import { type End, MIB, type RawFlow } from "./raw-flow.ts";
 import { retry, until } from "./wait.ts";
@@ -162,7 +162,7 @@ export function describeCachedFiltering(getLab: () => FlowCacheLab): void {
       }
     });
 
-    if (!IS_FULL) return;
+    restAtFullLevel();
 
     it("passes a server's message through a virtual IP after the timeout of unacknowledged data", async () => {
       await lab.addRules(DROP_INVALID);

@@ -12,16 +12,24 @@ import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
 import { freePort } from "./free-port.ts";
 import { localFacts, sourceOf } from "./l7-source.ts";
-import { byLevel } from "./level.ts";
+import { byLevel, casesByLevel } from "./level.ts";
 import { until } from "./wait.ts";
 
-/** The installed HAProxy and, at full level, the newer ones from `scripts/install-beside`. */
-export const HAPROXIES: readonly string[] = [
+/** The installed HAProxy, and the newer ones that `make test-full` unpacks with `scripts/install-beside`. */
+const PROGRAMS: readonly string[] = [
   SCHEMA.l7_haproxy.fallback,
-  ...byLevel([], ["haproxy", "haproxy-latest"]).map((name) =>
+  ...["haproxy", "haproxy-latest"].map((name) =>
     fileURLToPath(new URL(`../../.cache/${name}/usr/sbin/haproxy`, import.meta.url)),
   ),
 ].filter((program) => existsSync(program));
+
+/** The HAProxy programs of the current level. */
+export const HAPROXIES: readonly string[] = byLevel(PROGRAMS.slice(0, 1), PROGRAMS);
+
+/** Yields each HAProxy program, and defers the tests of the newer ones. */
+export function eachHaproxy(): Generator<string> {
+  return casesByLevel(PROGRAMS, (_, index) => index === 0);
+}
 
 const NODE = "balancer";
 const ADDRESS = "127.0.0.1";

@@ -3,6 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { linuxFiles } from "../../kernel/file.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { type ExecTarget, planExec } from "../../lab/exec.ts";
+import { openLab } from "../../lab/lab.ts";
+import { collectLabStatus, type LabStatus } from "../../lab/status.ts";
 import { HANG_MS } from "./wait.ts";
 
 /** The executable under test: `DCOS_NET_EXECUTABLE`, or the build output. */
@@ -10,6 +15,9 @@ export const EXECUTABLE =
   process.env["DCOS_NET_EXECUTABLE"] ?? fileURLToPath(new URL("../../dist/dcos-net", import.meta.url));
 
 const PREFIX = "dcos-net-labs-";
+const DEFAULT_LAB = "lab";
+/** Keeps the caller's home directory, terminal and language from affecting commands. */
+const NEUTRAL_ENVIRONMENT = { HOME: "/", TERM: "dumb", LANG: "C.UTF-8" };
 const POLL_MS = 50;
 /**
  * Pause between attempts, as a multiple of an attempt's duration. Most attempts start programs, so the pause leaves CPU
@@ -34,12 +42,34 @@ export class Labs {
   readonly root = join(this.#directory, "labs");
 
   /** Runs the executable with this lab directory, ignoring the caller's settings. */
-  async run(...args: string[]): Promise<Finished> {
-    const child = this.spawn(...args);
-    const limit = setTimeout(() => child.kill(), HANG_MS);
-    const [stdout, stderr, status] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
-    clearTimeout(limit);
-    return { status, stdout, stderr };
+  run(...args: string[]): Promise<Finished> {
+    return waitFor(this.spawn(...args));
+  }
+
+  /** Equivalent to `lab exec` in the default lab. Saves the start of the CLI, which costs more than most commands. */
+  async exec(target: ExecTarget, ...command: string[]): Promise<Finished> {
+    const { netns, argv, env } = planExec(linuxFiles, openLab(this.root, DEFAULT_LAB), target, command);
+    return await waitFor(
+      Bun.spawn(["nsenter", `--net=${netns}`, ...argv], {
+        env: { ...env, ...NEUTRAL_ENVIRONMENT },
+        stdio: ["ignore", "pipe", "pipe"],
+      }),
+    );
+  }
+
+  /** Like {@link exec}, but returns the output and throws on failure. */
+  async execOk(target: ExecTarget, ...command: string[]): Promise<string> {
+    return requireSuccess(command, await this.exec(target, ...command));
+  }
+
+  /** Equivalent to `lab status --json` for the default lab, but cheap enough to poll. */
+  async status(): Promise<LabStatus> {
+    const kernel = openLinux();
+    try {
+      return await collectLabStatus({ kernel, files: linuxFiles }, openLab(this.root, DEFAULT_LAB), Date.now());
+    } finally {
+      kernel.close();
+    }
   }
 
   /** Starts the executable in the background with no time limit. */
@@ -52,10 +82,7 @@ export class Labs {
 
   /** Like {@link run}, but throws on failure. */
   async ok(...args: string[]): Promise<string> {
-    const { status, stdout, stderr } = await this.run(...args);
-    if (status !== 0)
-      throw new Error(`dcos-net ${args.join(" ").slice(0, 100)} exited with status ${status}: ${stderr}${stdout}`);
-    return stdout;
+    return requireSuccess(["dcos-net", ...args], await this.run(...args));
   }
 
   async json<T>(...args: string[]): Promise<T> {
@@ -77,6 +104,18 @@ export class Labs {
     await takeDownAll(this.root);
     rmSync(this.#directory, { recursive: true });
   }
+}
+
+async function waitFor(child: Bun.Subprocess<"ignore", "pipe", "pipe">): Promise<Finished> {
+  const limit = setTimeout(() => child.kill(), HANG_MS);
+  const [stdout, stderr, status] = await Promise.all([child.stdout.text(), child.stderr.text(), child.exited]);
+  clearTimeout(limit);
+  return { status, stdout, stderr };
+}
+
+function requireSuccess(command: readonly string[], { status, stdout, stderr }: Finished): string {
+  if (status === 0) return stdout;
+  throw new Error(`${command.join(" ").slice(0, 160)} exited with status ${status}: ${stderr}${stdout}`);
 }
 
 /** Removes the labs left by killed test runs. */

@@ -38,7 +38,7 @@ export class PolicyCommandLab extends ClusterLab {
     const fetch = ["dcos-net", "lab", "fetch", "--timeout", String(REPLY_SECONDS), url];
     await eventually(
       HANG_MS,
-      () => this.labs.run("lab", "exec", "--name", from, "--", ...fetch),
+      () => this.labs.exec({ name: from }, ...fetch),
       ({ status }) => (status === 0) === (outcome === "allowed"),
     );
   }

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { waitForStatus } from "../hosts/agent.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { IS_FULL } from "../support/level.ts";
+import { atFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { retry } from "../support/wait.ts";
 import { AGENT_UNIT, expectHealthy, formCluster, readAgentPid, usePair } from "./cluster.ts";
@@ -10,7 +10,7 @@ import { ComposeServices, HAS_NEWER_COMPOSE, SERVICES } from "./compose-services
 
 const HOSTS = ["the master", "the proxy's host", "the application's host"];
 
-if (IS_FULL) {
+atFullLevel(() => {
   describePeer("nginx, PostgreSQL, Redis and etcd from one Compose file on three hosts", {}, function () {
     this.bail(true);
     const pair = usePair(["services"]);
@@ -109,4 +109,4 @@ if (IS_FULL) {
       await expectHealthy(pair());
     });
   });
-}
+});

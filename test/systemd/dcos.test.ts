@@ -23,14 +23,13 @@ import { type DcosHost, type DcosHosts, useDcosHosts } from "../hosts/dcos/clust
 import { taskAddress } from "../hosts/dcos/layout.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { releasedDeb, requireRelease } from "../support/released.ts";
 import { Remedies } from "../support/remedies.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 /** The last release whose migration stopped DC/OS's units and ran no publisher. */
 const OLD_RELEASE = "a5a9f4e";
@@ -61,6 +60,8 @@ async function expectWorkingCluster(hosts: DcosHosts): Promise<void> {
   }
   for (const each of [hosts.master, ...hosts.agents]) await expectMigrated(hosts, each);
 }
+
+restAtFullLevel();
 
 describePeer("DC/OS hosts with systemd and without IPVS", NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);

@@ -9,7 +9,7 @@ import { waitForStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import type { LoadReport } from "../support/vip-load-protocol.ts";
@@ -20,11 +20,13 @@ import { awaitBackends, startPeer, underLoad } from "./traffic.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: IS_FULL ? zooKeeperProblem() : "runs in make test-full",
+  unavailable: zooKeeperProblem(),
 };
 const ZOOKEEPER = { address: EXTERNAL_RECORD.address, port: 2181, tickMs: 500, maxSessionMs: 10_000 };
 const TUNNEL_PORT = 4789;
 const GOSSIP_PORT = 62_501;
+
+restAtFullLevel();
 
 describePeer("cluster operations on systemd hosts under load", NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);

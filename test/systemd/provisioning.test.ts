@@ -1,8 +1,7 @@
 import { expect } from "chai";
 import { readStatus, waitForStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
-import { IS_FULL } from "../support/level.ts";
-import { skipBecause } from "../support/needs-root.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import {
@@ -19,13 +18,12 @@ import {
 const REMOVE_DOCKER = "systemctl disable --now docker.socket docker; mv /usr/sbin/dockerd /root/";
 const INSTALL_DOCKER = "mv /root/dockerd /usr/sbin/; systemctl enable --now docker.socket docker";
 
+restAtFullLevel();
+
 describePeer("provisioning of systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"] }, function () {
   this.timeout(MAX_UPTIME_MS);
   // Each test continues with the hosts of the previous test.
   this.bail(true);
-  before(function () {
-    if (!IS_FULL) skipBecause(this, "runs only in make test-full");
-  });
   const pair = usePair();
   const readPids = () => Promise.all(pair().lan.hosts.map(readAgentPid));
   const expectNoWarnings = () =>

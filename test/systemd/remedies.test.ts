@@ -3,7 +3,7 @@ import { changeSettings, readStatus, waitForStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { Remedies } from "../support/remedies.ts";
 import { listPrintedCommands } from "../support/remedy-coverage.ts";
@@ -12,13 +12,14 @@ import { AGENT_UNIT, RUNNING, readAgentPid, readUnitState, usePair } from "./clu
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 const CONFIG = "/etc/dcos-net/config.json";
 const GATEWAY = "192.168.7.1";
 const RESTART = `systemctl restart ${AGENT_UNIT}`;
 const RELOAD = `systemctl reload ${AGENT_UNIT}`;
 const RESOLVE_EXTERNAL = `busybox timeout ${PROBE_SECONDS} busybox nslookup -type=a ${EXTERNAL_RECORD.name} 198.51.100.1`;
+
+restAtFullLevel();
 
 describePeer("the commands that findings print, on hosts with systemd", NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);

@@ -3,7 +3,7 @@ import { changeSettings, readStatus, waitForStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import {
   AGENT_UNIT,
@@ -17,7 +17,6 @@ import {
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 const CONFIG = "/etc/dcos-net/config.json";
 const NETWORK_FILE = "/etc/systemd/network/10-lan.network";
@@ -31,6 +30,8 @@ async function restartWith(host: SystemdHost, settings: Readonly<Record<string, 
   await changeSettings(host, settings);
   await host.must(`systemctl restart ${AGENT_UNIT}`);
 }
+
+restAtFullLevel();
 
 describePeer("the agent's unit", NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);

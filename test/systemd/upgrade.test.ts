@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { changeSettings } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
 import {
@@ -17,8 +17,9 @@ import {
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
-  unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
+
+restAtFullLevel();
 
 describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);

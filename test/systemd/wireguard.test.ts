@@ -1,15 +1,16 @@
 import { expect } from "chai";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
-import { IS_FULL } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 import { AGENT_UNIT, expectHealthy, expectTraffic, formCluster, startContainers, usePair } from "./cluster.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd", "wireguard-go"],
-  unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 const SHOW_LINK = "ip -oneline link show dcos-wg | cut -d : -f 1";
+
+restAtFullLevel();
 
 describePeer("required encryption under systemd", NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
