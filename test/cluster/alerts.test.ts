@@ -6,6 +6,7 @@ import { type AlertScenario, firing, RULES, type Scrape, withScrapeTime } from "
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const HOSTS = [1, 2, 3];
@@ -34,6 +35,8 @@ function stall(pid: number): void {
   Bun.sleepSync(STOPPED_MS);
   process.kill(pid, "SIGCONT");
 }
+
+restAtFullLevel();
 
 describeLab("Prometheus alerts on a real cluster", function () {
   this.timeout(TEST_LIMIT_MS);

@@ -5,6 +5,7 @@ import type { VipEntry } from "../../api/vips.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("label claims in a running cluster", function () {
@@ -77,6 +78,8 @@ describeLab("label claims in a running cluster", function () {
     await fetches("shop", `http://${shop}/`);
     await fetches("blog", "http://192.0.2.9/");
   });
+
+  restAtFullLevel();
 
   it("follows a new bridge on another node, a binding and the setting", async () => {
     declare("blog", "blue", ["192.0.2.9:80"]);

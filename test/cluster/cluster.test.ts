@@ -4,6 +4,7 @@ import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { expectNoLoss, expectNoLossTillSignal } from "../support/ping.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -36,6 +37,8 @@ describeLab("a cluster of three hosts with one master", function () {
       undefined,
     ]);
   });
+
+  restAtFullLevel();
 
   it("loses no packets when agents are killed repeatedly, including the leader", async () => {
     const output = await lab.pinging("c2", "c3", async () => {

@@ -5,7 +5,7 @@ import type { Trace } from "../../overlay/trace.ts";
 import { DirectCluster, findIpv6 } from "../support/direct-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
@@ -97,6 +97,8 @@ describeLab("direct routing", function () {
       expect(await explain(address), address).to.not.have.property("direct");
   });
 
+  restAtFullLevel();
+
   it("keeps IPv4 in the tunnel, and reports it on both nodes, while one uplink has `rp_filter=1`", async () => {
     lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
     lab.kernel(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
@@ -132,182 +134,180 @@ describeLab("direct routing", function () {
     expect(metrics).to.match(/^dcos_net_direct_fallbacks_total [1-9]/m);
   });
 
-  atFullLevel(() => {
-    it("returns when the underlay stops filtering", async () => {
-      await expectHealthy();
-      await lab.filterUnderlay();
-      await lab.expectDirect(1, 2);
-      await lab.expectLinks(client, server, UPLINK);
-      await expectConnections();
-    });
+  it("returns when the underlay stops filtering", async () => {
+    await expectHealthy();
+    await lab.filterUnderlay();
+    await lab.expectDirect(1, 2);
+    await lab.expectLinks(client, server, UPLINK);
+    await expectConnections();
+  });
 
-    it("is followed by `trace`, and is neither a finding nor traffic of the service map", async () => {
-      const netns = await cluster.netnsOf("client");
-      const [v4, v6] = [server.address, findIpv6(server)];
-      for (const address of [v4, v6]) await server.peer.serve({ protocol: "tcp", address, port: 9000 });
-      await retry(async () => {
-        expect(await lab.run(1, `trace --from ${netns} ${v4}:9000`)).to.include("directly to 10.77.0.2 on eth0");
-        expect(await lab.run(1, `trace --from ${netns} [${v6}]:9000`)).to.include("directly to fe80:");
-        // The server does not speak HTTP, so a later hop fails.
-        const { stdout } = await cluster.tryCommand(1, "trace", "--from", netns, `web.lab:${BACKEND_PORT}`);
-        expect(stdout).to.include("directly to 10.77.0.2 on eth0");
-      });
-      await expectHealthy();
-      await retry(async () => {
-        await client.peer.probe({ address: v4, port: 9000 }, 1);
-        expect(await lab.run(1, "traffic --json"))
-          .to.match(/\b9000\b/)
-          .and.not.match(/\b62511\b/);
-      });
+  it("is followed by `trace`, and is neither a finding nor traffic of the service map", async () => {
+    const netns = await cluster.netnsOf("client");
+    const [v4, v6] = [server.address, findIpv6(server)];
+    for (const address of [v4, v6]) await server.peer.serve({ protocol: "tcp", address, port: 9000 });
+    await retry(async () => {
+      expect(await lab.run(1, `trace --from ${netns} ${v4}:9000`)).to.include("directly to 10.77.0.2 on eth0");
+      expect(await lab.run(1, `trace --from ${netns} [${v6}]:9000`)).to.include("directly to fe80:");
+      // The server does not speak HTTP, so a later hop fails.
+      const { stdout } = await cluster.tryCommand(1, "trace", "--from", netns, `web.lab:${BACKEND_PORT}`);
+      expect(stdout).to.include("directly to 10.77.0.2 on eth0");
     });
-
-    it("takes over busy connections from the flow cache, and hands them back", async () => {
-      const keepBusy = (isDone: () => Promise<boolean>) =>
-        until(async () => {
-          for (let round = 0; round < 50; round++) await expectConnections();
-          return isDone();
-        }, "a change of the path");
-      const isCached = async () => (await lab.status(1)).flowCache?.state === "active";
-      const counter = "add rule inet plain checks iifname eth0 tcp sport 8080 counter";
-      const chain = "add chain inet plain checks { type filter hook prerouting priority -400; }";
-      await lab.turn(2, "off");
-      await keepBusy(isCached);
-      await lab.shell(1, "nft", `add table inet plain; ${chain}; ${counter}`);
-      await lab.turn(2, "on");
-      await keepBusy(async () => /packets \d{4}/.test(await lab.shell(1, "nft", "list table inet plain")));
-      await lab.shell(1, "nft", "delete table inet plain");
-      await lab.filterUnderlay("ip saddr 9.0.0.0/8", "ip6 saddr fd01::/16");
-      await keepBusy(async () => (await lab.report(1))?.peers.tunnel === 1);
-      await lab.filterUnderlay();
-      await lab.expectDirect(1, 2);
+    await expectHealthy();
+    await retry(async () => {
+      await client.peer.probe({ address: v4, port: 9000 }, 1);
+      expect(await lab.run(1, "traffic --json"))
+        .to.match(/\b9000\b/)
+        .and.not.match(/\b62511\b/);
     });
+  });
 
-    it("keeps the traffic of hosts in the tunnel", async () => {
-      const gateway = server.address.replace(/\d+$/, "1");
-      expect(await lab.findLinks(client, 2, gateway)).to.deep.equal([TUNNEL, TUNNEL]);
-      expect(await lab.shell(1, "ip", "route", "get", server.address)).to.include(TUNNEL);
-    });
+  it("takes over busy connections from the flow cache, and hands them back", async () => {
+    const keepBusy = (isDone: () => Promise<boolean>) =>
+      until(async () => {
+        for (let round = 0; round < 50; round++) await expectConnections();
+        return isDone();
+      }, "a change of the path");
+    const isCached = async () => (await lab.status(1)).flowCache?.state === "active";
+    const counter = "add rule inet plain checks iifname eth0 tcp sport 8080 counter";
+    const chain = "add chain inet plain checks { type filter hook prerouting priority -400; }";
+    await lab.turn(2, "off");
+    await keepBusy(isCached);
+    await lab.shell(1, "nft", `add table inet plain; ${chain}; ${counter}`);
+    await lab.turn(2, "on");
+    await keepBusy(async () => /packets \d{4}/.test(await lab.shell(1, "nft", "list table inet plain")));
+    await lab.shell(1, "nft", "delete table inet plain");
+    await lab.filterUnderlay("ip saddr 9.0.0.0/8", "ip6 saddr fd01::/16");
+    await keepBusy(async () => (await lab.report(1))?.peers.tunnel === 1);
+    await lab.filterUnderlay();
+    await lab.expectDirect(1, 2);
+  });
 
-    it("decides for each family, and needs full-size packets", async () => {
+  it("keeps the traffic of hosts in the tunnel", async () => {
+    const gateway = server.address.replace(/\d+$/, "1");
+    expect(await lab.findLinks(client, 2, gateway)).to.deep.equal([TUNNEL, TUNNEL]);
+    expect(await lab.shell(1, "ip", "route", "get", server.address)).to.include(TUNNEL);
+  });
+
+  it("decides for each family, and needs full-size packets", async () => {
+    await restartProbes();
+    await lab.filterUnderlay("ip6 saddr fd01::/16 meta length > 1400");
+    await retry(async () => expect((await lab.report(1))?.peers.partial).to.equal(1));
+    await lab.expectLinks(client, server, TUNNEL, [6]);
+    await lab.expectLinks(client, server, UPLINK, [4]);
+    await lab.filterUnderlay();
+  });
+
+  for (const [name, chain, rule] of [
+    ["a stateful firewall", "filter hook forward priority 0", "iifname eth0 ct state new drop"],
+    ["masquerading", "nat hook postrouting priority 0", "oifname eth0 masquerade"],
+  ]) {
+    it(`falls back behind ${name} on the uplink`, async () => {
       await restartProbes();
-      await lab.filterUnderlay("ip6 saddr fd01::/16 meta length > 1400");
-      await retry(async () => expect((await lab.report(1))?.peers.partial).to.equal(1));
-      await lab.expectLinks(client, server, TUNNEL, [6]);
-      await lab.expectLinks(client, server, UPLINK, [4]);
-      await lab.filterUnderlay();
+      const table = `add table inet other; add chain inet other checks { type ${chain}; }`;
+      await lab.shell(2, "nft", `${table}; add rule inet other checks ${rule}`);
+      await retry(async () => expect((await lab.report(1))?.peers.tunnel).to.equal(1));
+      await lab.expectLinks(client, server, TUNNEL);
+      await expectConnections();
+      await lab.shell(2, "nft", "delete table inet other");
     });
+  }
 
-    for (const [name, chain, rule] of [
-      ["a stateful firewall", "filter hook forward priority 0", "iifname eth0 ct state new drop"],
-      ["masquerading", "nat hook postrouting priority 0", "oifname eth0 masquerade"],
+  it("repairs its routes, rules and links", async () => {
+    for (const command of [
+      `ip route flush table 4171`,
+      "ip rule delete priority 32041",
+      "ip link delete dcos-net-probe0",
+      "ip link set dcos-net-probe1 nomaster",
     ]) {
-      it(`falls back behind ${name} on the uplink`, async () => {
-        await restartProbes();
-        const table = `add table inet other; add chain inet other checks { type ${chain}; }`;
-        await lab.shell(2, "nft", `${table}; add rule inet other checks ${rule}`);
-        await retry(async () => expect((await lab.report(1))?.peers.tunnel).to.equal(1));
-        await lab.expectLinks(client, server, TUNNEL);
-        await expectConnections();
-        await lab.shell(2, "nft", "delete table inet other");
-      });
-    }
-
-    it("repairs its routes, rules and links", async () => {
-      for (const command of [
-        `ip route flush table 4171`,
-        "ip rule delete priority 32041",
-        "ip link delete dcos-net-probe0",
-        "ip link set dcos-net-probe1 nomaster",
-      ]) {
-        await lab.shell(1, ...command.split(" "));
-        await retry(async () =>
-          expect(await lab.shell(1, "ip", "link", "show", "master", "m-dcos")).to.match(
-            /probe0[\s\S]*probe1|probe1[\s\S]*probe0/,
-          ),
-        );
-        await lab.expectLinks(client, server, UPLINK);
-      }
-    });
-
-    it("is subject to network policies", async () => {
-      const target = { address: server.address, port: BACKEND_PORT };
-      const path = cluster.path(1, "policy.json");
-      const apply = (from: string) => {
-        const ingress = [{ from: [{ name: from }] }];
-        writeFileSync(path, JSON.stringify({ name: "server", tasks: { name: "server" }, ingress }));
-        return lab.run(1, `policy apply ${path}`);
-      };
-      lab.declare(client, { vips: {} });
-      await apply("client");
-      await restartProbes();
-      await lab.expectLinks(client, server, UPLINK, [4]);
-      for (const address of [server.address, (await lab.addressOf(1, "web")) ?? ""])
-        expect(await client.peer.probe({ ...target, address }, 1)).to.deep.equal({ [server.address]: 1 });
-      await apply("other");
-      expect(await client.peer.probe(target, 1)).to.deep.equal({ refused: 1 });
-      await lab.expectDirect(1, 2);
-      await lab.run(1, "policy rm server");
-      connections.length = 0;
-      await openConnections(server.address, findIpv6(server));
-    });
-
-    it("keeps closed and isolated networks in the tunnel, and closed to the uplink", async () => {
-      await lab.run(1, "network create shop --subnet 10.90.0.0/16");
-      await lab.run(1, "network update dcos --isolated");
-      await retry(async () => expect(await lab.run(1, "status")).to.include("network dcos, network shop: closed and"));
-      await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
-      await lab.expectLinks(client, server, TUNNEL);
-      await expectConnections();
-      const route = [server.address, "via", "10.77.0.2", "dev", UPLINK];
-      await lab.shell(1, "ip", "route", "add", ...route);
-      expect(await lab.reaches(client, server.address)).to.equal(false);
-      await lab.shell(1, "ip", "route", "delete", ...route);
-      await lab.run(1, "network update dcos --no-isolated");
-      await lab.expectDirect(1, 2);
+      await lab.shell(1, ...command.split(" "));
+      await retry(async () =>
+        expect(await lab.shell(1, "ip", "link", "show", "master", "m-dcos")).to.match(
+          /probe0[\s\S]*probe1|probe1[\s\S]*probe0/,
+        ),
+      );
       await lab.expectLinks(client, server, UPLINK);
-    });
+    }
+  });
 
-    it("has no direct route once encryption is enabled", async () => {
-      await lab.run(1, "encryption set preferred");
-      expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]);
-      await lab.expectLinks(client, server, "dcos-wg");
-      await retry(async () => expect((await lab.report(1))?.problem).to.equal("encryption is enabled"));
-      await lab.run(1, "encryption set off");
+  it("is subject to network policies", async () => {
+    const target = { address: server.address, port: BACKEND_PORT };
+    const path = cluster.path(1, "policy.json");
+    const apply = (from: string) => {
+      const ingress = [{ from: [{ name: from }] }];
+      writeFileSync(path, JSON.stringify({ name: "server", tasks: { name: "server" }, ingress }));
+      return lab.run(1, `policy apply ${path}`);
+    };
+    lab.declare(client, { vips: {} });
+    await apply("client");
+    await restartProbes();
+    await lab.expectLinks(client, server, UPLINK, [4]);
+    for (const address of [server.address, (await lab.addressOf(1, "web")) ?? ""])
+      expect(await client.peer.probe({ ...target, address }, 1)).to.deep.equal({ [server.address]: 1 });
+    await apply("other");
+    expect(await client.peer.probe(target, 1)).to.deep.equal({ refused: 1 });
+    await lab.expectDirect(1, 2);
+    await lab.run(1, "policy rm server");
+    connections.length = 0;
+    await openConnections(server.address, findIpv6(server));
+  });
+
+  it("keeps closed and isolated networks in the tunnel, and closed to the uplink", async () => {
+    await lab.run(1, "network create shop --subnet 10.90.0.0/16");
+    await lab.run(1, "network update dcos --isolated");
+    await retry(async () => expect(await lab.run(1, "status")).to.include("network dcos, network shop: closed and"));
+    await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
+    await lab.expectLinks(client, server, TUNNEL);
+    await expectConnections();
+    const route = [server.address, "via", "10.77.0.2", "dev", UPLINK];
+    await lab.shell(1, "ip", "route", "add", ...route);
+    expect(await lab.reaches(client, server.address)).to.equal(false);
+    await lab.shell(1, "ip", "route", "delete", ...route);
+    await lab.run(1, "network update dcos --no-isolated");
+    await lab.expectDirect(1, 2);
+    await lab.expectLinks(client, server, UPLINK);
+  });
+
+  it("has no direct route once encryption is enabled", async () => {
+    await lab.run(1, "encryption set preferred");
+    expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]);
+    await lab.expectLinks(client, server, "dcos-wg");
+    await retry(async () => expect((await lab.report(1))?.problem).to.equal("encryption is enabled"));
+    await lab.run(1, "encryption set off");
+    await lab.expectDirect(1, 2);
+    await expectConnections();
+  });
+
+  it("keeps connections while a killed agent's node disagrees with its peer", async () => {
+    await retry(async () => {
       await lab.expectDirect(1, 2);
-      await expectConnections();
+      await cluster.signal(2, "SIGSTOP");
+      const isDirect = (await lab.listObjects(2)).some((line) => /^9\.0\.\d+\.0\/24 /.test(line));
+      await cluster.signal(2, isDirect ? "SIGKILL" : "SIGCONT");
+      expect(isDirect).to.equal(true);
     });
+    await lab.expectPeer(1, 2, SILENT);
+    expect(await lab.findLinks(client, 2, server.address)).to.deep.equal([TUNNEL, UPLINK]);
+    await expectConnections();
+    await openConnections(server.address, findIpv6(server));
+    expect((await cluster.tryCommand(2, "status")).stdout).to.include("direct routing  not probed");
+    expect((await cluster.tryCommand(2, "cleanup", "--dry-run")).stdout).to.include("direct routes in table 4171");
+  });
 
-    it("keeps connections while a killed agent's node disagrees with its peer", async () => {
-      await retry(async () => {
-        await lab.expectDirect(1, 2);
-        await cluster.signal(2, "SIGSTOP");
-        const isDirect = (await lab.listObjects(2)).some((line) => /^9\.0\.\d+\.0\/24 /.test(line));
-        await cluster.signal(2, isDirect ? "SIGKILL" : "SIGCONT");
-        expect(isDirect).to.equal(true);
-      });
-      await lab.expectPeer(1, 2, SILENT);
-      expect(await lab.findLinks(client, 2, server.address)).to.deep.equal([TUNNEL, UPLINK]);
-      await expectConnections();
-      await openConnections(server.address, findIpv6(server));
-      expect((await cluster.tryCommand(2, "status")).stdout).to.include("direct routing  not probed");
-      expect((await cluster.tryCommand(2, "cleanup", "--dry-run")).stdout).to.include("direct routes in table 4171");
-    });
+  it("removes a killed agent's routes at the next start, even if the setting is off", async () => {
+    cluster.configure(2, { ...cluster.config(2), direct_routing: "off" });
+    await cluster.start(2);
+    expect(await lab.listObjects(2)).to.deep.equal([]);
+    await restartProbes();
+  });
 
-    it("removes a killed agent's routes at the next start, even if the setting is off", async () => {
-      cluster.configure(2, { ...cluster.config(2), direct_routing: "off" });
-      await cluster.start(2);
-      expect(await lab.listObjects(2)).to.deep.equal([]);
-      await restartProbes();
-    });
-
-    it("returns to the tunnel when the agent stops", async () => {
-      await cluster.signal(2, "SIGTERM");
-      expect(await lab.listObjects(2)).to.deep.equal([]);
-      await lab.expectLinks(client, server, TUNNEL);
-      await expectConnections();
-      await cluster.start(2);
-      await lab.expectDirect(1, 2);
-    });
+  it("returns to the tunnel when the agent stops", async () => {
+    await cluster.signal(2, "SIGTERM");
+    expect(await lab.listObjects(2)).to.deep.equal([]);
+    await lab.expectLinks(client, server, TUNNEL);
+    await expectConnections();
+    await cluster.start(2);
+    await lab.expectDirect(1, 2);
   });
 
   it("removes everything from both nodes when one turns it off", async () => {
@@ -326,14 +326,12 @@ describeLab("direct routing", function () {
     await lab.expectPeer(1, 2, "direct_routing is off there");
   });
 
-  atFullLevel(() => {
-    it("leaves nothing after `cleanup`, nor on the peer once the node is forgotten", async () => {
-      await restartProbes();
-      await cluster.signal(2, "SIGKILL");
-      await cluster.command(2, "cleanup", "--force");
-      expect(await lab.listObjects(2)).to.deep.equal([]);
-      await retry(() => lab.run(1, "node forget n2"));
-      await retry(async () => expect(await lab.listObjects(1)).to.deep.equal([]));
-    });
+  it("leaves nothing after `cleanup`, nor on the peer once the node is forgotten", async () => {
+    await restartProbes();
+    await cluster.signal(2, "SIGKILL");
+    await cluster.command(2, "cleanup", "--force");
+    expect(await lab.listObjects(2)).to.deep.equal([]);
+    await retry(() => lab.run(1, "node forget n2"));
+    await retry(async () => expect(await lab.listObjects(1)).to.deep.equal([]));
   });
 });

@@ -7,6 +7,7 @@ import { linuxFiles } from "../../kernel/file.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ZONE = "lab.containerip.dcos.thisdcos.directory";
@@ -74,6 +75,8 @@ Promise.all([
   dns.resolveAny("ready.spartan"), dns.reverse(process.argv[3]), dns.lookup(process.argv[1], { all: true }),
 ]).then((all) => console.log(JSON.stringify(all)), (error) => console.log(error.code));
 `;
+
+restAtFullLevel();
 
 describeLab("third-party resolvers in a container", function () {
   this.timeout(TEST_LIMIT_MS);

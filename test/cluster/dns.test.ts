@@ -4,6 +4,7 @@ import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";
@@ -103,7 +104,7 @@ describeLab("DNS names in a three-host cluster", function () {
     ["the link", "ip link delete spartan"],
     ["the rules", `nft delete table inet ${NOTRACK_TABLE}`],
   ] as const) {
-    it(`resolve again after another process deletes ${object}`, async () => {
+    itAtFullLevel(`resolve again after another process deletes ${object}`, async () => {
       await cluster.onHost(2, "sh", "-c", damage);
       await eventually(
         HANG_MS,
@@ -116,7 +117,7 @@ describeLab("DNS names in a three-host cluster", function () {
   }
 
   // The names of a dead host's own tasks are removed.
-  it("keep resolving while the only master is down and the local agent restarts", async () => {
+  itAtFullLevel("keep resolving while the only master is down and the local agent restarts", async () => {
     await labs.ok("lab", "run", "--node", "3", "--name", "far", "--", "sleep", "1h");
     const far = [`far.lab.containerip.dcos.${DIRECTORY}`, `${await cluster.addressOf("far")}\n`] as const;
     const isAnswered = () => eventuallyEquals(HANG_MS, () => probe(far[0]), far[1]);
@@ -144,6 +145,8 @@ describeLab("DNS names in a three-host cluster", function () {
     expect(sent).to.be.at.least(1000);
     expect({ answered, good }).to.deep.equal({ answered: sent, good: sent });
   });
+
+  restAtFullLevel();
 
   it("resolve over TCP with at most one reconnect while the local agent restarts", async () => {
     const load = labs.run(

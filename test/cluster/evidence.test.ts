@@ -4,6 +4,7 @@ import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
+import { itAtFullLevel } from "../support/level.ts";
 import { LATEST_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -85,7 +86,7 @@ describeLab("captures between agents", function () {
     expect(evidence.nodes.map(({ gap }) => gap?.state)).to.deep.equal([undefined, "unreachable"]);
   });
 
-  it("reports a peer that runs an older release", async function () {
+  itAtFullLevel("reports a peer that runs an older release", async function () {
     requireRelease(this, LATEST_RELEASE);
     await lab.start(2, `PATH=${dirname(await releasedExecutable(LATEST_RELEASE))}`);
     await retry(async () => {

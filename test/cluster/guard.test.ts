@@ -83,7 +83,7 @@ describeLab("the guards of isolated networks", function () {
     expect(await bindings()).not.to.include(address("thief"));
   });
 
-  it("lets a container use both of its networks, whichever has the default route", async () => {
+  itAtFullLevel("lets a container use both of its networks, whichever has the default route", async () => {
     await Promise.all([run("outside", "open", 2), run("red-first", "red"), run("open-first", "open")]);
     const openFirst = await attach("open-first", "red");
     const redFirst = await attach("red-first", "open");

@@ -6,7 +6,7 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { atFullLevel, restAtFullLevel } from "../support/level.ts";
 import { buildDefinition } from "../support/pool-api.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -81,6 +81,8 @@ describeLab("layer 7 load balancers on three hosts", function () {
     const { stdout } = await lab.labs.exec({ node: "3" }, "ss", "-Hltnp");
     return stdout.split("\n").filter((line) => line.includes("haproxy"));
   };
+
+  restAtFullLevel();
 
   it("keep the same HAProxy across a restart if the pool is still configured", async () => {
     const pid = () => readFileSync(lab.path(3, "run/l7/external/haproxy.pid"), "utf8");

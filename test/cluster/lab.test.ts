@@ -6,6 +6,7 @@ import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "..
 import type { LabStatus } from "../../lab/status.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Prints a host's overlay state with standard tools, omitting numbers that the kernel reassigns. */
@@ -139,6 +140,8 @@ describeLab("a static lab of three hosts", function () {
     const health = JSON.parse(await onHost(1, "curl", "-s", "http://127.0.0.1:62080/health")) as { healthy: boolean };
     expect(health.healthy).to.equal(true);
   });
+
+  restAtFullLevel();
 
   describe("repairs external changes to", () => {
     const damages: readonly (readonly [string, string])[] = [
@@ -344,6 +347,8 @@ describeLab("a static lab of three hosts", function () {
     );
   });
 });
+
+restAtFullLevel();
 
 describeLab("labs", function () {
   this.timeout(TEST_LIMIT_MS);

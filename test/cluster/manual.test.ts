@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDocker } from "../support/docker-engines.ts";
+import { casesByLevel } from "../support/level.ts";
 import { matchesOutput, type Step } from "../support/manual.ts";
 import { importRedis, prepareHost, WORK_DIR } from "../support/manual-hosts.ts";
 import { type StepOptions, WALKS, type Walk, walkSteps } from "../support/manual-walks.ts";
@@ -84,7 +85,7 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     if (walk.staysConnected && step.command.includes("systemctl")) await expectGossipFrom(host);
   }
 
-  for (const walk of WALKS) {
+  for (const walk of casesByLevel(WALKS, (_, index) => index === 0)) {
     for (const step of walkSteps(walk)) {
       it(`${step.page}:${step.line}: ${step.command.split("\n")[0]}`, async () => {
         for (const host of selectHosts(walk, step)) await runStep(host, walk, step);

@@ -4,12 +4,15 @@ import type { StoreStatus } from "../../overlay/leader/operations.ts";
 import { ClusterLab, LabZooKeeper } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3, 4, 5] as const;
 const MASTERS = [1, 2, 3] as const;
+
+restAtFullLevel();
 
 describeLab("a cluster of five hosts with three masters and ZooKeeper", function () {
   this.timeout(TEST_LIMIT_MS);

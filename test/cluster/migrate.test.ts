@@ -4,7 +4,7 @@ import { PUBLISHER_UNIT } from "../../host/dcos/publisher.ts";
 import type { MigrationPlan } from "../../migrate/plan.ts";
 import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig, withDnsProbe } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
-import { byLevel, casesByLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
@@ -28,7 +28,7 @@ const RUNNING_UNITS = [
   "dcos-gen-resolvconf.timer",
 ];
 /** Number of times that a migration or undo is killed at a random point and rerun. */
-const KILLS = Number(process.env["MIGRATE_KILLS"] ?? byLevel(2, 10));
+const KILLS = Number(process.env["MIGRATE_KILLS"] ?? 10);
 /** Maximum delay before the kill, in seconds. Most migrations finish sooner. */
 const KILLED_WITHIN = 7;
 
@@ -138,14 +138,22 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     await expectTraffic();
   });
 
-  it("proceeds host by host without losing requests or changing addresses", async () => {
+  async function migrate(host: Host): Promise<void> {
+    expect(await manual(host, "dcos-net migrate apply")).to.include("network state verified");
+    await run(host, `for unit in ${RUNNING_UNITS.join(" ")}; do systemctl is-active $unit; done`);
+    expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
+    await expectTraffic();
+  }
+
+  it("migrates the first master without losing requests or changing addresses", async () => {
     originalFiles = await onAllHosts(listFiles);
-    for (const host of cluster.hosts) {
-      expect(await manual(host, "dcos-net migrate apply")).to.include("network state verified");
-      await run(host, `for unit in ${RUNNING_UNITS.join(" ")}; do systemctl is-active $unit; done`);
-      expect(await onAllHosts(addressesOf)).to.deep.equal(addresses);
-      await expectTraffic();
-    }
+    await migrate(cluster.hosts[0] as Host);
+  });
+
+  restAtFullLevel();
+
+  it("proceeds host by host without losing requests or changing addresses", async () => {
+    for (const host of cluster.hosts.slice(1)) await migrate(host);
     expect(await run(cluster.hosts[4] as Host, "dcos-net node ls")).to.match(/(\balive\b[\s\S]*){5}/);
     expect(await manual(cluster.hosts[4] as Host, "dcos-net status")).to.match(/^healthy/);
     expect(await run(cluster.hosts[0] as Host, "dcos-net vip ls")).to.include("2/2");
@@ -361,7 +369,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     expect(await run(cluster.hosts[1] as Host, plan)).to.match(/blockers:\n.*: libnftables .*\nnot ready/);
   });
 
-  for (const isUpgraded of casesByLevel([true, false], () => false)) {
+  for (const isUpgraded of [true, false]) {
     it(`undoes a migration by release a5a9f4e exactly, ${isUpgraded ? "after" : "without"} an upgrade`, async function () {
       requireRelease(this, "a5a9f4e");
       const host = cluster.hosts[2] as Host;

@@ -8,7 +8,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { MASTER_FILES, withDaemonKeys } from "../support/dcos-files.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { buildOldLinuxExecutable, HAS_OLD_GLIBC, OLD_LINUX_NEEDS, OLD_RELEASE } from "../support/old-linux.ts";
 import { Machine } from "../support/peer-machine.ts";
@@ -132,6 +132,8 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     }
   });
 
+  restAtFullLevel();
+
   it("answers names from a standby process during a restart", async () => {
     await lab.signal(1, "SIGTERM");
     await awaitOutput(() => dig(1, TASK_NAME), server);
@@ -141,22 +143,20 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     await awaitOutput(() => fetchFromClient(server), "served");
   });
 
-  atFullLevel(() => {
-    it("repairs the tunnel", async () => {
-      const repairs = async () => (await lab.node(1)).repairs;
-      const before = await repairs();
-      await lab.onHost(1, "ip", "link", "delete", "vtep1024");
-      await awaitOutput(() => fetchFromClient(server), "served");
-      await eventually(HANG_MS, repairs, (count) => count > before);
-      await expectHealthy();
-    });
+  it("repairs the tunnel", async () => {
+    const repairs = async () => (await lab.node(1)).repairs;
+    const before = await repairs();
+    await lab.onHost(1, "ip", "link", "delete", "vtep1024");
+    await awaitOutput(() => fetchFromClient(server), "served");
+    await eventually(HANG_MS, repairs, (count) => count > before);
+    await expectHealthy();
+  });
 
-    it("recovers from SIGKILL", async () => {
-      await lab.signal(2, "SIGKILL");
-      await lab.start(2, searchPath());
-      await expectHealthy();
-      await lab.agree(HOSTS, 2);
-    });
+  it("recovers from SIGKILL", async () => {
+    await lab.signal(2, "SIGKILL");
+    await lab.start(2, searchPath());
+    await expectHealthy();
+    await lab.agree(HOSTS, 2);
   });
 
   it("has logged no missing kernel interface", () => {

@@ -18,6 +18,8 @@ const UPSTREAM = "127.0.0.9";
 /** If set, a directory for screenshots of the faults, for manual review. */
 const SCREENSHOTS = process.env["PAGE_SCREENSHOTS"];
 
+restAtFullLevel();
+
 describeLab("operator tasks in the web UI", function () {
   this.timeout(TEST_LIMIT_MS);
   const lab = new ClusterLab();
@@ -213,7 +215,6 @@ describeLab("operator tasks in the web UI", function () {
   });
 
   // These tests wait for polls, detection deadlines and restarts.
-  restAtFullLevel();
 
   it("shows what changed at a given time", async () => {
     await openTab("History");

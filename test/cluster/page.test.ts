@@ -7,7 +7,7 @@ import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { OpenApi } from "../support/open-api.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -119,6 +119,9 @@ describeLab("the web UI in a browser", function () {
     /^label: trial.lab has tcp port 80, but not tcp port 81/,
     "trial.lab:81",
   ];
+
+  restAtFullLevel();
+
   for (const [fault, message, named, target = "trial.lab"] of [...BROKEN_TASKS, otherPort]) {
     it(`shows the failed hop for ${fault}`, async () => {
       const vip = target.includes("::") ? `[${target}]:80` : target.replace(/^[^:]*$/, "$&:80");

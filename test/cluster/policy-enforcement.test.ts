@@ -5,7 +5,7 @@ import type { Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { IS_FULL } from "../support/level.ts";
+import { IS_FULL, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { loadPolicyCases } from "../support/policy-cases.ts";
 import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
 import { type Attempt, attemptsTo, type Conversation } from "../support/policy-traffic.ts";
@@ -95,7 +95,7 @@ describeLab("network policy with real agents", function () {
     await expectCarried(allowed, false);
   });
 
-  it("passes the cases of the Kubernetes end-to-end tests with real packets", async () => {
+  itAtFullLevel("passes the cases of the Kubernetes end-to-end tests with real packets", async () => {
     let declared = initial;
     let count = 0;
     for (const { name, steps } of cases) {
@@ -152,6 +152,8 @@ describeLab("network policy with real agents", function () {
     await until(() => lab.hasTable(node), "the table");
     await expectFromA();
   });
+
+  restAtFullLevel();
 
   it("admits no container after a reboot until the rules exist, even without the other node", async () => {
     const { node } = container("x/a");

@@ -3,7 +3,7 @@ import { expect } from "chai";
 import type { CheckBody } from "../../api/policy-check.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { PolicyCommandLab } from "../support/policy-command-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -64,6 +64,8 @@ describeLab("the policy commands", function () {
     expect((await lab.apply(1, shown)).stdout).to.include("policy closed is unchanged\npolicy web-to-db is unchanged");
   });
 
+  restAtFullLevel();
+
   it("names the deciding rule for tasks, nodes, addresses, virtual IPs and published ports", async () => {
     const allowed = await lab.run(1, "policy check web.lab db 80");
     expect([allowed.status, allowed.stdout.includes("ingress rule 1 of policy web-to-db")]).to.deep.equal([0, true]);
@@ -107,27 +109,25 @@ describeLab("the policy commands", function () {
     expect(JSON.parse((await lab.run(1, "policy ls --json")).stdout).policies).to.have.length(2);
   });
 
-  atFullLevel(() => {
-    it("reports that an isolated overlay blocks a connection that the policies allow", async () => {
-      await lab.command(1, "network", "create", "red", "--isolated");
-      await lab.prints(1, "network inspect red", /^n1 .* ok/m);
-      await lab.serve(1, "vault", "--overlay", "red");
-      const { stdout } = await lab.prints(1, "policy check web vault 80", /^REFUSED/);
-      expect(stdout).to.include("network red is isolated");
-      await lab.expectConnection("web", "vault", "refused");
-      expect((await lab.run(1, "policy check n2 vault 80")).status).to.equal(0);
-    });
+  it("reports that an isolated overlay blocks a connection that the policies allow", async () => {
+    await lab.command(1, "network", "create", "red", "--isolated");
+    await lab.prints(1, "network inspect red", /^n1 .* ok/m);
+    await lab.serve(1, "vault", "--overlay", "red");
+    const { stdout } = await lab.prints(1, "policy check web vault 80", /^REFUSED/);
+    expect(stdout).to.include("network red is isolated");
+    await lab.expectConnection("web", "vault", "refused");
+    expect((await lab.run(1, "policy check n2 vault 80")).status).to.equal(0);
+  });
 
-    it("restores the saved policies after a restart without any peer", async () => {
-      for (const host of [2, 1]) await lab.signal(host, "SIGKILL");
-      await lab.onHost(1, "nft", "delete table inet dcos_policy");
-      await lab.start(1);
-      await lab.expectConnection("blog", "db", "refused");
-      await lab.prints(1, "policy ls", /not enforced on n2: the node is unreachable/);
-      await lab.start(2);
-      await lab.prints(1, "policy ls", /enforced on 2 of 2 nodes/);
-      await lab.expectConnection("web", "db", "allowed");
-    });
+  it("restores the saved policies after a restart without any peer", async () => {
+    for (const host of [2, 1]) await lab.signal(host, "SIGKILL");
+    await lab.onHost(1, "nft", "delete table inet dcos_policy");
+    await lab.start(1);
+    await lab.expectConnection("blog", "db", "refused");
+    await lab.prints(1, "policy ls", /not enforced on n2: the node is unreachable/);
+    await lab.start(2);
+    await lab.prints(1, "policy ls", /enforced on 2 of 2 nodes/);
+    await lab.expectConnection("web", "db", "allowed");
   });
 
   it("includes the policies in a backup, and removes the rules with the last policy", async () => {

@@ -1,12 +1,15 @@
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, eventually, type Finished, Labs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Extracts the dcos-net commands that an error message suggests. */
 function commandsIn({ stderr }: Finished): string[][] {
   return [...stderr.matchAll(/`dcos-net ([^`]*)`/g)].map(([, words = ""]) => words.split(" "));
 }
+
+restAtFullLevel();
 
 describeLab("the suggested fix for an error in a cluster", function () {
   this.timeout(TEST_LIMIT_MS);

@@ -4,7 +4,7 @@ import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { atFullLevel, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -54,7 +54,7 @@ describeLab("cluster secrets and node identities", function () {
   printsLogsOfFailures(() => cluster.labs.logs());
   after(() => lab.clear());
 
-  it("accept a second secret file that is added and removed by a reload", async () => {
+  itAtFullLevel("accept a second secret file that is added and removed by a reload", async () => {
     const original = cluster.config(1);
     const path = cluster.path(1, "secret.old");
     writeFileSync(path, "the second secret of this cluster\n", { mode: 0o600 });
@@ -88,6 +88,8 @@ describeLab("cluster secrets and node identities", function () {
     }
   });
 
+  restAtFullLevel();
+
   it("reach a node that was down for two rotations", async () => {
     await cluster.signal(1, "SIGKILL");
     for (const host of [2, 3]) expect(await run(host, "secret rotate")).to.include("if they return: n1");
@@ -97,22 +99,20 @@ describeLab("cluster secrets and node identities", function () {
     expect(secretOf(1)).to.equal(secretOf(2));
   });
 
-  atFullLevel(() => {
-    it("converge after both sides of a partition rotate", async () => {
-      await cluster.plug(3, false);
-      await Promise.all([run(1, "secret rotate"), run(3, "secret rotate")]);
-      await cluster.plug(3, true);
-      await cluster.agree([1, 2, 3], 3);
-      expect(secretOf(3)).to.equal(secretOf(1));
-    });
+  it("converge after both sides of a partition rotate", async () => {
+    await cluster.plug(3, false);
+    await Promise.all([run(1, "secret rotate"), run(3, "secret rotate")]);
+    await cluster.plug(3, true);
+    await cluster.agree([1, 2, 3], 3);
+    expect(secretOf(3)).to.equal(secretOf(1));
+  });
 
-    it("recover from a lost key file with the command that status suggests", async () => {
-      await cluster.signal(2, "SIGTERM");
-      rmSync(cluster.path(2, "state/identity.pem"));
-      await cluster.start(2);
-      await run(3, await awaitStatus(2, /node trust \S+ [0-9a-f]{64}/));
-      await cluster.agree([1, 2, 3], 3);
-    });
+  it("recover from a lost key file with the command that status suggests", async () => {
+    await cluster.signal(2, "SIGTERM");
+    rmSync(cluster.path(2, "state/identity.pem"));
+    await cluster.start(2);
+    await run(3, await awaitStatus(2, /node trust \S+ [0-9a-f]{64}/));
+    await cluster.agree([1, 2, 3], 3);
   });
 
   it("exclude a removed node with its tasks and routes, also under a new ID", async () => {

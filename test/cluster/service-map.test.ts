@@ -153,6 +153,8 @@ describeLab("the service map", function () {
       .and.to.match(/ [2-5]\d\d(?:\.\d+)? MB to clients/);
   });
 
+  restAtFullLevel();
+
   it("is accessible in both themes and fits a phone", async () => {
     await page.goto("ui/#/traffic?minutes=60");
     await page.locator(".card").first().waitFor();
@@ -173,8 +175,6 @@ describeLab("the service map", function () {
     }
     await page.setViewportSize({ width: 1280, height: 800 });
   });
-
-  restAtFullLevel();
 
   it("counts the requests of the layer 7 load balancer", async () => {
     const curl = ["curl", "-sf", "-o", "/dev/null", "-H", "Host: web.example", "http://127.0.0.1/?[1-7]"];

@@ -77,6 +77,8 @@ describeLab("settings and networks in a running cluster", function () {
     expect(await fails(2, "config set l4lb_pool 9.1.0.0-9.1.0.9")).to.include("overlaps network dcos");
   });
 
+  restAtFullLevel();
+
   it("changes the virtual IP pool and the tunnel without a failed connection", async () => {
     const [server, client] = [await lab.container("server", 3), await lab.container("client", 2)];
     lab.declare(server, { vips: { tcp: ["/web:80"], udp: ["/web:53"] } });
@@ -176,8 +178,6 @@ describeLab("settings and networks in a running cluster", function () {
       );
     }
   });
-
-  restAtFullLevel();
 
   it("applies edits of the leader's files, and reports an edit on another node", async () => {
     const path = cluster.path(1, "overlays.json");

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { atFullLevel, restAtFullLevel } from "../support/level.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -55,6 +55,8 @@ describeLab("traffic counters in a running cluster", function () {
       await reaches("traffic_accepted_total", 7);
     });
   });
+
+  restAtFullLevel();
 
   it("stops and resumes the sampling of bytes on reload, and reports the omission", async () => {
     const readTable = () => cluster.onHost(1, "nft", "list", "chain", "inet", "dcos_traffic", "forward");

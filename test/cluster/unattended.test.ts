@@ -12,6 +12,8 @@ const KILL_AGENT =
   "pid=$(cat /run/dcos-net/agent.pid); kill -KILL $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done";
 const SNAPSHOT = "cat /etc/dcos-net/{config.json,secret} /run/dcos-net/agent.pid; dcos-net token ls --json";
 
+restAtFullLevel();
+
 describeLab("unattended installation", function () {
   // Each test continues with the hosts of the previous test.
   this.bail(true);
@@ -86,8 +88,6 @@ describeLab("unattended installation", function () {
     expect(await a.refused(`${INIT} --advertise-addr 172.17.0.1`)).to.contain(`its address is ${a.address}`);
     expect(await b.refused(JOIN.replace("node-a", "10.5.0.1"))).to.contain("is not a live node of that cluster");
   });
-
-  restAtFullLevel();
 
   it("starts a stopped agent while the first host is down", async () => {
     for (const host of [a, b]) await host.must(KILL_AGENT);

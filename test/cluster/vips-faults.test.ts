@@ -4,6 +4,7 @@ import { computePreferredAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
@@ -20,6 +21,8 @@ const EVERY_MS = 10;
 const HIDE_MS = 3000;
 const TOGGLES = 12;
 const TOGGLE_MS = 400;
+
+restAtFullLevel();
 
 describeLab("virtual IPs in a cluster of three hosts", function () {
   this.timeout(TEST_LIMIT_MS);

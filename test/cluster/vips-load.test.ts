@@ -4,6 +4,7 @@ import { expect } from "chai";
 import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/bpf-sandbox.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-assertions.ts";
@@ -26,6 +27,8 @@ const DRAIN_MS = TEST_LIMIT_MS;
 /** The remaining drain time after the test shortens a drain. */
 const DRAIN_REST_MS = 2000;
 const POLL_MS = 100;
+
+restAtFullLevel();
 
 describeLab("virtual IPs under load", function () {
   this.timeout(TEST_LIMIT_MS);

@@ -4,6 +4,7 @@ import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const ALL = [1, 2, 3] as const;
@@ -140,6 +141,8 @@ describeLab("virtual IPs on three hosts", function () {
     await isBackedBy(3);
     for (const number of ALL) expect((await vip(number)).addresses.map(({ ip }) => ip)).to.include(address);
   });
+
+  restAtFullLevel();
 
   it("are restored after deletion, and the status reports the repair", async () => {
     for (const command of [

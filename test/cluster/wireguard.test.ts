@@ -4,6 +4,9 @@ import { LocalHost } from "../hosts/local-host.ts";
 import { EncryptedLab } from "../support/encrypted-lab.ts";
 import { describeEncryptedTunnel } from "../support/encryption-suite.ts";
 import { describeLab, EXECUTABLE, Labs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+
+restAtFullLevel();
 
 describeLab("the encrypted tunnel", () => {
   const implementation = hasKernelWireguard({ enter: (action) => action() }) ? "kernel" : "wireguard-go";

@@ -1,5 +1,6 @@
 import { dirname } from "node:path";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import { DEADLINE_MS, type Host, PEER, SECRET_FILE, TASK_DIR } from "./host.ts";
 import type { Input, Model } from "./model.ts";
@@ -130,5 +131,7 @@ const model: Model = {
     );
   },
 };
+
+restAtFullLevel();
 
 describeConvergence(model);

@@ -1,5 +1,5 @@
 import { describeLab } from "../support/lab.ts";
-import { atFullLevel, byLevel, IS_FULL } from "../support/level.ts";
+import { atFullLevel, byLevel, IS_FULL, itAtFullLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { Host } from "./host.ts";
@@ -7,7 +7,7 @@ import { type Input, initialInput, type Model } from "./model.ts";
 import { Run } from "./run.ts";
 import { formatStep, generateSteps, type Step } from "./steps.ts";
 
-const ROUNDS = byLevel(1, 4);
+const ROUNDS = 4;
 const MAX_REPORT_COLUMNS = 300;
 
 export interface Scenario {
@@ -21,8 +21,9 @@ export function describeConvergence(model: Model, scenarios: Readonly<Record<str
   describeLab(`convergence: ${model.name}`, function () {
     this.timeout(ROUNDS * TEST_LIMIT_MS);
 
-    it("matches a fresh start after each step of a seeded sequence", () =>
-      runScenario(model, { steps: generateSteps(model, SEED, ROUNDS) }));
+    itAtFullLevel("matches a fresh start after each step of a seeded sequence", () =>
+      runScenario(model, { steps: generateSteps(model, SEED, ROUNDS) }),
+    );
 
     for (const [title, scenario] of Object.entries(scenarios)) it(title, () => runScenario(model, scenario));
 

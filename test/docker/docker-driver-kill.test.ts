@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { FIRST_NODE, type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-lifecycle.ts";
 import { DockerNode, lines } from "../support/docker-node.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -30,6 +31,8 @@ const MOVE_OUT = `
 
 /** Injects an agent fault before, during or after a call. */
 type Disturb = (index: number, call: () => Promise<string>) => Promise<string>;
+
+restAtFullLevel();
 
 describePeer("an agent that is killed while serving Docker", { programs: ["curl", "ping"] }, () => {
   const random = seededRandom(SEED);

@@ -2,7 +2,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { describeDockers } from "../support/docker-engines.ts";
 import { CLUSTER, DockerNode, IMAGE, lines } from "../support/docker-node.ts";
-import { byLevel } from "../support/level.ts";
+import { byLevel, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { NODE } from "../support/peer-machine.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -37,39 +37,42 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     await node.docker("network", "rm", "other");
   });
 
-  it("gets a network for a new overlay, and loses a removed overlay's network once it is unused", async () => {
-    const extra = { name: "extra", subnet: "10.65.0.0/16", prefix: 24 };
-    const only6 = { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 };
-    await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra, only6] });
-    await node.until("the new network is there", async () => (await node.networks()).includes("extra"));
-    if (engine.release < 28) {
-      await node.until("the agent says what is missing", async () =>
-        (await node.logs()).includes("only6 is IPv6-only"),
+  itAtFullLevel(
+    "gets a network for a new overlay, and loses a removed overlay's network once it is unused",
+    async () => {
+      const extra = { name: "extra", subnet: "10.65.0.0/16", prefix: 24 };
+      const only6 = { name: "only6", subnet6: "fd06:b::/64", prefix6: 80 };
+      await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, extra, only6] });
+      await node.until("the new network is there", async () => (await node.networks()).includes("extra"));
+      if (engine.release < 28) {
+        await node.until("the agent says what is missing", async () =>
+          (await node.logs()).includes("only6 is IPv6-only"),
+        );
+      } else {
+        await node.until("IPv6 suffices", async () => (await node.networks()).includes("only6"));
+        await node.run("six", "--network", "only6");
+        await node.until("the other node is reached", () => node.pings("six", "fd06:b::1:0:0:1", PROBE_SECONDS));
+        await node.docker("rm", "--force", "six");
+      }
+      await node.docker("network", "create", "--driver", "dcos", "--ipam-driver", "dcos", ...EXTRA_OPTIONS, "by-hand");
+      await node.run("web", "--network", "extra");
+      await node.run("other", "--network", "by-hand");
+      await node.changeCluster(CLUSTER);
+      await node.until("the overlay is gone", async () => {
+        return (await node.machine.run(["ip", "link", "show", "m-extra"])).code !== 0;
+      });
+      await node.until("the agent says why the network stays", async () =>
+        (await node.logs()).includes("extra belongs to a deleted overlay"),
       );
-    } else {
-      await node.until("IPv6 suffices", async () => (await node.networks()).includes("only6"));
-      await node.run("six", "--network", "only6");
-      await node.until("the other node is reached", () => node.pings("six", "fd06:b::1:0:0:1", PROBE_SECONDS));
-      await node.docker("rm", "--force", "six");
-    }
-    await node.docker("network", "create", "--driver", "dcos", "--ipam-driver", "dcos", ...EXTRA_OPTIONS, "by-hand");
-    await node.run("web", "--network", "extra");
-    await node.run("other", "--network", "by-hand");
-    await node.changeCluster(CLUSTER);
-    await node.until("the overlay is gone", async () => {
-      return (await node.machine.run(["ip", "link", "show", "m-extra"])).code !== 0;
-    });
-    await node.until("the agent says why the network stays", async () =>
-      (await node.logs()).includes("extra belongs to a deleted overlay"),
-    );
-    expect(await node.networks()).to.include("extra");
-    await node.docker("rm", "--force", "web");
-    await node.until("the network is gone", async () => !(await node.networks()).includes("extra"));
-    expect(await node.networks(), "what the agent did not make").to.include("by-hand");
-    await node.docker("rm", "--force", "other");
-    await node.docker("network", "rm", "by-hand");
-    expect((await node.machine.run(["ip", "link", "show", "d-extra"])).code, "the bridge").not.to.equal(0);
-  });
+      expect(await node.networks()).to.include("extra");
+      await node.docker("rm", "--force", "web");
+      await node.until("the network is gone", async () => !(await node.networks()).includes("extra"));
+      expect(await node.networks(), "what the agent did not make").to.include("by-hand");
+      await node.docker("rm", "--force", "other");
+      await node.docker("network", "rm", "by-hand");
+      expect((await node.machine.run(["ip", "link", "show", "d-extra"])).code, "the bridge").not.to.equal(0);
+    },
+  );
 
   it("gives a container one interface with both addresses, the overlay's MTU and its gateway", async () => {
     await node.run("web", "--network", "dcos");
@@ -175,6 +178,8 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     }
     await resolver.stop();
   });
+
+  restAtFullLevel();
 
   it("rejects unknown options by name, and suggests the correct subnet for a foreign one", async () => {
     const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos"];

@@ -8,6 +8,7 @@ import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
 import { FakeOverlays } from "../support/endpoints.ts";
 import { RecordingSink } from "../support/facts-sink.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { REPLY_MS, retry } from "../support/wait.ts";
@@ -145,6 +146,8 @@ describeDocker("the Docker task source with a real engine", [], () => {
       await machine.docker("network", "rm", "shop_back");
     }
   });
+
+  restAtFullLevel();
 
   it("reports a paused container as unhealthy", async () => {
     start();

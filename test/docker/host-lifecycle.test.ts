@@ -3,10 +3,13 @@ import { DEB_SCRIPTS } from "../../packaging/steps.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { NODE } from "../support/peer-machine.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const INIT = `${EXECUTABLE} init --advertise-addr ${NODE.v4}`;
+
+restAtFullLevel();
 
 describeDocker("a host that was set up with init and runs Docker containers", [], () => {
   let engine: DockerMachine;

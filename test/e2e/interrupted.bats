@@ -52,6 +52,7 @@ interrupt_tests() {
 }
 
 @test "SIGTERM stops the tests and leaves no agent, mount, cgroup or temporary file" {
+  [ "${TEST_LEVEL:-}" = full ] || skip "runs in make test-full"
   interrupt_tests TERM 143
 }
 

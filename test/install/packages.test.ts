@@ -5,6 +5,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { BareContainer } from "../support/bare-container.ts";
 import { BareRoot } from "../support/bare-root.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { FIRST_RELEASE, releasedArchive, requireRelease } from "../support/released.ts";
 
 const PACKAGES = fileURLToPath(new URL("../../packaging/packages.ts", import.meta.url));
@@ -47,6 +48,8 @@ async function makePackages(directory: string): Promise<void> {
     await Bun.$`${process.execPath} ${PACKAGES} ${chosen} --plain --to ${directory}`.quiet();
   }
 }
+
+restAtFullLevel();
 
 describe("packages on a bare host that was set up with the archive of the first release", () => {
   const directory = mkdtempSync(join(tmpdir(), "deb-"));

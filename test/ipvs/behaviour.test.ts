@@ -57,7 +57,7 @@ const harness: VipHarness = {
   left: (node) => run(node, "ipvsadm --save -n").split("\n").sort().join("\n"),
 };
 
-vipBehaviour({ ...harness, sharesAddresses: true, dropsSharedIpv4: true });
+vipBehaviour({ ...harness, isEmulated: true, sharesAddresses: true, dropsSharedIpv4: true });
 
 // The modes share all code but the host rules, which dcos-mode.test.ts covers at every level.
 atFullLevel(() => {

@@ -4,6 +4,7 @@ import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { ADDRESS, BACKEND_PORT, openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
@@ -34,6 +35,8 @@ interface LoadOutcome {
   late: number;
   datagrams: number;
 }
+
+restAtFullLevel();
 
 describe("IPVS under continuous traffic and updates", () => {
   const undo: (() => unknown)[] = [];

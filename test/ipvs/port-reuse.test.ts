@@ -3,6 +3,7 @@ import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { synRetransmits } from "../support/syn-retransmits.ts";
@@ -19,6 +20,8 @@ const SHARED_CONNECTIONS = 50;
 const EXPIRY_MS = 200;
 /** Each port is reused about sixty times within the two minutes for which IPVS tracks a closed connection. */
 const PORTS = "40000 40049";
+
+restAtFullLevel();
 
 describe("IPVS with rapid source port reuse", () => {
   const undo: (() => unknown)[] = [];

@@ -6,6 +6,7 @@ import type { CleanupStep } from "../../host/cleanup/resource.ts";
 import { type BpfSandbox, openBpfSandbox } from "../support/bpf-sandbox.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
+import { itAtFullLevel } from "../support/level.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { HANG_MS } from "../support/wait.ts";
@@ -131,7 +132,7 @@ describePeer("host cleanup", NEEDS, () => {
     expect(await lab.onHost(1, "docker", "network", "ls", "--format", "{{.Name}}")).to.equal("bridge\nhost\nnone\n");
   });
 
-  it("removes the socket data plane's programs and, if forced, resources still in use", async () => {
+  itAtFullLevel("removes the socket data plane's programs and, if forced, resources still in use", async () => {
     const variables = ["L4LB=socket", `L4LB_CGROUP=${sandbox.cgroup}`, `L4LB_BPF_DIR=${sandbox.pins}`].map(
       (variable) => `DCOS_NET_${variable}`,
     );

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { conflistFileName } from "../../overlay/cni-config.ts";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
+import { casesByLevel } from "../support/level.ts";
 import { nameServer, ROOTFS, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, PLUGIN_PATH, type RunResult } from "../support/peer-machine.ts";
 import { describePeer, namedProgram, REFERENCE } from "../support/peer-needs.ts";
@@ -138,7 +139,7 @@ async function find(machine: Machine, name: string): Promise<Container> {
   return { name, id: `default-${name}`, pid: Number(pid) };
 }
 
-for (const { way, plugins } of PLUGIN_MODES) {
+for (const { way, plugins } of casesByLevel(PLUGIN_MODES, (_, index) => index === 0)) {
   describePeer(`nerdctl (${way})`, { programs: ["containerd"], unavailable: NERDCTL.unavailable }, () => {
     const conflist = networkCases("1.0.0", false).at(-1)?.conflist ?? "";
     runtimeCases({ restarts: true, lateDel: true }, () => openNerdctl(plugins(), conflist));

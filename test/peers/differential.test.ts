@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
 import { modesForCase } from "../support/cni-server.ts";
+import { casesByLevel, itAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { type Difference, INTENDED } from "../support/peer-intended.ts";
 import { describePeer, PLUGINS, REFERENCE, TESTING_REFERENCE } from "../support/peer-needs.ts";
@@ -50,7 +51,7 @@ describePeer("identical calls to the reference plugins and the dcos-net plugins"
   const used = new Set<string>();
   let calls = 0;
 
-  for (const [index, scenario] of scenarios().entries()) {
+  for (const [index, scenario] of casesByLevel([...scenarios().entries()], ([index]) => index % 5 === 0)) {
     it(`have the same effect: ${scenario.name}`, async () => {
       const [reference, ...ways] = await Promise.all([
         runScenario(scenario, REFERENCE),
@@ -67,7 +68,7 @@ describePeer("identical calls to the reference plugins and the dcos-net plugins"
     });
   }
 
-  it("number in the hundreds and exercise every intended difference", function () {
+  itAtFullLevel("number in the hundreds and exercise every intended difference", function () {
     expect(calls).to.be.greaterThan(300);
     if (TESTING_REFERENCE || !existsSync(PLUGINS) || process.env["REFERENCE_DIR"] !== undefined)
       skipBecause(this, "the intended differences apply only to Debian's reference plugins");

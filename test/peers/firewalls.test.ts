@@ -5,7 +5,7 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { listCommands, Remedies } from "../support/remedies.ts";
@@ -174,6 +174,8 @@ describePeer("a host firewall", NEEDS, function () {
     await ufw("--force", "disable");
   });
 
+  restAtFullLevel();
+
   it("is opened in firewalld and stays open across a reload and restart without the agent", async () => {
     await stopAgent();
     await startFirewalld();
@@ -218,74 +220,72 @@ describePeer("a host firewall", NEEDS, function () {
     await stopAgent();
   });
 
-  atFullLevel(() => {
-    it("is opened by the printed firewall-cmd commands, which survive a reload", async () => {
-      const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
-      const zones = "/etc/firewalld/zones";
-      await startAgent("DCOS_NET_HOST_FIREWALL=off");
-      await remedies.run("dropped", "firewall-cmd --add-port=64000");
-      await retry(async () => {
-        const found = (await remedies.findings()).filter(({ object }) => object === "firewall");
-        for (const { remedy } of found) await machine.must(onHost(1, "sh", "-c", listCommands(remedy)[0] ?? "false"));
-        expect([found, await open()]).to.deep.equal([[], OPEN]);
-      });
-      await machine.must(["firewall-cmd", "--reload"]);
-      await eventuallyEquals(HANG_MS, open, OPEN);
-      await stopAgent();
-      await machine.script(`rm -f ${zones}/*; firewall-cmd --reload`);
+  it("is opened by the printed firewall-cmd commands, which survive a reload", async () => {
+    const remedies = new Remedies((script) => machine.must(onHost(1, "sh", "-c", script)));
+    const zones = "/etc/firewalld/zones";
+    await startAgent("DCOS_NET_HOST_FIREWALL=off");
+    await remedies.run("dropped", "firewall-cmd --add-port=64000");
+    await retry(async () => {
+      const found = (await remedies.findings()).filter(({ object }) => object === "firewall");
+      for (const { remedy } of found) await machine.must(onHost(1, "sh", "-c", listCommands(remedy)[0] ?? "false"));
+      expect([found, await open()]).to.deep.equal([[], OPEN]);
     });
+    await machine.must(["firewall-cmd", "--reload"]);
+    await eventuallyEquals(HANG_MS, open, OPEN);
+    await stopAgent();
+    await machine.script(`rm -f ${zones}/*; firewall-cmd --reload`);
+  });
 
-    it("keeps encryption, isolation and policies in force across a reload and restart of firewalld", async () => {
-      const command = (line: string) => machine.must(onHost(1, ...CONFIGURED, ...line.split(" ")));
-      const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
-      const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
-      const allowed = OPEN.replace("from there, ", "");
-      await startAgent();
-      await retry(() => command("network create red --isolated"));
-      await machine.must("dcos-net lab run --node 1 --name red --overlay red -- sleep 1d".split(" "));
-      await command("encryption set required");
-      await machine.write("/run/policy.yaml", POLICY);
-      await command("policy apply /run/policy.yaml");
-      await eventuallyEquals(HANG_MS, () => open(allowed), allowed);
-      const before = await tables();
-      expect(before).to.include.members(["dcos_overlay", "dcos_tunnel", "dcos_bind", "dcos_encryption", "dcos_policy"]);
-      const changes = {
-        reload: () => machine.must(["firewall-cmd", "--reload"]),
-        "complete reload": () => machine.must(["firewall-cmd", "--complete-reload"]),
-        restart: () => stopFirewalld().then(startFirewalld),
-      };
-      for (const [name, change] of Object.entries(changes)) {
-        await change();
-        expect(await tables(), name).to.deep.equal(before);
-        expect(await open(allowed), name).to.equal(allowed);
-      }
-      expect(await zones())
-        .to.contain("dcos-wg")
-        .and.contain("64001/udp");
-      expect(await command("status")).not.to.match(/dcos_|firewall/);
-      await command("policy rm one");
-      await command("encryption set off");
-      await eventuallyEquals(HANG_MS, open, OPEN);
-      await eventually(HANG_MS, zones, (listed) => !/dcos-wg|64001/.test(listed));
-      await stopAgent();
-    });
+  it("keeps encryption, isolation and policies in force across a reload and restart of firewalld", async () => {
+    const command = (line: string) => machine.must(onHost(1, ...CONFIGURED, ...line.split(" ")));
+    const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
+    const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
+    const allowed = OPEN.replace("from there, ", "");
+    await startAgent();
+    await retry(() => command("network create red --isolated"));
+    await machine.must("dcos-net lab run --node 1 --name red --overlay red -- sleep 1d".split(" "));
+    await command("encryption set required");
+    await machine.write("/run/policy.yaml", POLICY);
+    await command("policy apply /run/policy.yaml");
+    await eventuallyEquals(HANG_MS, () => open(allowed), allowed);
+    const before = await tables();
+    expect(before).to.include.members(["dcos_overlay", "dcos_tunnel", "dcos_bind", "dcos_encryption", "dcos_policy"]);
+    const changes = {
+      reload: () => machine.must(["firewall-cmd", "--reload"]),
+      "complete reload": () => machine.must(["firewall-cmd", "--complete-reload"]),
+      restart: () => stopFirewalld().then(startFirewalld),
+    };
+    for (const [name, change] of Object.entries(changes)) {
+      await change();
+      expect(await tables(), name).to.deep.equal(before);
+      expect(await open(allowed), name).to.equal(allowed);
+    }
+    expect(await zones())
+      .to.contain("dcos-wg")
+      .and.contain("64001/udp");
+    expect(await command("status")).not.to.match(/dcos_|firewall/);
+    await command("policy rm one");
+    await command("encryption set off");
+    await eventuallyEquals(HANG_MS, open, OPEN);
+    await eventually(HANG_MS, zones, (listed) => !/dcos-wg|64001/.test(listed));
+    await stopAgent();
+  });
 
-    it("allows many bridges with one pattern in firewalld and iptables", async () => {
-      await machine.must(onHost(1, "iptables", "--policy", "FORWARD", "DROP"));
-      await startAgent();
-      for (let number = 0; number < 16; number++)
-        await retry(() => machine.must(onHost(1, ...CONFIGURED, "network", "create", `net${number}`)));
-      const trusted = async () => {
-        const listed = await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"]);
-        return listed.split(/\s+/).filter((name) => name.startsWith("m-"));
-      };
-      await eventually(HANG_MS, trusted, (names) => names.join() === "m-+");
-      expect(await machine.must(onHost(1, "iptables-save")))
-        .to.contain("-A DCOS-NET -o m-+ -j ACCEPT")
-        .and.not.contain("m-net");
-      await eventuallyEquals(HANG_MS, open, OPEN);
-      await stopAgent();
-    });
+  it("allows many bridges with one pattern in firewalld and iptables", async () => {
+    await machine.must(onHost(1, "iptables", "--policy", "FORWARD", "DROP"));
+    await startAgent();
+    for (let number = 0; number < 16; number++)
+      await retry(() => machine.must(onHost(1, ...CONFIGURED, "network", "create", `net${number}`)));
+    const trusted = async () => {
+      const listed = await machine.must(["firewall-cmd", "--zone=trusted", "--list-interfaces"]);
+      return listed.split(/\s+/).filter((name) => name.startsWith("m-"));
+    };
+    await eventually(HANG_MS, trusted, (names) => names.join() === "m-+");
+    expect(await machine.must(onHost(1, "iptables-save")))
+      .to.contain("-A DCOS-NET -o m-+ -j ACCEPT")
+      .and.not.contain("m-net");
+    await eventuallyEquals(HANG_MS, open, OPEN);
+    await stopAgent();
   });
 
   it("contains no dcos-net rules after a cleanup", async () => {

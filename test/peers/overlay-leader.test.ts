@@ -25,6 +25,7 @@ import { FakeDisk } from "../fake-kernel/files.ts";
 import { overlayState } from "../support/dcos-overlay-state.ts";
 import { memoryDefinition } from "../support/definition.ts";
 import { InterruptibleProxy } from "../support/interruptible-proxy.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -244,6 +245,8 @@ describe("leader election with a real ZooKeeper", () => {
     await second.resign();
     expect((await lead("third")).stored.records).to.deep.equal([]);
   });
+
+  restAtFullLevel();
 
   it("notifies a leader when its session expires", async () => {
     const cable = await InterruptibleProxy.to(server.port);

@@ -1,4 +1,5 @@
 import { PLUGIN_MODES } from "../support/cni-server.ts";
+import { casesByLevel } from "../support/level.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -51,9 +52,9 @@ async function inspect(machine: Machine, name: string): Promise<Container> {
   return { name, id, pid: Number(pid) };
 }
 
-for (const { way, plugins } of PLUGIN_MODES) {
+for (const { way, plugins } of casesByLevel(PLUGIN_MODES, (mode) => mode === PLUGIN_MODES.at(-1))) {
   describePeer(`podman (${way})`, NEEDS, () => {
-    for (const { title, conflist } of networkCases("0.4.0", false)) {
+    for (const { title, conflist } of casesByLevel(networkCases("0.4.0", false), (_, index) => index === 0)) {
       describe(`with ${title}`, () => {
         runtimeCases({ restarts: true, lateDel: false }, () => openPodman(plugins(), conflist));
       });

@@ -9,6 +9,7 @@ import { Candidate } from "../fake-mesos/candidate.ts";
 import { Collector } from "../fake-mesos/collector.ts";
 import { containerStatus } from "../fake-mesos/json.ts";
 import { FakeMaster } from "../fake-mesos/master.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { until } from "../support/wait.ts";
@@ -114,6 +115,8 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     expect(await find(open(url("mesos:secret@")))).to.equal(FIRST);
     expect(await rejection(find(open(url())))).to.include("NO_AUTH");
   });
+
+  restAtFullLevel();
 
   it("is remembered while ZooKeeper is down and tracked again after it recovers", async () => {
     await join(FIRST);

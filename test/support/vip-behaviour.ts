@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
+import { restAtFullLevel } from "./level.ts";
 import { skipBecause } from "./needs-root.ts";
 import { balanceCases } from "./vip-balance.ts";
 import { drainCases } from "./vip-drain.ts";
@@ -32,10 +33,12 @@ export interface VipFixture {
 export function vipBehaviour(harness: VipHarness): void {
   describeVips(harness, (current) => {
     reachCases(current);
+    if (harness.isEmulated) restAtFullLevel();
     if (harness.sharesAddresses) sharedAddressCases(current);
     balanceCases(current);
     drainCases(current);
     stateCases(current);
+    restAtFullLevel();
     loadCases(current);
     reuseCases(current, harness);
     largeCases(current, harness);

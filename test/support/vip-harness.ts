@@ -4,6 +4,8 @@ import type { Scheduler } from "../../l4lb/service.ts";
 
 /** Adapts a data plane to the shared suite in vip-behaviour.ts. */
 export interface VipHarness {
+  /** The kernel runs in user mode, where traffic is too slow for most cases of `make test`. */
+  readonly isEmulated?: boolean;
   readonly name: string;
   /** Returns the reason the data plane cannot run on this machine, or undefined if it can. */
   unavailable(): string | undefined;

@@ -3,6 +3,7 @@ import { changeSettings, readStatus, waitForStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { REPLY_SECONDS } from "../support/wait.ts";
 import {
@@ -53,6 +54,8 @@ async function expectOriginalResolver(host: SystemdHost): Promise<void> {
   await host.retry(`test -L /etc/resolv.conf; servers=$(resolvectl dns); [[ $servers != *${DNS_ADDRESS}* ]]`);
   expect(await host.retry(`getent ahostsv4 ${EXTERNAL_RECORD.name}`)).to.include(EXTERNAL_RECORD.address);
 }
+
+restAtFullLevel();
 
 describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"] }, function () {
   this.timeout(MAX_UPTIME_MS);
