@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { EXECUTABLE } from "../support/lab.ts";
-import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
+import { releasedExecutable, SECOND_RELEASE } from "../support/released.ts";
 import type { Reply, Request, Spec } from "./agent-host.ts";
 import { checkPrograms } from "./dns-compare.ts";
 import { buildGoProgram, COREDNS, FLANNELD } from "./go-programs.ts";
@@ -12,7 +12,7 @@ import { type Benchmark, type Measurement, type Sample, summarize } from "./meas
 const RUN: Request = { seconds: 30 };
 /** Warm-up time for the JIT to compile the agent's idle code paths. */
 const WARM_UP: Request = { seconds: 60 };
-const RELEASE = `release ${LATEST_RELEASE}`;
+const RELEASE = `release ${SECOND_RELEASE}`;
 
 type Figure = Exclude<keyof Reply, "delays">;
 type Side = Omit<Spec, "nodes">;
@@ -32,13 +32,13 @@ export const AGENT: Benchmark = {
       { runs: "overlay" },
       { runs: "names" },
       { runs: "vips" },
-      { runs: "vips", executable: await releasedExecutable(LATEST_RELEASE) },
+      { runs: "vips", executable: await releasedExecutable(SECOND_RELEASE) },
     ];
     if (referenceError === undefined) sides.push({ runs: "reference" });
     const replies = await measure(1000, sides, new Array(runs).fill(RUN));
     const [overlay = [], names = [], all = [], released = [], baselines] = replies;
     const compare = comparing("Overlay and DNS: ", names, "flanneld and CoreDNS", baselines);
-    const compareReleases = comparing(`All features vs. ${LATEST_RELEASE}: `, all, RELEASE, released);
+    const compareReleases = comparing(`All features vs. ${SECOND_RELEASE}: `, all, RELEASE, released);
     return [
       { name: "Overlay only: RSS", unit: "MB", dcosNet: sampleOf(overlay, "resident"), budget: { max: 80 } },
       { name: "Overlay only: anonymous RSS", unit: "MB", dcosNet: sampleOf(overlay, "own") },
@@ -66,7 +66,7 @@ export const SCALE: Benchmark = {
   runs: 100,
   whyNot,
   async run(changes) {
-    const sides: Side[] = [{ runs: "vips" }, { runs: "vips", executable: await releasedExecutable(LATEST_RELEASE) }];
+    const sides: Side[] = [{ runs: "vips" }, { runs: "vips", executable: await releasedExecutable(SECOND_RELEASE) }];
     const [replies = [], released = []] = await measure(10_000, sides, [{ ...RUN, changes }]);
     const compare = comparing("", replies, RELEASE, released);
     const compareDelays = (name: string, select: (delays: number[]) => number[]): Measurement => ({

@@ -5,7 +5,7 @@ import { assessHealth, readStatus } from "../../host/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
+import { releasedExecutable, SECOND_RELEASE } from "../support/released.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { memoryOf } from "./single-agent.ts";
@@ -31,7 +31,7 @@ export const IDLE: Benchmark = {
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   async run(runs) {
-    const labs = { current: EXECUTABLE, released: await releasedExecutable(LATEST_RELEASE) };
+    const labs = { current: EXECUTABLE, released: await releasedExecutable(SECOND_RELEASE) };
     const root = mkdtempSync(join(tmpdir(), "dcos-net-idle-"));
     const env = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: root };
     try {
@@ -43,7 +43,7 @@ export const IDLE: Benchmark = {
         name,
         unit,
         dcosNet: summarize(current.map((usage) => usage[figure])),
-        reference: `release ${LATEST_RELEASE}`,
+        reference: `release ${SECOND_RELEASE}`,
         baseline: summarize(released.map((usage) => usage[figure])),
       });
       return [

@@ -4,7 +4,7 @@ import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { LATEST_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
+import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const API = "http://127.0.0.1:62080";
@@ -86,8 +86,8 @@ describeLab("captures between agents", function () {
   });
 
   it("reports a peer that runs an older release", async function () {
-    requireRelease(this, LATEST_RELEASE);
-    await lab.start(2, `PATH=${dirname(await releasedExecutable(LATEST_RELEASE))}`);
+    requireRelease(this, SECOND_RELEASE);
+    await lab.start(2, `PATH=${dirname(await releasedExecutable(SECOND_RELEASE))}`);
     await retry(async () => {
       const { evidence, explanation } = await capture();
       expect(evidence.nodes[1]?.gap?.state).to.equal("older-release");

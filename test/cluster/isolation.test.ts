@@ -4,7 +4,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, sweepLabs } from "../support/lab.ts";
 import { byLevel } from "../support/level.ts";
-import { LATEST_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
+import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const OVERLAYS = ["open=9.1.0.0/16", "red=9.2.0.0/16,isolated", "blue=9.3.0.0/16,isolated"];
@@ -106,13 +106,13 @@ describeLab("isolated overlays in a cluster", () => {
   });
 
   it("are enforced against a node of the previous release, which status names until it is upgraded", async function () {
-    requireRelease(this, LATEST_RELEASE);
+    requireRelease(this, SECOND_RELEASE);
     const finding = "do not fully enforce isolation: n2";
     const switchAgent = async (executable: string) => {
       await lab.signal(2, "SIGTERM");
       await lab.start(2, `PATH=${dirname(executable)}`);
     };
-    await switchAgent(await releasedExecutable(LATEST_RELEASE));
+    await switchAgent(await releasedExecutable(SECOND_RELEASE));
     await retry(async () => expect(await readStatus()).to.include(finding));
     await retry(async () => expect(await lab.onHost(2, "nft", "list", "ruleset")).to.include("chain from_container"));
     declare({ shared: true });

@@ -7,7 +7,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.ts";
 import { byLevel } from "../support/level.ts";
-import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -20,7 +20,7 @@ const LOAD = {
   timeoutMs: REPLY_MS,
 };
 
-for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
+for (const release of byLevel([SECOND_RELEASE], RELEASES_BEFORE_0_3)) {
   describeLab(`a cluster with agents of release ${release}`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
     const lab = new VipLab();
@@ -96,7 +96,7 @@ for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
   });
 }
 
-for (const release of byLevel([], [LATEST_RELEASE])) {
+for (const release of byLevel([], [SECOND_RELEASE])) {
   describeLab(`a layer 7 load balancer of release ${release}`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
     const lab = new ClusterLab();
@@ -179,14 +179,14 @@ for (const release of byLevel([], [LATEST_RELEASE])) {
   });
 }
 
-describeLab(`joining a cluster across release ${LATEST_RELEASE}`, function () {
+describeLab(`joining a cluster across release ${SECOND_RELEASE}`, function () {
   this.timeout(TEST_LIMIT_MS);
   let released: string;
   let hosts: BareHosts;
 
   before(async function () {
-    requireRelease(this, LATEST_RELEASE);
-    released = await releasedExecutable(LATEST_RELEASE);
+    requireRelease(this, SECOND_RELEASE);
+    released = await releasedExecutable(SECOND_RELEASE);
   });
   beforeEach(async () => {
     hosts = await bareHosts();

@@ -6,7 +6,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { byLevel, IS_FULL } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
-import { LATEST_RELEASE, RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { Remedies } from "../support/remedies.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -29,7 +29,7 @@ describeLab("promotion with a file store", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   afterEach(() => lab.labs.clear());
 
-  for (const release of byLevel([LATEST_RELEASE], RELEASES)) {
+  for (const release of byLevel([SECOND_RELEASE], RELEASES_BEFORE_0_3)) {
     it(`replaces a master of release ${release} without losing a packet`, async function () {
       requireRelease(this, release);
       const releasedPath = `PATH=${dirname(await releasedExecutable(release))}`;

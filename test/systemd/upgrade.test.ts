@@ -3,7 +3,7 @@ import { changeSettings } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { IS_FULL } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
+import { releasedDeb, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import {
   AGENT_UNIT,
   expectContainerDns,
@@ -20,16 +20,16 @@ const NEEDS = {
   unavailable: IS_FULL ? undefined : "runs in make test-full",
 };
 
-describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function () {
+describePeer(`two systemd hosts with release ${SECOND_RELEASE}`, NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   before(function () {
-    requireRelease(this, LATEST_RELEASE);
+    requireRelease(this, SECOND_RELEASE);
   });
   const pair = usePair();
 
   it("upgrade one at a time with running containers, work after a reboot, and roll back", async () => {
     const { lan, deb, master } = pair();
-    const released = await releasedDeb(LATEST_RELEASE);
+    const released = await releasedDeb(SECOND_RELEASE);
     for (const host of lan.hosts) await host.must(`dpkg --install ${await host.upload(released)}`);
     await formCluster(pair());
     await startContainers(pair());
