@@ -1,3 +1,4 @@
+import { readReleaseHistory, recordDefaults } from "../host/release-history.ts";
 import type { AgentEnvironment, Feature, StopReason } from "./feature.ts";
 import { FEATURES } from "./features.ts";
 import { Lifecycle } from "./lifecycle.ts";
@@ -13,7 +14,7 @@ export async function startAgent(
   environment: AgentEnvironment,
   features: readonly Feature[] = FEATURES,
 ): Promise<Agent> {
-  const { config, files, log } = environment;
+  const { config, files, log, retries } = environment;
   // Take the lock first, so that a second agent cannot touch the sockets and resources of a running agent.
   const lock = holdRunDir(files, config.run_dir, process.pid, {
     tried: `start an agent in ${config.run_dir}`,
@@ -21,6 +22,10 @@ export async function startAgent(
   });
   const lifecycle = new Lifecycle(features, environment);
   try {
+    const { defaults } = readReleaseHistory(files, config);
+    await retries.attempt("record the release of the defaults", () =>
+      recordDefaults(files, config.state_dir, defaults),
+    );
     await lifecycle.start();
   } catch (error) {
     lock.release();

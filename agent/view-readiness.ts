@@ -1,5 +1,5 @@
-import { snapshotPath } from "../cluster/cluster-mode.ts";
 import type { ClusterSource } from "../cluster/source.ts";
+import { snapshotPath } from "../cluster/state-paths.ts";
 import type { Config } from "../host/config.ts";
 import { ViewReadiness } from "../l4lb/view-readiness.ts";
 import { systemClock } from "../lib/clock.ts";

@@ -1,5 +1,7 @@
-import { type ConfigSources, DEFAULT_CONFIG_FILE, inspectConfig, readConfig, type Settings } from "../host/config.ts";
+import { type ConfigSources, DEFAULT_CONFIG_FILE, inspectConfig, requireValid, type Settings } from "../host/config.ts";
 import type { Output } from "../host/output.ts";
+import { readReleaseHistory } from "../host/release-history.ts";
+import { withInheritedValues } from "../host/settings/inherited.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { openLinux } from "../kernel/linux.ts";
@@ -26,8 +28,11 @@ export interface App {
   exitCode: number;
   /** Loads the settings on first use. Throws a NetError that lists every invalid setting. */
   settings(): Settings;
-  /** Returns the settings together with any validation errors. Throws only if the file cannot be read. */
-  inspectSettings(): Settings;
+  /**
+   * Returns the settings together with any validation errors. Throws only if the file cannot be read. `withOptions`
+   * applies command-line options, which can change the directories that reveal the host's previous release.
+   */
+  inspectSettings(withOptions?: (settings: Settings) => Settings): Settings;
 }
 
 export function createApp(out: Output, env: App["env"]): App {
@@ -44,11 +49,12 @@ export function createApp(out: Output, env: App["env"]): App {
       return kernel;
     },
     settings() {
-      settings ??= readConfig(readConfigSources(this.configFile, env));
+      settings ??= requireValid(this.inspectSettings());
       return settings;
     },
-    inspectSettings() {
-      return inspectConfig(readConfigSources(this.configFile, env));
+    inspectSettings(withOptions = (loaded) => loaded) {
+      const local = withOptions(inspectConfig(readConfigSources(this.configFile, env)));
+      return withInheritedValues(local, readReleaseHistory(this.files, local.config).defaults);
     },
   };
 }

@@ -53,6 +53,7 @@ import type {
   TunnelKeyAccess,
 } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
+import { snapshotPath } from "./state-paths.ts";
 import { validateStore } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
@@ -187,10 +188,6 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
     lock.release();
     throw error;
   }
-}
-
-export function snapshotPath(stateDir: string): string {
-  return `${stateDir}/facts.snapshot`;
 }
 
 /** The cluster source for nodes that use gossip. */

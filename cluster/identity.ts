@@ -4,6 +4,7 @@ import { startTransport, type TransportOptions } from "../gossip/transport.ts";
 import { replaceDurably } from "../lib/durable.ts";
 import type { Files } from "../lib/files.ts";
 import { loadOrCreateNodeId, readNodeId } from "../overlay/leader/node-id.ts";
+import { nodeIdPath } from "./state-paths.ts";
 
 const MAX_NAME = 60;
 
@@ -72,8 +73,4 @@ async function findDuplicate(id: string, options: IdentityOptions): Promise<stri
 function generateId({ name, randomBytes }: Pick<IdentityOptions, "name" | "randomBytes">): string {
   const sanitized = name.replace(/[^A-Za-z0-9_.-]+/g, "-").replace(/^[^A-Za-z0-9]+/, "");
   return `${sanitized.slice(0, MAX_NAME) || "node"}-${randomBytes(6).toHex()}`;
-}
-
-function nodeIdPath(stateDir: string): string {
-  return `${stateDir}/node-id`;
 }

@@ -5,12 +5,13 @@ import { loadSnapshot } from "../gossip/snapshot.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Cluster } from "../overlay/cluster.ts";
-import { snapshotPath } from "./cluster-mode.ts";
 import { readDefinition } from "./definition/file.ts";
 import { clusterFromFacts } from "./facts-cluster.ts";
 import { readSavedId } from "./identity.ts";
 import { showStoredAssignments } from "./masters/stored-assignments.ts";
 import type { MemberSettings } from "./settings.ts";
+import { snapshotPath, staticSnapshotPath } from "./state-paths.ts";
+import { buildStaticFacts } from "./static-facts.ts";
 
 type SavedSettings = Pick<MemberSettings, "state_dir" | "overlay_mtu">;
 
@@ -65,6 +66,15 @@ export function loadSavedView(files: Files, stateDir: string): Snapshot {
   const absent = state.logs.filter(({ owner }) => !present.has(owner));
   view.apply(absent.map(({ owner }) => ({ type: "owner", owner, liveness: "unreachable" })));
   showStoredAssignments(view, readDefinition(files, stateDir));
+  return view.snapshot();
+}
+
+/** Returns the nodes of a static cluster, and any facts that this node has saved. */
+export function loadSavedStaticView(files: Files, stateDir: string, cluster: Cluster): Snapshot {
+  const logs = loadSnapshot(files, staticSnapshotPath(stateDir))?.logs ?? [];
+  const view = new FactView();
+  view.apply(buildStaticFacts(cluster, logs[0]?.owner ?? "", 0).map((fact) => ({ type: "put", fact })));
+  for (const { owner, entries } of logs) view.apply(changesFromGossip(owner, entries, () => {}));
   return view.snapshot();
 }
 

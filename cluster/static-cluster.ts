@@ -25,6 +25,7 @@ import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
 import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
+import { staticSnapshotPath } from "./state-paths.ts";
 import { buildStaticFacts, diffStaticFacts, nodeAddresses, STATIC_REQUEST } from "./static-facts.ts";
 import type { SourceReport, TaskSources } from "./task-sources.ts";
 
@@ -87,8 +88,7 @@ export class StaticCluster implements ClusterSource {
     const addresses = nodeAddresses(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };
     files.makeDirectory(stateDir, 0o700);
-    // A separate file preserves the gossip snapshot in case the node switches back to gossip.
-    const saved = `${stateDir}/own-facts.snapshot`;
+    const saved = staticSnapshotPath(stateDir);
     const restored = discardPreviousBootTasks(loadPreviousState(files, saved, log), { id: name, bootId }, log);
     this.facts = new LocalFacts({
       id: name,

@@ -36,7 +36,7 @@ export const SCHEMA = {
 export type Key = keyof typeof SCHEMA;
 /** A validated value for every key. */
 export type Config = { readonly [K in Key]: (typeof SCHEMA)[K]["fallback"] };
-/** The source of each value: `default`, `cluster`, the file path, an environment variable or a flag. */
+/** The source of each value: `default`, `cluster`, a release, the file path, an environment variable or a flag. */
 export type Origins = Readonly<Record<Key, string>>;
 
 export interface ConfigSources {

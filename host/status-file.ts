@@ -8,6 +8,7 @@ import { VIP_RULES, type VipObservations } from "../diagnosis/rules/vips.ts";
 import { CORE_RULES, PARTICIPATION_KINDS } from "../diagnosis/table.ts";
 import type { FlowCacheReport, FlowCacheTraffic } from "../flow-cache/report.ts";
 import type { Files } from "../lib/files.ts";
+import { VERSION as RELEASE } from "../lib/version.ts";
 import type { DirectReport } from "../overlay/direct/report.ts";
 import { type ProcessId, readProcessState } from "./process.ts";
 import type { SettingsStatus } from "./settings-status.ts";
@@ -18,6 +19,8 @@ const MAX_FILE_BYTES = 1 << 20;
 /** The content of `<run_dir>/status.json`, which the agent replaces after each pass. Times are RFC 3339 in UTC. */
 export interface AgentStatus {
   readonly version: typeof VERSION;
+  /** The agent's version. Releases before 0.4.0 omit this field. */
+  readonly release?: string;
   readonly process: ProcessId;
   readonly node: string;
   /** The cluster source, for display: the nodes file or gossip. */
@@ -87,7 +90,7 @@ export function statusPath(runDir: string): string {
 }
 
 export function writeStatus(files: Files, runDir: string, status: Omit<AgentStatus, "version">): void {
-  const content: AgentStatus = { version: VERSION, uptime: uptime(), ...status };
+  const content: AgentStatus = { version: VERSION, release: RELEASE, uptime: uptime(), ...status };
   files.replace(statusPath(runDir), `${JSON.stringify(content, null, 2)}\n`, 0o644);
 }
 

@@ -1,4 +1,4 @@
-import { snapshotPath } from "../../cluster/cluster-mode.ts";
+import { snapshotPath } from "../../cluster/state-paths.ts";
 import type { Files } from "../../lib/files.ts";
 
 /** Makes the next agent start without the tasks and nodes that the stopped agent knew. */

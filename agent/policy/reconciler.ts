@@ -1,5 +1,5 @@
-import { snapshotPath } from "../../cluster/cluster-mode.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { snapshotPath } from "../../cluster/state-paths.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import { hasTable } from "../../kernel/nft/table-reader.ts";
 import { MAX_WAIT_MS } from "../../l4lb/view-readiness.ts";

@@ -52,7 +52,7 @@ export class PoolMismatches {
 }
 
 /** The counter visits only changed claims, so that a cluster without mismatches is not scanned after each change. */
-const createPoolCheck = memoLast((pool4: string, pool6: string) => {
+export const createPoolCheck = memoLast((pool4: string, pool6: string) => {
   const { pools } = parseVipSettings({ l4lb_pool: pool4, l4lb_pool6: pool6, l4lb_drain_ms: 0 });
   const isOutside = ({ body }: VipFact): boolean => {
     const ip = parseIp(body.address);

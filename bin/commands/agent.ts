@@ -68,7 +68,7 @@ async function handleFailure(app: App, error: unknown): Promise<void> {
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
   const settings = new RunningSettings(
-    () => withOptions(requireValid(app.inspectSettings()), options),
+    () => requireValid(app.inspectSettings((loaded) => withOptions(loaded, options))),
     (local) => (options.nodes === undefined ? readClusterValues(app.files, local) : new Map()),
   );
   const { config } = settings;

@@ -3,6 +3,7 @@ import { KEYS, type Key, type Settings } from "../../host/config.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show, table } from "../../host/output.ts";
 import { isAlive } from "../../host/process.ts";
+import { isSetLocally } from "../../host/settings/scope.ts";
 import { findChanges, type PendingChange, withAgentOverrides } from "../../host/settings-status.ts";
 import { readStatus } from "../../host/status-file.ts";
 import type { Fields, Log } from "../../lib/log.ts";
@@ -54,7 +55,7 @@ async function check(app: App): Promise<CheckResult> {
 }
 
 function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
-  return KEYS.filter((key) => loaded.origins[key] !== "default" && loaded.config[key] !== local.config[key]);
+  return KEYS.filter((key) => isSetLocally(loaded, key) && loaded.config[key] !== local.config[key]);
 }
 
 async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {

@@ -2,20 +2,26 @@ import { hostname } from "node:os";
 import { type Command, Option } from "commander";
 import { readCluster } from "../../cluster/nodes.ts";
 import type { RequiredPorts } from "../../firewall/host/closed.ts";
-import type { Config } from "../../host/config.ts";
+import type { Config, Origins } from "../../host/config.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { show } from "../../host/output.ts";
+import { readReleaseHistory } from "../../host/release-history.ts";
 import { requireRoot } from "../../host/self.ts";
 import type { MigrationMode } from "../../host/settings/dcos.ts";
 import { DCOS_ROLES } from "../../lib/dcos-names.ts";
 import { messageOf } from "../../lib/error.ts";
+import { VERSION } from "../../lib/version.ts";
 import { type App, EXIT } from "../app.ts";
 import { type CheckResult, checkFirewall, preflight } from "../preflight.ts";
+import { openUpgradeContext } from "../upgrade/context.ts";
+import { assessUpgrade, formatUpgrade } from "../upgrade/report.ts";
 
 export function addPreflight(program: Command, app: App): void {
   program
     .command("preflight")
-    .description("test this machine's kernel features; exits 1 if a required feature is missing")
+    .description(
+      "test this machine's kernel and a pending upgrade; exits 1 if a feature is missing or a service would stop",
+    )
     .addOption(
       new Option("--mode <mode>", "migration mode to test; defaults to dcos on an unmigrated DC/OS host").choices([
         "dcos",
@@ -23,9 +29,9 @@ export function addPreflight(program: Command, app: App): void {
       ]),
     )
     .option("--json", "print JSON")
-    .action(({ json = false, mode: chosenMode }: { json?: boolean; mode?: MigrationMode }) => {
+    .action(async ({ json = false, mode: chosenMode }: { json?: boolean; mode?: MigrationMode }) => {
       requireRoot("test the kernel's features");
-      const { config } = readEffectiveSettings(app.files, app.inspectSettings());
+      const { config, origins } = readEffectiveSettings(app.files, app.inspectSettings());
       const mode = chosenMode ?? selectDefaultMode(app, config);
       if (chosenMode === undefined && mode === "dcos")
         app.out.note("Testing the DC/OS mode. To test the full mode, add --mode full.");
@@ -33,9 +39,25 @@ export function addPreflight(program: Command, app: App): void {
       // The firewall check uses nftables, so it needs the full mode and a recent kernel (the first result).
       if (mode === "full" && results[0]?.works === true)
         results.push(checkFirewall(app.kernel, config.host_firewall === "on", readRequiredPorts(app, config)));
-      show(app.out, json, results, formatResults);
-      if (results.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;
+      const upgrade = await checkUpgrade(app, config, origins);
+      const all = [...results, ...upgrade.results];
+      show(app.out, json, all, () => [...formatResults(results), ...upgrade.lines]);
+      if (all.some(({ works, required }) => required && !works)) app.exitCode = EXIT.bad;
     });
+}
+
+/** Returns an empty section unless the last agent on this host was of an earlier release. */
+async function checkUpgrade(
+  { files, kernel }: App,
+  config: Config,
+  origins: Origins,
+): Promise<{ results: readonly CheckResult[]; lines: readonly string[] }> {
+  const { last } = readReleaseHistory(files, config);
+  if (last === undefined || Bun.semver.order(last, VERSION) >= 0) return { results: [], lines: [] };
+  // The checks are imported lazily, because they load the code of several features.
+  const { UPGRADE_CHECKS } = await import("../upgrade/checks.ts");
+  const results = await assessUpgrade(openUpgradeContext({ config, files, kernel }, last), origins, UPGRADE_CHECKS);
+  return { results, lines: ["", `Upgrade from ${last} to ${VERSION}:`, ...formatUpgrade(results)] };
 }
 
 function selectDefaultMode({ files }: App, config: Config): MigrationMode {

@@ -1,5 +1,6 @@
 import { NetError } from "../../lib/error.ts";
 import { isKey, type Key, SCHEMA, type Settings, suggestKey } from "../config.ts";
+import { INHERITED_ORIGIN } from "./inherited.ts";
 
 /** Settings that must match on all nodes. The cluster's value overrides a node's value. */
 export const UNIFORM_KEYS = [
@@ -61,7 +62,9 @@ export function requireClusterKey(key: string, tried: string): Key {
 
 /** Returns true if the node's file, environment or command line sets the key. */
 export function isSetLocally({ origins }: Pick<Settings, "origins">, key: Key): boolean {
-  return origins[key] !== "default" && !origins[key].startsWith("DCOS_NET_DEFAULT_");
+  return (
+    origins[key] !== "default" && origins[key] !== INHERITED_ORIGIN && !origins[key].startsWith("DCOS_NET_DEFAULT_")
+  );
 }
 
 /** Merges the cluster's values into a node's settings. */

@@ -7,6 +7,7 @@ import type { Finding } from "../../../diagnosis/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../host/process.ts";
 import { type AgentStatus, assessHealth, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { VERSION } from "../../../lib/version.ts";
 
 function running(): ProcessId {
   const own = identifyProcess(process.pid);

@@ -1,0 +1,50 @@
+import { hostname } from "node:os";
+import { requestAllPages, requestApi } from "../../api/client.ts";
+import type { FactPage } from "../../api/facts.ts";
+import { readSavedId } from "../../cluster/identity.ts";
+import { readCluster } from "../../cluster/nodes.ts";
+import { loadSavedStaticView, loadSavedView } from "../../cluster/saved-cluster.ts";
+import { FactView, type Snapshot } from "../../facts/view.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import { isAlive } from "../../host/process.ts";
+import { readStatus } from "../../host/status-file.ts";
+import type { UpgradeContext } from "./check.ts";
+
+/** Gives the checks access to the old agent's API and stored state. */
+export function openUpgradeContext(host: Host, release: string): UpgradeContext {
+  const { config, files } = host;
+  const status = readStatus(files, config.run_dir);
+  const hasApi = status !== undefined && isAlive(status.process) && config.api_address !== "";
+  const api = { address: config.api_address, port: config.api_port };
+  // Prefer the status, because the agent's command line can override the settings.
+  const isStatic =
+    status === undefined
+      ? config.cluster_secret_file === "" && files.stat(config.nodes_file) !== undefined
+      : status.cluster === undefined;
+  const node =
+    status?.node ?? (isStatic ? undefined : readSavedId(files, config.state_dir)) ?? (config.node || hostname());
+
+  async function loadView(): Promise<Snapshot> {
+    if (!isStatic) return loadSavedView(files, config.state_dir);
+    return loadSavedStaticView(files, config.state_dir, readCluster(status?.origin ?? config.nodes_file, node));
+  }
+
+  async function fetchView(): Promise<Snapshot> {
+    const facts = await requestAllPages(api, "/v1/facts", {}, (page: FactPage) => page.facts);
+    const fetched = new FactView();
+    fetched.apply(facts.map((fact) => ({ type: "put", fact })));
+    return fetched.snapshot();
+  }
+
+  let view: Promise<Snapshot> | undefined;
+  return {
+    ...host,
+    release,
+    node,
+    view() {
+      view ??= hasApi ? fetchView().catch(loadView) : loadView();
+      return view;
+    },
+    query: async (path) => (hasApi ? requestApi(api, path) : undefined),
+  };
+}

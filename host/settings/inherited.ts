@@ -1,0 +1,38 @@
+import type { Config, Key, Settings } from "../config.ts";
+import { findDcosModeConflict, isDcosMode } from "./dcos-mode.ts";
+
+/** The version that the releases eb7dac5 and a5a9f4e both report. */
+export const FIRST_VERSION = "0.1.0";
+
+/** The origin of an inherited value. */
+export const INHERITED_ORIGIN = `release ${FIRST_VERSION}`;
+
+/** A setting whose current default could break a host that worked with 0.1.0. */
+export type InheritedSetting = {
+  readonly [K in Key]: {
+    readonly key: K;
+    /** The value that behaves like 0.1.0. */
+    readonly value: Config[K];
+    /** The behavior that the value preserves. `preflight` prints it. */
+    readonly keeps: string;
+  };
+}[Key];
+
+/** The defaults of a host that was upgraded from 0.1.0. Every other configuration source overrides them. */
+export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
+  { key: "traffic_counters", value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
+  { key: "flow_cache", value: "off", keeps: "firewall rules, counters and captures see every packet" },
+];
+
+/** Replaces built-in defaults with the values that a host inherits from `release`. */
+export function withInheritedValues(settings: Settings, release: string | undefined): Settings {
+  if (release !== FIRST_VERSION) return settings;
+  const config = { ...settings.config };
+  const origins = { ...settings.origins };
+  for (const { key, value } of INHERITED_SETTINGS) {
+    if (origins[key] !== "default" || (isDcosMode(config) && findDcosModeConflict(key, value) !== undefined)) continue;
+    Object.assign(config, { [key]: value });
+    origins[key] = INHERITED_ORIGIN;
+  }
+  return { ...settings, config, origins };
+}
