@@ -1,19 +1,15 @@
-import { type ConfigSources, DEFAULT_CONFIG_FILE, inspectConfig, requireValid, type Settings } from "../host/config.ts";
+import { inspectConfig, requireValid, type Settings } from "../host/config.ts";
+import { readConfigSources } from "../host/config-sources.ts";
 import type { Output } from "../host/output.ts";
 import { readReleaseHistory } from "../host/release-history.ts";
 import { withInheritedValues } from "../host/settings/inherited.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { openLinux } from "../kernel/linux.ts";
-import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { readTextFile } from "../lib/text-file.ts";
 
 /** Exit statuses, as documented in the help text. */
 export const EXIT = { good: 0, bad: 1, usage: 2 } as const;
-
-/** The environment variable that selects the configuration file if `--config` is absent. */
-export const CONFIG_VARIABLE = "DCOS_NET_CONFIG";
 
 /** The dependencies and state shared by all commands. */
 export interface App {
@@ -57,19 +53,4 @@ export function createApp(out: Output, env: App["env"]): App {
       return withInheritedValues(local, readReleaseHistory(this.files, local.config).defaults);
     },
   };
-}
-
-/** Uses `--config`, then DCOS_NET_CONFIG, then the default path. Only the default file may be missing. */
-function readConfigSources(option: string | undefined, env: App["env"]): ConfigSources {
-  const explicitFile = option ?? env[CONFIG_VARIABLE];
-  const file = explicitFile ?? DEFAULT_CONFIG_FILE;
-  const text = readTextFile(file);
-  if (text === undefined && explicitFile !== undefined) {
-    throw new NetError("not-found", {
-      tried: `read configuration file ${explicitFile}`,
-      said: "the file does not exist",
-      remedy: `create the file, or select another one with ${option === undefined ? CONFIG_VARIABLE : "--config"}`,
-    });
-  }
-  return { text, file, env };
 }

@@ -1,4 +1,5 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
+import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
 import { formatCount, show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
 import { NODE_SETTINGS } from "../../host/settings/node.ts";
@@ -14,7 +15,7 @@ import { collectLabStatus, formatLabStatus, formatPort } from "../../lab/status.
 import { type LabOverlay, MAX_NODES, parseOverlay, UNDERLAYS, type Underlay } from "../../lab/topology.ts";
 import { labUp } from "../../lab/up.ts";
 import { NetError } from "../../lib/error.ts";
-import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
+import { type App, EXIT } from "../app.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../checked.ts";
 import { addTrafficCommands } from "./lab-traffic.ts";
 

@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
 import { clearRefreshFailure, recordRefresh } from "../../host/dcos/refresh-failure.ts";
 import { show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
@@ -9,7 +10,7 @@ import { type AgentStatus, readStatus } from "../../host/status-file.ts";
 import { NetError } from "../../lib/error.ts";
 import type { UndoContext } from "../../migrate/step.ts";
 import type { MigrationHost, Survey } from "../../migrate/survey.ts";
-import { type App, CONFIG_VARIABLE, EXIT } from "../app.ts";
+import { type App, EXIT } from "../app.ts";
 import type { CheckResult } from "../preflight.ts";
 
 interface Options {

@@ -1,12 +1,13 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
 import { type Config, DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { isAlive } from "../../host/process.ts";
 import { requireRoot } from "../../host/self.ts";
 import { readStatus } from "../../host/status-file.ts";
 import { NetError } from "../../lib/error.ts";
-import { type App, CONFIG_VARIABLE } from "../app.ts";
+import type { App } from "../app.ts";
 import { preflight } from "../preflight.ts";
 
 /** A host that is about to create or join a cluster. */

@@ -4,8 +4,8 @@ import { formatPrefix, overlaps, type Prefix, parsePrefix } from "../../lib/addr
 import { openDBus } from "../../lib/dbus.ts";
 import { NetError } from "../../lib/error.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
-import type { App } from "../app.ts";
 import { findFreeSubnet, findSubnetConflicts } from "../cni-subnet.ts";
+import type { PluginHost } from "./host.ts";
 import {
   NETWORK_OPTIONS,
   overlayNameOption,
@@ -25,7 +25,7 @@ const PODMAN_NETWORK_DIR = "/etc/containers/networks";
  * that option, it uses the overlay that has the network's name. If no such overlay exists, it uses a local bridge.
  * Throws a NetError if the request cannot be met.
  */
-export async function createNetwork(app: App, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
+export async function createNetwork(app: PluginHost, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
   checkOptions(request);
   const overlay =
     overlayNameOption(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
@@ -62,7 +62,12 @@ function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): voi
   });
 }
 
-function buildOverlayNetwork({ files }: App, config: Config, request: PodmanNetwork, overlay: string): PodmanNetwork {
+function buildOverlayNetwork(
+  { files }: PluginHost,
+  config: Config,
+  request: PodmanNetwork,
+  overlay: string,
+): PodmanNetwork {
   const tried = `create network ${request.name} on overlay ${overlay}`;
   const cni = readOverlayConfig(files, config.cni_dir, overlay);
   if (cni === undefined) {
@@ -89,7 +94,7 @@ function buildOverlayNetwork({ files }: App, config: Config, request: PodmanNetw
   };
 }
 
-function buildLocalNetwork({ files, kernel }: App, config: Config, request: PodmanNetwork): PodmanNetwork {
+function buildLocalNetwork({ files, kernel }: PluginHost, config: Config, request: PodmanNetwork): PodmanNetwork {
   const { name } = request;
   const context = { files, kernel, cniDir: config.cni_dir, others: readPodmanSubnets(files, PODMAN_NETWORK_DIR, name) };
   const given = (request.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
@@ -126,7 +131,7 @@ function generateUlaSubnet(others: readonly Prefix[]): Prefix {
  * Registers the bridge with firewalld. The plugin cannot leave this to the agent, because local networks must work
  * without an agent.
  */
-async function trustBridge({ files, kernel }: App, config: Config, bridge: string): Promise<void> {
+async function trustBridge({ files, kernel }: PluginHost, config: Config, bridge: string): Promise<void> {
   if (config.host_firewall === "off" || !hasFirewalld(kernel)) return;
   const bus = await openDBus();
   if (bus === undefined) return;

@@ -1,13 +1,14 @@
 import { parseObject } from "../../cni/config.ts";
-import type { Config } from "../../host/config.ts";
+import { type Config, inspectConfig } from "../../host/config.ts";
+import { readConfigSources } from "../../host/config-sources.ts";
 import { readAll, writeAll } from "../../kernel/file.ts";
 import { formatIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
 import { splitWords } from "../../lib/words.ts";
-import { type App, createApp } from "../app.ts";
 import { type Attachment, attach, detach } from "./attach.ts";
 import { createNetwork } from "./create.ts";
+import { openPluginHost, type PluginHost } from "./host.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
 import { isClosedOverlay, type PodmanNetwork } from "./network.ts";
 
@@ -16,7 +17,7 @@ const STDIN_LIMIT = 1 << 20;
 /** The version of netavark's plugin API. */
 const API_VERSION = "1.0.0";
 
-type Verb = (app: App, config: Config, netns: string) => unknown;
+type Verb = (app: PluginHost, config: Config, netns: string) => unknown;
 
 /** The netavark plugin commands. If a handler returns undefined, nothing is printed. */
 const VERBS: Readonly<Record<string, Verb>> = {
@@ -62,11 +63,10 @@ const VERBS: Readonly<Record<string, Verb>> = {
  * display and returns exit status 1.
  */
 export async function serveNetavark(verb: string, netns = ""): Promise<number> {
-  const out = { line: () => {}, note: (text: string) => writeAll(2, "standard error", `${text}\n`) };
-  const app = createApp(out, process.env);
+  const app = openPluginHost();
   const print = (value: unknown) => writeAll(1, "standard output", `${JSON.stringify(value)}\n`);
   try {
-    const answer = await VERBS[verb]?.(app, app.inspectSettings().config, netns);
+    const answer = await VERBS[verb]?.(app, inspectConfig(readConfigSources(undefined, process.env)).config, netns);
     if (answer !== undefined) print(answer);
     return 0;
   } catch (error) {
@@ -87,7 +87,7 @@ function readInput<T extends object>(what: string): T {
 }
 
 /** Returns the first DNS server address that is currently assigned to this node. */
-function findNameServer({ kernel }: App, { dns, dns_addresses: addresses }: Config): string | undefined {
+function findNameServer({ kernel }: PluginHost, { dns, dns_addresses: addresses }: Config): string | undefined {
   if (dns === "off") return undefined;
   const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
   return splitWords(addresses).find((address) => present.has(address));

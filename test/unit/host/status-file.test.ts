@@ -59,7 +59,7 @@ describe("the agent status", () => {
     expect(readStatus(linuxFiles, directory)).to.equal(undefined);
     const written = status({ uptime: 7 });
     writeStatus(linuxFiles, directory, written);
-    expect(readStatus(linuxFiles, directory)).to.deep.equal(written);
+    expect(readStatus(linuxFiles, directory)).to.deep.equal({ ...written, release: VERSION });
     writeFileSync(statusPath(directory), '{"version": 1, "proc');
     expect(readStatus(linuxFiles, directory)).to.equal(undefined);
     writeFileSync(statusPath(directory), '{"version": 1}');
