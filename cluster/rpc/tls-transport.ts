@@ -36,7 +36,7 @@ const MAX_HANDLER_MS = 120_000;
 const REJECTIONS: Readonly<Record<Exclude<Verdict, "trusted">, string>> = {
   removed: "was removed from the cluster",
   mismatch: "does not have its pinned identity key",
-  unknown: "has neither a pinned identity key nor the current cluster secret",
+  unknown: "has neither a trusted identity key nor the current cluster secret",
 };
 
 export interface TlsTransportOptions {

@@ -201,7 +201,9 @@ export class TrustCommands {
     const ids = union([...statuses.keys()], [...records.keys()], [...allocated]);
     return ids.sort().map((id) => {
       const body = findNodeBody(member, id);
-      const verdict = identities.check(id, body?.keys?.identity);
+      const pinned = identities.check(id, body?.keys?.identity);
+      const isLockedOut = pinned === "trusted" && !member.isAlive(id) && identities.missedManualChange(id);
+      const verdict = isLockedOut ? "unknown" : pinned;
       const pin = identities.pin(id);
       return {
         id,

@@ -30,6 +30,8 @@ export interface IdentitiesOptions {
   readonly clock: Clock;
   /** Returns a node's name and gossip endpoint, or empty strings if they are unknown. */
   readonly describe: (node: string) => Pick<Pin, "name" | "address">;
+  /** Returns the fingerprint of the primary secret in a node's last node fact. */
+  readonly lastSecretOf: (node: string) => string | undefined;
 }
 
 /** Pins identity keys and decides which nodes to trust. */
@@ -50,6 +52,7 @@ export class Identities {
   admit({ node, publicKey, secrets, host }: PeerCredentials): Verdict {
     const { definition, keyring } = this.#options;
     const verdict = this.check(node, publicKey);
+    if (verdict === "trusted" && secrets.length === 0 && this.missedManualChange(node)) return "unknown";
     const isSuccessor =
       verdict === "mismatch" && host !== undefined && node === dcosNodeId(host) && node !== definition.self;
     if (verdict !== "unknown" && !isSuccessor) return verdict;
@@ -61,6 +64,25 @@ export class Identities {
     if (isSuccessor) this.replace(node, publicKey, admittedWith);
     else definition.put(identityKind, node, { ...(this.pin(node) ?? this.#createPin(node, publicKey)), admittedWith });
     return "trusted";
+  }
+
+  /**
+   * Returns true if an operator has replaced the last secret that a node is known to have. A pin lets a node catch up
+   * with automatic rotations only, so that changing the secret file on the other hosts locks a host out.
+   */
+  missedManualChange(node: string): boolean {
+    const { keyring, lastSecretOf } = this.#options;
+    const known = [this.pin(node)?.admittedWith, lastSecretOf(node)];
+    return !known.some((secret) => secret !== undefined && keyring.descendsFrom(secret));
+  }
+
+  /** Records in this node's pin that the node has followed a manual change of the secret, if `isConfirmed` agrees. */
+  renewOwnPin(isConfirmed: (secret: string) => boolean): void {
+    const { definition, keyring } = this.#options;
+    const pin = this.ownPin();
+    if (pin === undefined || keyring.descendsFrom(pin.admittedWith) || this.ownVerdict() !== "trusted") return;
+    const admittedWith = keyring.fingerprint(keyring.primary);
+    if (isConfirmed(admittedWith)) definition.put(identityKind, definition.self, { ...pin, admittedWith });
   }
 
   /** Checks a node's pin, and compares the pin with `publicKey` if that is given. */

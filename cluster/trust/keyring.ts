@@ -86,6 +86,19 @@ export class Keyring {
     return this.#derive(secret).fingerprint.toHex();
   }
 
+  /** Returns the fingerprints of the retired secrets that predate the last manual change of the secret. */
+  withdrawn(): string[] {
+    const { id, retired, withdrawn = [] } = this.rotation;
+    // A rotation's ID is the fingerprint of its secret, so any other secret comes from an operator.
+    return id === this.fingerprint(this.newest) ? withdrawn : retired;
+  }
+
+  /** Returns true if a secret is accepted, or if only automatic rotations separate it from the current secret. */
+  descendsFrom(fingerprint: string): boolean {
+    if (this.fingerprints().includes(fingerprint)) return true;
+    return this.rotation.retired.includes(fingerprint) && !this.withdrawn().includes(fingerprint);
+  }
+
   /** Rereads the secret files. Throws a NetError and keeps the current secrets if a file is unusable. */
   reload(): void {
     this.#state = this.#applySecretFiles(this.#state);

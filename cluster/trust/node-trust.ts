@@ -67,6 +67,7 @@ export class NodeTrust {
     const { member } = options;
     const identities = new Identities({
       ...options,
+      lastSecretOf: (node) => findNodeBody(member, node)?.keys?.primary,
       describe: (node) => ({
         name: findNodeBody(member, node)?.name ?? "",
         address: findMember(member, node)?.address ?? "",
@@ -185,6 +186,11 @@ export class NodeTrust {
     if (this.identities.ownVerdict() === "removed") return this.#reportPending(undefined);
     const { keyring, retries } = this.#options;
     this.identities.pinSelf();
+    // A changed secret file can also be a mistake, or a copy of an automatic rotation that this node has yet to fetch.
+    this.identities.renewOwnPin(
+      (secret) =>
+        this.#rotator.peersAhead().length === 0 && this.#livePeers().some(({ keys }) => keys?.primary === secret),
+    );
     if (this.#isSecretFileStale) {
       this.#isSecretFileStale = false;
       await retries.attempt("update the cluster secret file", () => keyring.updateSecretFile());

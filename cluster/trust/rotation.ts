@@ -26,6 +26,8 @@ export const rotationSchema = v.object({
   ...versionSchema.entries,
   /** Fingerprints of all earlier secrets. */
   retired: names,
+  /** The retired secrets that predate a manual change of the secret file. Release 0.3.0 omits this field. */
+  withdrawn: v.exactOptional(names),
   /** The {@link subjectOf | subjects} of all removed nodes. */
   removed: names,
   /** Fingerprints of the secrets that a removed node may have. These secrets no longer admit a node. */

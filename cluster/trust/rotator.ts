@@ -202,7 +202,8 @@ export class SecretRotator {
     // The secret itself is base64 text, like a secret from `init`, so that the secret file stays printable.
     const secret = btoa(randomBytes(32).toBase64());
     const retired = union(base.retired, keyring.rotation.retired, keyring.fingerprints());
-    const next = { ...base, generation: base.generation + 1, id: keyring.fingerprint(secret), retired };
+    const withdrawn = union(base.withdrawn ?? [], keyring.withdrawn());
+    const next = { ...base, generation: base.generation + 1, id: keyring.fingerprint(secret), retired, withdrawn };
     if (excluded.length === 0) return this.#install(next, secret);
     const removed = union(base.removed, excluded);
     const retainedByBase = new Set(base.retained);

@@ -91,6 +91,49 @@ describe("secret rotation and node removal", () => {
     expect([a.keyring.primary, lostPackets()]).to.deep.equal([chosen, 0]);
   });
 
+  for (const earlierRotations of [0, 2]) {
+    it(`locks out a host that misses a manual change after ${earlierRotations} rotations, until it gets the file`, async () => {
+      for (let count = 0; count < earlierRotations; count++) await complete(a.trust.commands.rotate());
+      const [old, chosen] = [d.keyring.primary, btoa("a secret that the operator chose")];
+      for (const host of [a, b, c]) host.secretFiles.primary = chosen;
+      await complete(Promise.all([a, b, c].map(({ trust }) => trust.reload())));
+      const joined = cluster.add("e", chosen);
+      await cluster.run(SETTLE_MS);
+      const members = [a, b, c, joined];
+      const listContacts = () =>
+        members.filter((host) => d.authenticates(host) || host.authenticates(d)).map(({ id }) => id);
+      expect(listContacts()).to.deep.equal([]);
+
+      // A member that is down during later rotations still catches up, even if its node fact has expired.
+      await c.stop();
+      for (const host of [joined, a]) await complete(host.trust.commands.rotate());
+      for (const host of members) host.learn("c", undefined);
+      c.start();
+      await cluster.run(SETTLE_MS);
+      expectAgreement(...members);
+      expect([listContacts(), d.keyring.newest]).to.deep.equal([[], old]);
+      expect(a.trust.commands.report().nodes.find(({ id }) => id === "d")?.identity).to.equal("unknown");
+
+      d.secretFiles.primary = a.keyring.primary;
+      await complete(d.trust.reload());
+      expectAgreement(...cluster.hosts);
+    });
+  }
+
+  it("locks out no other host if one node briefly had the wrong secret file", async () => {
+    await complete(a.trust.commands.rotate());
+    await d.stop();
+    await complete(a.trust.commands.rotate());
+    for (const secret of [btoa("the secret of another cluster"), a.keyring.primary]) {
+      a.secretFiles.primary = secret;
+      await complete(a.trust.reload());
+    }
+    await complete(a.trust.commands.rotate());
+    d.start();
+    await cluster.run(SETTLE_MS);
+    expectAgreement(a, b, c, d);
+  });
+
   it("refuses to rotate while a node runs an older release, and never treats a pinned node as legacy", async () => {
     a.lastContactAt.set("old", 0);
     for (const id of ["old", "b"]) a.learn(id, undefined);
