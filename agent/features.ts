@@ -2,6 +2,7 @@ import { apiFeature } from "./api/feature.ts";
 import { bindingsFeature } from "./bindings/feature.ts";
 import { canaryFeature } from "./canary/feature.ts";
 import { clusterFeature } from "./cluster/feature.ts";
+import { cniDnsOptOutFeature } from "./cni-dns/feature.ts";
 import { cniPluginsFeature } from "./cni-plugins/feature.ts";
 import { cniServerFeature } from "./cni-server/feature.ts";
 import { containerFirewallFeature } from "./container-firewall/feature.ts";
@@ -42,6 +43,7 @@ import { wireguardFeature } from "./wireguard/feature.ts";
 export const FEATURES: readonly Feature[] = [
   // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
+  cniDnsOptOutFeature,
   clusterFeature,
   // Host processes can send plaintext until these two features have started.
   encryptionFeature,

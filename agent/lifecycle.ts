@@ -1,4 +1,5 @@
 import { removeUnused } from "../host/cleanup/resource.ts";
+import { keepsResources } from "../host/settings/node.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { createApiState } from "./api-state.ts";
@@ -151,5 +152,6 @@ export class Lifecycle {
 }
 
 async function removeResources(feature: Feature, context: FeatureContext): Promise<void> {
+  if (keepsResources(context.config, feature.name)) return;
   await removeUnused((await feature.resources?.(context, context.log)) ?? [], context.log);
 }

@@ -13,7 +13,7 @@ const GROUP_AND_OTHER_BITS = 0o077;
 
 type SecretSettings = Pick<
   MemberSettings,
-  "cluster_secret_file" | "old_cluster_secret_file" | "cluster_identity" | "state_dir"
+  "cluster_secret_file" | "old_cluster_secret_file" | "cluster_identity" | "state_dir" | "secret_passphrase"
 >;
 
 /**
@@ -35,7 +35,14 @@ export function openKeyring(config: SecretSettings, files: Files, log: Log): Key
       return replaceDurably(files, realpathSync(config.cluster_secret_file), content);
     },
   };
-  return new Keyring({ files, stateDir: config.state_dir, secretFiles, clusterIdentity: config.cluster_identity, log });
+  return new Keyring({
+    files,
+    stateDir: config.state_dir,
+    secretFiles,
+    clusterIdentity: config.cluster_identity,
+    isLiteral: config.secret_passphrase === "off",
+    log,
+  });
 }
 
 /**

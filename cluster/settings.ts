@@ -48,6 +48,7 @@ export interface MemberSettings extends TaskSettings, L7Settings, DcosSettings {
   readonly data_dir: string;
   readonly cluster_secret_file: string;
   readonly old_cluster_secret_file: string;
+  readonly secret_passphrase: "on" | "off";
   readonly cluster_identity: string;
   readonly join: string;
   readonly advertise_address: string;

@@ -27,7 +27,9 @@ export interface DriverDependencies extends HostPortContext {
   readonly dataDir: string;
   readonly bootId: string;
   /** Returns the DNS addresses and virtual IP pools, which containers on internal networks need routes to. */
-  readonly serviceRanges?: () => readonly Prefix[];
+  readonly serviceRanges?: (overlay: DockerOverlay) => readonly Prefix[];
+  /** The `docker_address_order` setting. */
+  readonly addressOrder?: "stable" | "round-robin";
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
   readonly findEngineRoot?: () => string | undefined;
   /** Creates a cluster network and resolves once this node has applied it. */
@@ -54,6 +56,7 @@ export class DockerDriver {
     const overlays = () => this.overlays.current() ?? [];
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
     this.ipam = new IpamDriver({
+      isRoundRobin: dependencies.addressOrder === "round-robin",
       history,
       removeDeadEndpoints: (overlay, addresses) => this.#removeDeadEndpoints(overlay, addresses),
       leaseLocation: { files, dataDir, bootId },

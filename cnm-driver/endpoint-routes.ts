@@ -24,7 +24,7 @@ export function listEndpointRoutes(
   network: NetworkRecord,
   endpoint: EndpointRecord,
   overlays: readonly DockerOverlay[],
-  serviceRanges: readonly Prefix[],
+  serviceRanges: (overlay: DockerOverlay) => readonly Prefix[],
 ): EndpointRoute[] {
   const overlay = overlays.find(({ name }) => name === network.overlay);
   if (overlay === undefined || network.isLocal === true) return [];
@@ -33,7 +33,7 @@ export function listEndpointRoutes(
   // A flat network's range is the container's own subnet.
   const ranges = [
     ...overlay.pools.flatMap(({ range, flat }) => (flat === undefined ? range : [])),
-    ...(network.internal ? serviceRanges : []),
+    ...(network.internal ? serviceRanges(overlay) : []),
   ];
   const gateways = listGateways(network, endpoint);
   return ranges.flatMap((range) => {

@@ -23,7 +23,7 @@ export interface SandboxDependencies {
   /** Returns the node's current overlays. */
   readonly overlays: () => readonly DockerOverlay[];
   /** Returns the DNS addresses and virtual IP pools. */
-  readonly serviceRanges: () => readonly Prefix[];
+  readonly serviceRanges: (overlay: DockerOverlay) => readonly Prefix[];
   /** Returns Docker's root directory, such as `/proc/812/root`, if the engine has its own mount namespace. */
   readonly findEngineRoot: () => string | undefined;
 }
@@ -80,7 +80,7 @@ export class Sandboxes {
       });
     }
     const present = new Set(siblings.flatMap(({ routes = [] }) => routes));
-    return listEndpointRoutes(network, endpoint, overlays(), serviceRanges()).filter(
+    return listEndpointRoutes(network, endpoint, overlays(), serviceRanges).filter(
       ({ destination }) => !present.has(destination),
     );
   }
@@ -120,7 +120,7 @@ export class Sandboxes {
       const network = store.network(sibling.network);
       if (network === undefined || sibling.sandbox === undefined) continue;
       try {
-        const needed = listEndpointRoutes(network, sibling, overlays(), serviceRanges());
+        const needed = listEndpointRoutes(network, sibling, overlays(), serviceRanges);
         const missing = needed.filter(({ destination }) => !present.has(destination));
         if (missing.length === 0) continue;
         const added = addSandboxRoutes(kernel, sibling.sandbox, missing, findEngineRoot);

@@ -31,9 +31,11 @@ const SCRYPT = { N: 2 ** 15, r: 8, p: 3, maxmem: 64 * 1024 * 1024 };
 /**
  * Derives the cluster key from the secret and the optional cluster identity (HKDF-SHA-256, RFC 5869). A different or
  * missing identity produces a different key. Throws a NetError `invalid` if the secret is shorter than 16 bytes.
+ * If `isLiteral` is true, the passphrase prefix is an ordinary part of the secret, as it was before 0.3.0.
  */
-export function deriveClusterKey(secret: Uint8Array, identity: string | undefined): ClusterKey {
-  const length = secret.length - (isPassphrase(secret) ? PASSPHRASE_PREFIX.length : 0);
+export function deriveClusterKey(secret: Uint8Array, identity: string | undefined, isLiteral = false): ClusterKey {
+  const isStretched = !isLiteral && isPassphrase(secret);
+  const length = secret.length - (isStretched ? PASSPHRASE_PREFIX.length : 0);
   if (length < MIN_SECRET) {
     throw new NetError("invalid", {
       tried: "derive the cluster key",
@@ -43,7 +45,7 @@ export function deriveClusterKey(secret: Uint8Array, identity: string | undefine
   }
   // Protocol input: changing these labels changes the keys and breaks compatibility with released versions.
   const info = identity === undefined ? "cluster without identity" : `cluster identity ${identity}`;
-  const input = isPassphrase(secret) ? scryptSync(secret, `dcos-net passphrase 1 ${info}`, 32, SCRYPT) : secret;
+  const input = isStretched ? scryptSync(secret, `dcos-net passphrase 1 ${info}`, 32, SCRYPT) : secret;
   const bytes = derive(input, new Uint8Array(0), info, 32 + FINGERPRINT_BYTES);
   return { material: bytes.subarray(0, 32), fingerprint: bytes.subarray(32) };
 }
@@ -53,7 +55,7 @@ export function isGuessable(secret: Uint8Array): boolean {
   return secret.length < MIN_RANDOM_SECRET;
 }
 
-function isPassphrase(secret: Uint8Array): boolean {
+export function isPassphrase(secret: Uint8Array): boolean {
   return equalBytes(secret.subarray(0, PASSPHRASE_PREFIX.length), PASSPHRASE_PREFIX);
 }
 

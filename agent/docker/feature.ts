@@ -1,6 +1,7 @@
 import { removeUnused } from "../../host/cleanup/resource.ts";
 import { bootId } from "../../host/process.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { keepsResources } from "../../host/settings/node.ts";
 import { formatIp } from "../../lib/address.ts";
 import type { Feature } from "../feature.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
@@ -22,7 +23,7 @@ export const dockerFeature: Feature<DockerService> = {
   },
   async disable(context) {
     const { log } = context;
-    if (isDcosMode(context.config) || !isOwner(context)) return;
+    if (isDcosMode(context.config) || keepsResources(context.config, "docker") || !isOwner(context)) return;
     const { dockerResources } = await import("./resources.ts");
     // Keep user-created networks, because the agent could not recreate them if the driver is enabled again.
     await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);

@@ -79,7 +79,10 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     listeners: () => listHostListeners(kernel, config),
     portHolder: describePortHolder,
     findEngineRoot: createEngineRootFinder(config.docker_socket, clock),
-    serviceRanges: () => listServiceRanges(config),
+    // An internal cluster network behaves the same on all nodes, so the node's setting does not apply to it.
+    serviceRanges: ({ internal }) =>
+      internal === true || config.docker_internal_services === "on" ? listServiceRanges(config) : [],
+    addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
   });

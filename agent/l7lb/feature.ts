@@ -1,3 +1,4 @@
+import { keepsResources } from "../../host/settings/node.ts";
 import { bindingsFeature } from "../bindings/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -34,7 +35,7 @@ export const l7lbFeature: Feature = {
   },
   async disable(context) {
     context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);
-    await removeObsoleteBalancers(context, context.log, () => false);
+    await removeObsoleteBalancers(context, context.log, () => keepsResources(context.config, "l7"));
   },
   resources: async (host) => balancerResources(host),
   routes: l7Routes,

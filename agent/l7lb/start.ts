@@ -3,6 +3,7 @@ import { createPublishingSink, type PublishingSink } from "../../facts/publish-s
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../../facts/sources/agent.ts";
 import { keyOfTask, POOL_SOURCE, type Task, type TaskPort } from "../../facts/task.ts";
 import type { Config } from "../../host/config.ts";
+import { keepsResources } from "../../host/settings/node.ts";
 import { ADMIN_ROUTER } from "../../l7lb/admin-router.ts";
 import { listListeners, PortClaims } from "../../l7lb/listeners.ts";
 import type { StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
@@ -169,8 +170,9 @@ export class RunningL7 implements L7State {
   async #removeObsolete(): Promise<void> {
     const { config, source, removeObsolete } = this.#dependencies;
     await removeObsolete?.((pool) => {
-      if (pool === ADMIN_ROUTER && config.l7_admin_router === "on") return true;
-      if (config.l7 === "off") return false;
+      const isKept = keepsResources(config, "l7");
+      if (pool === ADMIN_ROUTER && (config.l7_admin_router === "on" || isKept)) return true;
+      if (config.l7 === "off") return isKept;
       if (pool === labelPoolName(config)) return true;
       return pool !== ADMIN_ROUTER && source.pools.latest().get(pool)?.document !== undefined;
     });

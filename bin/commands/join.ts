@@ -23,7 +23,12 @@ import { listNodes } from "../membership/nodes.ts";
 import { type ClusterPorts, checkUdp, firewallRemedy } from "../membership/reach.ts";
 import { verifyByMembership, verifyByToken } from "../membership/same-cluster.ts";
 import { markComplete, type PlannedFile, planSettings, type Settings } from "../membership/settings-file.ts";
-import { checkRanges, formatSeeds, parseSharedSettings } from "../membership/shared-settings.ts";
+import {
+  checkRanges,
+  formatSeeds,
+  parseSharedSettings,
+  selectPassphraseSetting,
+} from "../membership/shared-settings.ts";
 import {
   applyPlan,
   defaultTaskSettings,
@@ -154,7 +159,14 @@ async function planJoin(
   const encryption = planEncryption(app, host.config, "join", offer.encryption);
   const path = `${host.dir}/secret`;
   const join = formatSeeds(seed, offer, shared.gossip_port);
-  const needed = { role: "agent", cluster_secret_file: path, join, ...shared, ...addressSettings };
+  const needed = {
+    role: "agent",
+    cluster_secret_file: path,
+    join,
+    ...shared,
+    ...selectPassphraseSetting(offer),
+    ...addressSettings,
+  };
   const settings = planSettings(app.files, host.configFile, needed, defaultTaskSettings(host));
   const record = { command: "join", isComplete: false, through: { seed, node: offer.node } } as const;
   return { settings, others: [planSecretFile(app, path, offer), ...encryption], record };

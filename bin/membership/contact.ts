@@ -106,7 +106,8 @@ function sendRequest(files: Files, config: Config, endpoint: string, token: stri
 export function hasClusterSecret(files: Files, path: string, offer: JoinResponse): boolean {
   const secret = readSecret(files, path);
   try {
-    return secretFingerprint(secret, parseSharedSettings(offer).cluster_identity) === offer.fingerprint;
+    const identity = parseSharedSettings(offer).cluster_identity;
+    return [true, false].some((isLiteral) => secretFingerprint(secret, identity, isLiteral) === offer.fingerprint);
   } catch (error) {
     // The file is too short to be a cluster secret.
     if (error instanceof NetError && error.code === "invalid") return false;

@@ -1,6 +1,7 @@
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
-import { SHARED_SETTINGS } from "../../cluster/join/response.ts";
+import { SHARED_SETTINGS, secretFingerprint } from "../../cluster/join/response.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { isPassphrase } from "../../gossip/key.ts";
 import { SCHEMA } from "../../host/config.ts";
 import { formatPrefix, overlaps, type Prefix, parseIp, parsePrefix, prefixesBetween } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
@@ -24,6 +25,14 @@ export function parseSharedSettings({ settings, release }: JoinResponse): Shared
     });
   });
   return Object.fromEntries(entries) as SharedSettings;
+}
+
+/** Returns the setting that a new host needs if the cluster uses a secret with the passphrase prefix literally. */
+export function selectPassphraseSetting(offer: JoinResponse): Settings {
+  const secret = Uint8Array.fromBase64(offer.secret);
+  const identity = parseSharedSettings(offer).cluster_identity;
+  const isLiteral = isPassphrase(secret) && secretFingerprint(secret, identity, true) === offer.fingerprint;
+  return isLiteral ? { secret_passphrase: "off" } : {};
 }
 
 /** Builds the `join` setting: the contacted member first, then other seed nodes as fallbacks. */

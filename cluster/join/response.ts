@@ -92,8 +92,8 @@ export function createJoinServer({
 }
 
 /** Returns a hexadecimal fingerprint that identifies a secret without revealing it. */
-export function secretFingerprint(secret: Uint8Array, identity: string): string {
-  return deriveClusterKey(secret, identity === "" ? undefined : identity).fingerprint.toHex();
+export function secretFingerprint(secret: Uint8Array, identity: string, isLiteral = false): string {
+  return deriveClusterKey(secret, identity === "" ? undefined : identity, isLiteral).fingerprint.toHex();
 }
 
 /** An older release would ignore the mode, send plaintext and be cut off. */

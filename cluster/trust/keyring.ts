@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { type ClusterKey, deriveClusterKey, isGuessable, type KeyRing } from "../../gossip/key.ts";
+import { type ClusterKey, deriveClusterKey, isGuessable, isPassphrase, type KeyRing } from "../../gossip/key.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -31,6 +31,8 @@ export interface KeyringOptions {
   readonly secretFiles: SecretFiles;
   /** The `cluster_identity` setting. */
   readonly clusterIdentity: string;
+  /** True if the `secret_passphrase` setting is off. */
+  readonly isLiteral?: boolean;
   readonly log: Log;
 }
 
@@ -154,6 +156,14 @@ export class Keyring {
     if (!isKnown && isGuessable(Uint8Array.fromBase64(primary))) {
       this.#options.log.warn("cluster secret is short", { remedy: "replace the secret: dcos-net secret rotate" });
     }
+    if (
+      this.#options.isLiteral &&
+      [primary, secondary ?? ""].some((text) => isPassphrase(Uint8Array.fromBase64(text)))
+    ) {
+      this.#options.log.warn("passphrase not stretched", {
+        problem: "secret_passphrase is off, so the scrypt: prefix is an ordinary part of the secret",
+      });
+    }
     this.#secondary = secondary;
     return state !== undefined && isKnown ? state : { version: 1, rotation, newest: primary, primary, previous: [] };
   }
@@ -164,7 +174,8 @@ export class Keyring {
 
   #derive(secret: string): ClusterKey {
     const identity = this.#options.clusterIdentity || undefined;
-    const key = this.#derived.get(secret) ?? deriveClusterKey(Uint8Array.fromBase64(secret), identity);
+    const key =
+      this.#derived.get(secret) ?? deriveClusterKey(Uint8Array.fromBase64(secret), identity, this.#options.isLiteral);
     this.#derived.set(secret, key);
     return key;
   }

@@ -1,4 +1,4 @@
-import { integer, list, optionalPath, path, type Setting, text } from "./kinds.ts";
+import { choice, integer, list, optionalPath, path, type Setting, text } from "./kinds.ts";
 
 /** Node discovery and authentication settings. */
 export const CLUSTER_SETTINGS = {
@@ -9,6 +9,11 @@ export const CLUSTER_SETTINGS = {
   ),
   old_cluster_secret_file: optionalPath(
     "File with a second secret to accept during secret rotation, if the file exists.",
+  ),
+  secret_passphrase: choice(
+    ["on", "off"],
+    "on",
+    "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
   ),
   cluster_identity: text("", "Optional cluster name. Nodes with a different or missing name are rejected."),
   join: list(

@@ -12,6 +12,16 @@ export const DOCKER_SETTINGS = {
     "off",
     "Register Docker containers that have dcos-net labels as tasks, and publish the short names of containers.",
   ),
+  docker_internal_services: choice(
+    ["on", "off"],
+    "on",
+    "Let containers on Docker networks that were created with `--internal` reach the DNS addresses and virtual IPs.",
+  ),
+  docker_address_order: choice(
+    ["stable", "round-robin"],
+    "stable",
+    "Allocation order of `--ipam-driver dcos`. `stable` starts at the top and reuses addresses; `round-robin` counts upward.",
+  ),
   docker_socket: path(DEFAULT_DOCKER_SOCKET, "Docker Engine API socket."),
   docker_plugin_socket: path(
     "/run/docker/plugins/dcos.sock",

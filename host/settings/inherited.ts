@@ -20,6 +20,38 @@ export type InheritedSetting = {
 
 /** The defaults of a host that was upgraded from 0.1.0. Every other configuration source overrides them. */
 export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
+  { key: "canary", value: "off", keeps: "the agent adds no test container or NAT rules, and sends no probes from it" },
+  {
+    key: "short_names",
+    value: "off",
+    keeps: "containers keep their resolvers, and container names hide no other names",
+  },
+  {
+    key: "dns_resolved",
+    value: "off",
+    keeps: "the agent does not configure systemd-resolved, and dns_resolv_conf replaces the file",
+  },
+  {
+    key: "keep_disabled",
+    value: "dns,docker,host_firewall,l7",
+    keeps: "the rules, links and processes of these features stay if they are off",
+  },
+  {
+    key: "secret_passphrase",
+    value: "off",
+    keeps: "a secret that starts with scrypt: produces the same key as before",
+  },
+  {
+    key: "docker_internal_services",
+    value: "off",
+    keeps: "containers on internal Docker networks reach only their overlay",
+  },
+  {
+    key: "docker_address_order",
+    value: "round-robin",
+    keeps: "new Docker containers do not start with the highest addresses, which may be static",
+  },
+  { key: "l4lb_cni_dns", value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" },
   { key: "traffic_counters", value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
   { key: "flow_cache", value: "off", keeps: "firewall rules, counters and captures see every packet" },
 ];

@@ -1,10 +1,31 @@
 import type { Level } from "../../lib/log.ts";
+import { splitWords } from "../../lib/words.ts";
 import { choice, integer, list, path, type Setting, text } from "./kinds.ts";
 
 /** A master can become the leader and allocate subnets. An agent runs containers. */
 export type Role = "master" | "agent";
 export const ROLES: readonly Role[] = ["master", "agent"];
 const LEVELS: readonly Level[] = ["debug", "info", "warn", "error"];
+
+const KEEPABLE_FEATURES: readonly string[] = ["dns", "docker", "host_firewall", "l7"];
+
+function featureList(doc: string): Setting<string> {
+  const setting = list("", doc, 100);
+  return {
+    ...setting,
+    article: "a",
+    type: `list with any of ${KEEPABLE_FEATURES.join(", ")}`,
+    accept(value) {
+      const accepted = setting.accept(value);
+      return splitWords(accepted ?? "").every((name) => KEEPABLE_FEATURES.includes(name)) ? accepted : undefined;
+    },
+  };
+}
+
+/** Returns true if the agent must leave a feature's resources in place while the feature is off. */
+export function keepsResources(config: { readonly keep_disabled: string }, feature: string): boolean {
+  return splitWords(config.keep_disabled).includes(feature);
+}
 
 export const NODE_SETTINGS = {
   node: text("", "Node name. Must match the nodes file in a static cluster. If empty, the hostname is used."),
@@ -27,6 +48,9 @@ export const NODE_SETTINGS = {
   ),
   api_users: list("", "User names or IDs that may make changes through the HTTP API, in addition to root.", 4000),
   api_remote_changes: choice(["yes", "no"], "no", "Accept HTTP API changes from proxies and other hosts."),
+  keep_disabled: featureList(
+    "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
+  ),
   host_firewall: choice(
     ["on", "off"],
     "on",

@@ -30,6 +30,11 @@ export const VIPS_SETTINGS = {
   ),
   l4lb_cgroup: optionalPath("Limits the socket data plane to one cgroup. If empty, all processes can use virtual IPs."),
   l4lb_bpf_dir: path("/sys/fs/bpf/dcos-net", "Dedicated directory for the socket data plane's eBPF programs and maps."),
+  l4lb_cni_dns: choice(
+    ["on", "off"],
+    "on",
+    "Let the `dcos-l4lb` plugin add a DNS interface if its configuration has a `delegate` and no `spartan` key.",
+  ),
   l4lb_cni_dir: path(
     "/var/run/dcos/cni/l4lb",
     "Directory where the dcos-l4lb plugin registers containers that need their own virtual IPs (ipvs only).",
