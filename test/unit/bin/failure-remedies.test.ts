@@ -222,7 +222,13 @@ describe("the suggested fix in an error message", () => {
     const secret = join(directory, "secret");
     const loadKeys = () =>
       openKeyring(
-        { cluster_secret_file: secret, old_cluster_secret_file: "", cluster_identity: "", state_dir: directory },
+        {
+          cluster_secret_file: secret,
+          old_cluster_secret_file: "",
+          cluster_identity: "",
+          secret_passphrase: "on",
+          state_dir: directory,
+        },
         linuxFiles,
         SILENT_LOG,
       ).keys();
