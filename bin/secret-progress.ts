@@ -63,7 +63,7 @@ export function describeAbsentNodes({ nodes }: SecretReport): string[] {
     lines.push("If you rolled back such a DC/OS host, copy the secret file to the host before you migrate it again.");
   if (unpinned.length > 0) {
     lines.push(
-      `These absent nodes have no pinned key and cannot fetch the secret: ${nameNodes(unpinned)}.`,
+      `These absent nodes have no pinned key or missed a manual rotation, and cannot fetch the secret: ${nameNodes(unpinned)}.`,
       "If you want such a node to return, copy the secret file to the node and reload its agent.",
     );
   }

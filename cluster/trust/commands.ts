@@ -248,8 +248,8 @@ function describeRejection(verdict: Verdict, node: string, publicKey: string) {
       return { ...REMOVAL_NOTICE, remedy: `to rejoin, ${describeRejoin(node)}` };
     case "unknown":
       return {
-        said: "the cluster has rotated its secret and does not trust this node: the host was removed, or it joined with an outdated secret",
-        remedy: `to rejoin, ${describeRejoin(node)}`,
+        said: "the cluster has rotated its secret and does not trust this node: the host was removed, missed a manual rotation, or joined with an outdated secret",
+        remedy: `after a manual rotation, copy the current secret file and reload the agent; otherwise, to rejoin, ${describeRejoin(node)}`,
       };
     case "mismatch":
       return {

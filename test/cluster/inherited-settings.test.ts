@@ -31,8 +31,8 @@ describeLab(`a host that is upgraded from ${RELEASE}`, function () {
     await retry(async () => expect((await lab.status(host)).lastSuccess).to.be.a("string"));
   }
 
-  async function preflight(host: number): Promise<{ exitCode: unknown; results: UpgradeResult[] }> {
-    const { exitCode, stdout } = await cluster.tryCommand(host, "preflight", "--json");
+  async function preflight(host: number): Promise<{ exitCode: number; results: UpgradeResult[] }> {
+    const { status: exitCode, stdout } = await cluster.tryCommand(host, "preflight", "--json");
     return { exitCode, results: (JSON.parse(stdout) as UpgradeResult[]).filter((each) => "upgradeFrom" in each) };
   }
 
@@ -124,7 +124,7 @@ describeLab(`a host that is upgraded from ${RELEASE}`, function () {
       await cluster.signal(2, "SIGTERM");
       rmSync(cluster.path(2, "run/status.json"));
       await cluster.start(2);
-      await lab.agree();
+      await expectAlive(2, 2);
       expect((await lab.status(2)).settings?.values.flow_cache).to.deep.equal({
         value: "off",
         origin: INHERITED_ORIGIN,

@@ -58,5 +58,5 @@ export async function startRpcNode(options: RpcNodeOptions) {
   });
   member.publisher.flush();
   peers.trust.identities.pinSelf();
-  return { member, peers, definition };
+  return { member, peers, definition, keyring };
 }

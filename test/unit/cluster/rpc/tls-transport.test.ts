@@ -72,10 +72,23 @@ describe("peer RPC over TLS", () => {
   });
 
   it("admits a caller without the secret only if the caller is pinned", async () => {
-    const outdated = await start("outdated", { secret: "an earlier secret of this cluster" });
+    const outdated = await start("outdated");
+    const { keyring } = server;
+    const secret = btoa("the secret of the first rotation");
+    await keyring.install({ ...keyring.rotation, generation: 1, id: keyring.fingerprint(secret) }, secret);
+    await keyring.activate();
+    await keyring.retire();
     expect((await failureOf(echo(outdated))).code).to.equal("permission");
     server.definition.merge(outdated.definition.records());
     expect(await echo(outdated)).to.equal("outdated: hello");
+  });
+
+  it("rejects a pinned caller whose secret was replaced manually", async () => {
+    const outdated = await start("outdated", { secret: "an earlier secret of this cluster" });
+    outdated.peers.trust.identities.replace("server", server.peers.trust.advertisement().identity);
+    server.definition.merge(outdated.definition.records().filter(({ key }) => key === "outdated"));
+    expect((await failureOf(echo(outdated))).said).to.match(/^this node has neither/);
+    expect(served).to.equal(0);
   });
 
   it("rejects a removed caller, which then reports its removal", async () => {
