@@ -25,7 +25,7 @@ export interface Metric {
   readonly type: "counter" | "gauge" | "histogram";
   readonly help: string;
   readonly labels: readonly string[];
-  /** Awaited before `read`. Must resolve within a few milliseconds, even if newer data is not ready by then. */
+  /** Awaited before `read`. Must not block the event loop, and must resolve before a scrape times out. */
   readonly prepare?: (sources: MetricSources) => Promise<void> | undefined;
   /** Called on every scrape. */
   readonly read: (sources: MetricSources) => Iterable<Sample>;

@@ -10,7 +10,10 @@ const MAX_INTERVAL_MS = 60_000;
 const PAUSE_FACTOR = 50;
 /** Older counters would be misleading, so they are not reported. */
 const MAX_AGE_MS = 330_000;
+/** How long a scrape waits for newer counters. */
 const REFRESH_WAIT_MS = 20;
+/** How long a scrape waits if services would otherwise be missing. Prometheus's default timeout is 10 seconds. */
+const FIRST_WAIT_MS = 8000;
 
 /**
  * Caches traffic counters. Clients can request them at any rate, and the cost of a kernel read grows with the number of
@@ -32,15 +35,17 @@ export class CounterCache {
 
   /** Returns an empty list if no recent read has succeeded. */
   counters(): readonly ServiceCounters[] {
-    void this.#readIfDue();
+    this.#readIfDue();
     const last = this.#last;
     return last === undefined || this.#clock.monotonic() - last.at > MAX_AGE_MS ? [] : last.counters;
   }
 
-  /** Starts a read if one is due, and waits briefly for it. */
-  async refresh(): Promise<void> {
-    const reading = this.#readIfDue();
-    if (reading !== undefined) await withTimeLimit(REFRESH_WAIT_MS, reading, this.#clock, async () => undefined);
+  /** Starts a read if one is due, and waits a limited time for the read in progress. Never rejects. */
+  async refresh(serviceCount: number): Promise<void> {
+    const limitMs = this.counters().length < serviceCount ? FIRST_WAIT_MS : REFRESH_WAIT_MS;
+    // The caller that started the read reports its failure.
+    const reading = this.#reading?.catch(() => undefined);
+    if (reading !== undefined) await withTimeLimit(limitMs, reading, this.#clock, async () => undefined);
   }
 
   /** Reads the kernel, or joins the read in progress. */
@@ -51,9 +56,9 @@ export class CounterCache {
     return this.#reading;
   }
 
-  #readIfDue(): Promise<unknown> | undefined {
-    if (this.#reading !== undefined || this.#clock.monotonic() < this.#nextReadAt) return undefined;
-    return this.read().catch((error) => {
+  #readIfDue(): void {
+    if (this.#reading !== undefined || this.#clock.monotonic() < this.#nextReadAt) return;
+    this.read().catch((error) => {
       this.#last = undefined;
       this.#log.warn("counters of virtual IPs not read", { problem: messageOf(error) });
     });

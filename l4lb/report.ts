@@ -44,7 +44,7 @@ export interface VipReport {
   isNamed(name: string, ip: Ip): boolean;
   /** Returns the last known traffic counters, if any, and starts reading newer ones in the background. */
   cachedCounters(): readonly ServiceCounters[];
-  /** Starts a background read like `cachedCounters`, and waits for it only briefly. Never rejects. */
+  /** Starts a background read like `cachedCounters`, and waits a limited time for it. Never rejects. */
   refreshCounters(): Promise<void>;
   /** Reads current traffic counters from the kernel. */
   counters(): Promise<readonly ServiceCounters[]>;

@@ -223,7 +223,7 @@ export class Vips implements VipReport {
   }
 
   refreshCounters(): Promise<void> {
-    return this.#counterCache.refresh();
+    return this.#counterCache.refresh(this.serviceCount);
   }
 
   counters(): Promise<readonly ServiceCounters[]> {

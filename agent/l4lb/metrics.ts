@@ -136,7 +136,11 @@ export const VIP_METRICS: readonly Metric[] = [
       `Number of open connections for each of the ${MAX_VIP_SERIES} busiest services.`,
       countConnections,
     ),
-    prepare: ({ state }) => state.vips()?.current()?.refreshCounters(),
+    prepare({ state }) {
+      const vips = state.vips()?.current();
+      // An earlier read would cache an incomplete list of services.
+      return vips?.isSettled === true ? vips.refreshCounters() : undefined;
+    },
   },
 ];
 

@@ -22,16 +22,32 @@ function open(durationMs: number) {
 describe("the cache of virtual IP counters", () => {
   it("lets a scrape wait for a quick read", async () => {
     const { clock, cache } = open(10);
-    const result = cache.refresh().then(() => cache.counters());
+    const result = cache.refresh(1).then(() => cache.counters());
     await clock.advance(10);
     expect(await result).to.equal(COUNTERS);
   });
 
-  it("does not let a scrape wait for a slow read, and pauses in proportion to its duration", async () => {
-    const { clock, state, cache } = open(1000);
-    const result = cache.refresh().then(() => cache.counters());
+  it("lets every first scrape wait for a slow read, but not later scrapes", async () => {
+    const { clock, state, cache } = open(3000);
+    const scrape = () => cache.refresh(1).then(() => cache.counters());
+    const first = Promise.all([scrape(), scrape()]);
+    await clock.advance(61_000);
+    expect([await first, state.reads]).to.deep.equal([[COUNTERS, COUNTERS], 1]);
+    const later = scrape();
     await clock.advance(20);
+    expect([await later, state.reads]).to.deep.equal([COUNTERS, 2]);
+  });
+
+  it("ends the wait before a scrape times out", async () => {
+    const { clock, cache } = open(60_000);
+    const result = cache.refresh(1).then(() => cache.counters());
+    await clock.advance(8000);
     expect(await result).to.deep.equal([]);
+  });
+
+  it("pauses in proportion to the duration of a read", async () => {
+    const { clock, state, cache } = open(1000);
+    cache.counters();
     await clock.advance(48_000);
     expect([cache.counters(), state.reads]).to.deep.equal([COUNTERS, 1]);
     await clock.advance(3000);
