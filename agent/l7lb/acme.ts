@@ -174,6 +174,8 @@ async function isServed(address: string, port: number, name: string, token: stri
   try {
     const options = {
       headers: { Host: name },
+      // A proxy that leads to the CA may be unable to reach the cluster's nodes.
+      proxy: false,
       redirect: "manual",
       signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
     } as const;

@@ -2,6 +2,7 @@ import { tryParseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readWhole } from "../../lib/stream.ts";
+import { ProxyFallback } from "./proxy-fallback.ts";
 
 export interface HttpRequest {
   readonly method: "GET" | "POST";
@@ -40,6 +41,9 @@ export interface TlsOptions {
   readonly namesOf?: (address: string) => Promise<readonly string[]>;
 }
 
+/** All clients share the routes, which depend only on the host and its environment. */
+const transport = new ProxyFallback();
+
 /** Creates an HTTP client that applies `tls` to HTTPS requests. */
 export function createHttpClient(tls: TlsOptions = {}): HttpSend {
   /** The certificate name that matched for each address. */
@@ -72,9 +76,8 @@ async function sendByName(request: HttpRequest, options: TlsContent, names: read
 }
 
 async function send({ method, url, headers, body, signal }: HttpRequest, tls?: TlsContent): Promise<HttpResponse> {
-  // A proxy from the environment cannot reach cluster hosts, and must not receive the token.
-  const options = { method, headers, signal, redirect: "manual", proxy: false } as const;
-  const response = await fetch(url, { ...options, ...(body !== undefined && { body }), ...(tls && { tls }) });
+  const options = { method, headers, signal, redirect: "manual" } as const;
+  const response = await transport.fetch(url, { ...options, ...(body !== undefined && { body }), ...(tls && { tls }) });
   return {
     status: response.status,
     header: (name) => response.headers.get(name) ?? undefined,

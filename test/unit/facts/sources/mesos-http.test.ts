@@ -123,19 +123,3 @@ describe("readBody", () => {
     expect(given).to.equal(3);
   });
 });
-
-describe("requests to Mesos", () => {
-  it("ignore proxy variables", async () => {
-    using server = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(null, { status: 204 }) });
-    using proxy = Bun.serve({ hostname: "127.0.0.1", port: 0, fetch: () => new Response(null, { status: 502 }) });
-    const client = new URL("../../../../facts/sources/mesos-http.ts", import.meta.url).pathname;
-    // A child process keeps the variable away from other tests.
-    const script = `
-      const { createHttpClient } = await import(${JSON.stringify(client)});
-      const url = "${server.url}";
-      const { status } = await createHttpClient()({ method: "GET", url, headers: {}, signal: AbortSignal.any([]) });
-      console.log(JSON.stringify([status, (await fetch(url)).status]));`;
-    const child = Bun.spawn([process.execPath, "-e", script], { env: { http_proxy: proxy.url.origin } });
-    expect(await new Response(child.stdout).json()).to.deep.equal([204, 502]);
-  });
-});
