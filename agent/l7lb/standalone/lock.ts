@@ -1,6 +1,7 @@
 import type { Host } from "../../../host/cleanup/host.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { FileLock } from "../../../lib/files.ts";
+import { listStandalonePools } from "./processes.ts";
 
 // The standalone command `dcos-net l7 marathon-lb` can use the same directories as an agent. The command locks its
 // pool, so that the agent does not stop the pool's HAProxy as obsolete.
@@ -16,7 +17,12 @@ export function lockStandalone(host: Directories, pool: string): FileLock {
   return host.files.lock(lockPath(host, pool), LOCK_WAIT_MS);
 }
 
+/** Releases before 0.3.0 take no lock, so their processes are recognized by their command lines. */
 export function isStandalone(host: Directories, pool: string): boolean {
+  return isLocked(host, pool) || listStandalonePools(host.config.run_dir).includes(pool);
+}
+
+function isLocked(host: Directories, pool: string): boolean {
   const path = lockPath(host, pool);
   if (host.files.stat(path) === undefined) return false;
   try {
