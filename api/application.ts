@@ -1,15 +1,16 @@
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { HttpRequest, HttpResponse } from "../lib/listeners/http-server.ts";
-import type { Log } from "../lib/log.ts";
+import { type Log, truncateList } from "../lib/log.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Access, authorizeWrite, type Owner, type Peer } from "./access.ts";
 import { authorizeHost, normalizeDaemonTarget } from "./admin-router.ts";
-import { readJson } from "./body.ts";
+import { listIgnoredFields, readJson } from "./body.ts";
 import { TokenBucket } from "./bucket.ts";
 import { ERROR_CAUSES } from "./error-cause.ts";
 import { type ErrorResponse, HttpError, internalErrorResponse, toErrorResponse } from "./http-error.ts";
 import { JSON_TYPE, matchesPath, type Route, type RouteResponse, readPathParameter, splitTarget } from "./route.ts";
+import { withWarnings } from "./route-builders.ts";
 import type { RequestCounter } from "./traffic.ts";
 
 export interface ApplicationOptions {
@@ -32,6 +33,10 @@ const MAX_CONCURRENT = 64;
 const BODY_TIMEOUT_MS = 15_000;
 /** Timeout for producing a response. It is long enough for slow writes to the allocation store. */
 const RESPONSE_TIMEOUT_MS = 30_000;
+/** The limits on warnings about ignored fields: names per warning, and the burst size and rate in the log. */
+const MAX_FIELDS_SHOWN = 10;
+const WARNING_BURST = 10;
+const WARNINGS_PER_SECOND = 1 / 60;
 
 const WRITE_METHODS: ReadonlySet<string> = new Set(["POST", "PUT", "DELETE"]);
 
@@ -56,11 +61,14 @@ interface Exchange {
   readonly tried: string;
   /** The owner of the client socket, set during authorization. */
   owner?: Owner;
+  /** The parsed body, set once it has been read. */
+  body?: unknown;
 }
 
 /** Creates the request handler, which adds access checks, limits, error handling and common headers to the routes. */
 export function createApplication({ routes, traffic, access, clock, log }: ApplicationOptions): Application {
   const admit = createRequestLimiter(clock);
+  const reportIgnoredFields = createFieldReporter(clock, log);
   let running = 0;
 
   async function dispatch(exchange: Exchange, peer: Peer | undefined): Promise<RouteResponse> {
@@ -79,6 +87,7 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
     const acceptsGzip = /\bgzip\b/.test(request.headers.get("accept-encoding") ?? "");
     const body = await (reading &&
       withTimeLimit(BODY_TIMEOUT_MS, reading, clock, () => Promise.reject(bodyTimeoutError(tried))));
+    exchange.body = body;
     return withTimeLimit(
       RESPONSE_TIMEOUT_MS,
       Promise.resolve(route.answer({ name: readPathParameter(exchange.path, route), query, body, acceptsGzip })),
@@ -93,6 +102,7 @@ export function createApplication({ routes, traffic, access, clock, log }: Appli
     running += 1;
     const response = await dispatch(exchange, peer)
       .catch((error: unknown) => translateError(handleError(error, exchange, log), matched))
+      .then((result) => reportIgnoredFields(exchange, result))
       .finally(() => {
         running -= 1;
       });
@@ -132,6 +142,17 @@ function createRequestLimiter(clock: Clock): (tried: string, running: number) =>
     if (waitMs > 0) throw busyError(tried, `the limit of ${PER_SECOND} requests per second was exceeded`, waitMs);
     if (running > MAX_CONCURRENT)
       throw busyError(tried, `the limit of ${MAX_CONCURRENT} concurrent requests was exceeded`, 1000);
+  };
+}
+
+/** Returns a function that reports a request's ignored fields in the response and in the log. */
+function createFieldReporter(clock: Clock, log: Log): (exchange: Exchange, response: RouteResponse) => RouteResponse {
+  const bucket = new TokenBucket(WARNING_BURST, WARNINGS_PER_SECOND, clock.monotonic());
+  return ({ body, tried }, response) => {
+    const fields = truncateList(listIgnoredFields(body), MAX_FIELDS_SHOWN);
+    if (fields.length === 0) return response;
+    if (bucket.take(clock.monotonic()) === 0) log.warn("unknown request fields ignored", { asked: tried, fields });
+    return withWarnings(response, [`unknown fields ignored: ${fields.join(", ")}`]);
   };
 }
 

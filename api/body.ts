@@ -1,12 +1,17 @@
 import type { GenericSchema } from "valibot";
 import { messageOf } from "../lib/error.ts";
 import type { HttpRequest } from "../lib/listeners/http-server.ts";
+import { isObject } from "../lib/object.ts";
 import { validate } from "../lib/schema.ts";
 import { readWhole } from "../lib/stream.ts";
+import { separateExtraFields } from "./extra-fields.ts";
 import { HttpError } from "./http-error.ts";
 
 /** Maximum body size in bytes. Fits the longest node list that a request may contain. */
 const MAX_BODY_BYTES = 1 << 20;
+
+/** Keyed by request body, so that the server reports these fields for every route without help from its handler. */
+const ignoredFields = new WeakMap<object, readonly string[]>();
 
 /**
  * Parses a JSON request body. Throws an HttpError: 415 unless the headers declare uncompressed UTF-8 JSON, 413 if the
@@ -29,14 +34,19 @@ export async function readJson(request: HttpRequest, tried: string): Promise<unk
 
 /**
  * Returns the validated body, or throws an HttpError 400 that names the invalid field and shows a valid `example`.
- * Build the schema with `strictObject`, because ignoring a misspelled field could turn a dry run into a real change.
+ * Build the schema with `strictObject`, so that misspelled fields are rejected and other extra fields are reported.
  */
 export function validateBody<T>(schema: GenericSchema<unknown, T>, body: unknown, tried: string, example: string): T {
-  return validate(
-    schema,
-    body,
-    (reason) => new HttpError(400, "invalid", { tried, said: reason, remedy: `send ${example}` }),
-  );
+  const toError = (reason: string): HttpError =>
+    new HttpError(400, "invalid", { tried, said: reason, remedy: `send ${example}` });
+  const { known, extra } = separateExtraFields(schema, body, toError);
+  if (isObject(body)) ignoredFields.set(body, extra);
+  return validate(schema, known, toError);
+}
+
+/** Returns the paths of the fields that {@link validateBody} ignored in this body. */
+export function listIgnoredFields(body: unknown): readonly string[] {
+  return (isObject(body) && ignoredFields.get(body)) || [];
 }
 
 function checkHeaders(headers: Headers, tried: string): void {

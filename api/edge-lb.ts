@@ -10,7 +10,7 @@ import { getDefinition, readPoolConfig } from "./pool-status.ts";
 import { listDocumentEntries, type WriteState, writePool } from "./pools.ts";
 import { readQuery } from "./query.ts";
 import type { Dialect, Route, RouteResponse } from "./route.ts";
-import { ok } from "./route-builders.ts";
+import { ok, withWarnings } from "./route-builders.ts";
 
 /** Edge-LB's REST API. Clients reach it through Admin Router, at a path such as `/service/edgelb/api`. */
 const EDGE_LB: Dialect = {
@@ -76,9 +76,7 @@ function route(method: Route["method"], path: string, answer: Route["answer"]): 
 /** Edge-LB's response is the pool itself, so the warnings are returned in a header. */
 async function write(state: WriteState, action: "create" | "update", pool: unknown): Promise<RouteResponse> {
   const { name, warnings } = await writePool(state, { action, pool });
-  const text = warnings.join("; ").replace(/[^ -~]/g, "?");
-  const headers = warnings.length === 0 ? {} : { Warning: `299 dcos-net ${JSON.stringify(text.slice(0, 2000))}` };
-  return { ...ok(buildContainer(state, name).pool), headers };
+  return withWarnings(ok(buildContainer(state, name).pool), warnings);
 }
 
 /** Returns a pool in Edge-LB's two formats: by itself, and in a container that identifies its version. */

@@ -41,7 +41,16 @@ export interface WrittenPool extends DocumentDifference {
 
 export type WriteState = PlanState & Pick<ApiState, "writePool">;
 
-const optionalFlag = v.optional(v.boolean(), false);
+/** Clients in other languages send these values for a flag that is not set. */
+const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
+const optionalFlag = v.optional(
+  v.pipe(
+    v.unknown(),
+    v.transform((value) => (UNSET.includes(value) ? false : value)),
+    v.boolean(),
+  ),
+  false,
+);
 const poolRequest = v.variant("action", [
   strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: optionalFlag, force: optionalFlag }),
   strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: optionalFlag, force: optionalFlag }),

@@ -1,6 +1,8 @@
 import { readQuery } from "./query.ts";
 import type { Route, RouteResponse } from "./route.ts";
 
+const MAX_WARNING_LENGTH = 2000;
+
 export function get(path: string, answer: Route["answer"]): Route {
   return { method: "GET", path, answer };
 }
@@ -43,4 +45,14 @@ export function withoutQuery(body: () => object): Route["answer"] {
 
 export function ok(body: object): RouteResponse {
   return { status: 200, body };
+}
+
+/** Adds warnings in a header, which leaves the format of the body unchanged. */
+export function withWarnings(response: RouteResponse, warnings: readonly string[]): RouteResponse {
+  if (warnings.length === 0) return response;
+  const text = warnings
+    .join("; ")
+    .replace(/[^ -~]/g, "?")
+    .slice(0, MAX_WARNING_LENGTH);
+  return { ...response, headers: { ...response.headers, Warning: `299 dcos-net ${JSON.stringify(text)}` } };
 }

@@ -17,7 +17,7 @@ paths:
     post:
       operationId: deleteAgents
       summary: Remove nodes by address
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [agents], properties: { agents: { type: array, items: { type: string } } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [agents], properties: { agents: { type: array, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/OverlayState" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes:
     get:
@@ -29,25 +29,25 @@ paths:
     post:
       operationId: forgetNodes
       summary: Remove nodes by ID
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [nodes], properties: { nodes: { type: array, minItems: 1, maxItems: 1000, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes/promote:
     post:
       operationId: promoteNode
       summary: Make a node a master
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes/demote:
     post:
       operationId: demoteNode
       summary: Make a master an agent
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes/renumber:
     post:
       operationId: renumberNode
       summary: Resolve a subnet conflict
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/backup:
     get:
@@ -58,7 +58,7 @@ paths:
     post:
       operationId: restore
       summary: Restore a staged backup
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [id], properties: { id: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [id], properties: { id: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/store:
     get:
@@ -68,19 +68,19 @@ paths:
     post:
       operationId: moveStore
       summary: Move the allocation store
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [store], properties: { store: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [store], properties: { store: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes/remove:
     post:
       operationId: removeNode
       summary: Revoke a node's identity and rotate the secret
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/nodes/trust:
     post:
       operationId: trustNode
       summary: Pin a new identity key
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [node, publicKey], properties: { node: { type: string }, publicKey: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node, publicKey], properties: { node: { type: string }, publicKey: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/secrets:
     get:
@@ -91,7 +91,7 @@ paths:
     post:
       operationId: rotateSecret
       summary: Start a secret rotation
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/encryption:
     get:
@@ -101,13 +101,13 @@ paths:
     post:
       operationId: setEncryption
       summary: Set the encryption mode
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], additionalProperties: false, properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/encryption/rotate:
     post:
       operationId: rotateTunnelKey
       summary: Replace a node's WireGuard key
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], additionalProperties: false, properties: { node: { type: string }, force: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string }, force: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/vips:
     get:
@@ -170,8 +170,8 @@ paths:
           application/json:
             schema:
               oneOf:
-                - { type: object, additionalProperties: false, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean }, force: { type: boolean } } }
-                - { type: object, additionalProperties: false, required: [action, name], properties: { action: { const: delete }, name: { type: string }, dryRun: { type: boolean } } }
+                - { type: object, required: [action, pool], properties: { action: { enum: [create, update] }, pool: { type: object }, dryRun: { type: boolean }, force: { type: boolean } } }
+                - { type: object, required: [action, name], properties: { action: { const: delete }, name: { type: string }, dryRun: { type: boolean } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/pools/{name}:
     get:
@@ -254,14 +254,14 @@ paths:
     post:
       operationId: changeSetting
       summary: Change a cluster-wide setting
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, key], properties: { action: { enum: [set, unset] }, key: { type: string }, value: { type: [string, number] }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, key], properties: { action: { enum: [set, unset] }, key: { type: string }, value: { type: [string, number] }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/networks:
     get: { operationId: networks, summary: List overlay networks, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
     post:
       operationId: changeNetwork
       summary: Create, update or delete an overlay network
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, name], properties: { action: { enum: [create, ensure, update, delete] }, name: { type: string }, subnet: { type: string }, prefix: { type: integer }, subnet6: { type: string }, prefix6: { type: integer }, ipv4: { type: boolean }, ipv6: { type: boolean }, isolated: { type: boolean }, closed: { type: boolean }, internal: { type: boolean }, project: { type: string }, gateway: { type: string }, dynamic: { type: string }, static: { type: array, maxItems: 128, items: { type: string } }, enabled: { type: boolean }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, name], properties: { action: { enum: [create, ensure, update, delete] }, name: { type: string }, subnet: { type: string }, prefix: { type: integer }, subnet6: { type: string }, prefix6: { type: integer }, ipv4: { type: boolean }, ipv6: { type: boolean }, isolated: { type: boolean }, closed: { type: boolean }, internal: { type: boolean }, project: { type: string }, gateway: { type: string }, dynamic: { type: string }, static: { type: array, maxItems: 128, items: { type: string } }, enabled: { type: boolean }, force: { type: boolean }, dryRun: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/networks/{name}:
     get:
@@ -274,14 +274,14 @@ paths:
     post:
       operationId: changePublishers
       summary: Start or stop the DC/OS publishers on all hosts
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [publishers], properties: { publishers: { enum: ["on", "off"] }, force: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [publishers], properties: { publishers: { enum: ["on", "off"] }, force: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/bindings:
     get: { operationId: bindings, summary: List the bindings of addresses and hostnames, responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
     post:
       operationId: changeBinding
       summary: Add or remove a binding
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, target], properties: { action: { enum: [add, remove] }, target: { type: string }, frameworks: { type: array, minItems: 1, maxItems: 64, items: { type: string } } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains:
     get:
@@ -291,7 +291,7 @@ paths:
     post:
       operationId: drain
       summary: Create or cancel a drain
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } }
       responses: { "200": { description: The created or canceled drain, content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/tasks:
     get:
@@ -315,7 +315,7 @@ paths:
     post:
       operationId: changePolicies
       summary: Apply and remove network policies
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, properties: { apply: { type: array, maxItems: 2000, items: { type: object } }, remove: { type: array, maxItems: 2000, items: { type: string } }, prune: { type: boolean }, dryRun: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, properties: { apply: { type: array, maxItems: 2000, items: { type: object } }, remove: { type: array, maxItems: 2000, items: { type: string } }, prune: { type: boolean }, dryRun: { type: boolean } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/policy/nodes:
     get: { operationId: policyNodes, summary: Show which nodes enforce the policies, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
@@ -450,10 +450,9 @@ paths:
           application/json:
             schema:
               type: object
-              additionalProperties: false
               required: [flow]
               properties:
-                flow: { type: object, additionalProperties: false, required: [protocol], properties: { destinationPort: { type: integer, minimum: 1, maximum: 65535 }, serverPorts: { type: array, maxItems: 3, items: { type: integer, minimum: 1, maximum: 65535 } }, protocol: { enum: [tcp, udp, icmp] }, source: { type: string }, sourcePort: { type: integer, minimum: 1, maximum: 65535 }, destination: { type: string } } }
+                flow: { type: object, required: [protocol], properties: { destinationPort: { type: integer, minimum: 1, maximum: 65535 }, serverPorts: { type: array, maxItems: 3, items: { type: integer, minimum: 1, maximum: 65535 } }, protocol: { enum: [tcp, udp, icmp] }, source: { type: string }, sourcePort: { type: integer, minimum: 1, maximum: 65535 }, destination: { type: string } } }
                 peers: { type: array, maxItems: 4, items: { type: string } }
                 clientNode: { type: string }
                 servers: { type: array, maxItems: 8, items: { type: string } }
@@ -463,7 +462,7 @@ paths:
     post:
       operationId: finishCapture
       summary: End a capture and explain it
-      requestBody: { required: true, content: { application/json: { schema: { type: object, additionalProperties: false, required: [id], properties: { id: { type: string } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [id], properties: { id: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/events:
     get:

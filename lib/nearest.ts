@@ -6,13 +6,13 @@ export function findClosestMatch(word: string, candidates: Iterable<string>): st
   let best: string | undefined;
   let minDistance = Math.min(2, Math.floor(word.length / 2)) + 1;
   for (const candidate of candidates) {
-    const edits = distance(word.toLowerCase(), candidate.toLowerCase());
+    const edits = editDistance(word.toLowerCase(), candidate.toLowerCase());
     if (edits < minDistance) [best, minDistance] = [candidate, edits];
   }
   return best;
 }
 
-function distance(a: string, b: string): number {
+export function editDistance(a: string, b: string): number {
   let row = Array.from({ length: b.length + 1 }, (_, index) => index);
   for (let i = 1; i <= a.length; i++) {
     const next = [i];

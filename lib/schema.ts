@@ -89,7 +89,8 @@ function locateIssue({ path, message }: v.BaseIssue<unknown>): string {
   return withFieldPath(message);
 }
 
-function showKey(key: string): string {
+/** Formats an untrusted field name for a message. */
+export function showKey(key: string): string {
   const short = key.slice(0, MAX_KEY_SHOWN);
   return /^[\w-]+$/.test(short) ? short : JSON.stringify(short.replace(/\p{Cc}/gu, "?"));
 }

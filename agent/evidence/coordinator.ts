@@ -1,15 +1,16 @@
+import { validateBody } from "../../api/body.ts";
 import { NoResponseError, type Rpc } from "../../cluster/rpc/rpc.ts";
 import { explain } from "../../diagnosis/evidence/explain.ts";
 import type { CaptureGap, CaptureResult, NodeEvidence } from "../../diagnosis/evidence/model.ts";
 import { selectFlow } from "../../diagnosis/evidence/route.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { validate } from "../../lib/schema.ts";
 import type { NamedNamespace } from "./containers.ts";
 import { CALL_TIMEOUT_MS, captureRequest, FINISH_CAPTURE, resultRequest, START_CAPTURE } from "./protocol.ts";
 import { type CaptureSessions, RESULT_LIFETIME_MS, tooManyCapturesError, unknownCaptureError } from "./sessions.ts";
 
 const MAX_PENDING = 16;
+const EXAMPLE = '{"flow": {"protocol": "tcp", "destination": "ADDRESS", "destinationPort": 80}}';
 
 export interface CaptureNode {
   readonly id: string;
@@ -38,7 +39,7 @@ export class CaptureCoordinator {
   /** Starts the capture on all nodes. Rejects only for an invalid request or too many pending captures. */
   async start(body: unknown, named: readonly NamedNamespace[] = []): Promise<{ readonly id: string }> {
     const { self, rpc, clock, sessions } = this.options;
-    const { peers, clientNode, ...request } = validate(captureRequest, body, invalidRequestError);
+    const { peers, clientNode, ...request } = validateBody(captureRequest, body, "read the capture request", EXAMPLE);
     const client = clientNode === undefined ? self : this.#resolve(clientNode);
     const nodes = new Map([client, self, ...peers.map((peer) => this.#resolve(peer))].map((node) => [node.id, node]));
     if (this.#pending.size >= MAX_PENDING) throw tooManyCapturesError();
@@ -68,7 +69,7 @@ export class CaptureCoordinator {
   }
 
   async finish(body: unknown): Promise<CaptureResult> {
-    const { id } = validate(resultRequest, body, invalidRequestError);
+    const { id } = validateBody(resultRequest, body, "read the capture request", '{"id": "ID"}');
     const pending = this.#pending.get(id);
     if (pending === undefined) throw unknownCaptureError();
     this.#pending.delete(id);
@@ -119,8 +120,4 @@ export class CaptureCoordinator {
       return { state: "unreachable", cause: `its agent does not respond (${cause})` };
     return { state: error.code === "busy" ? "busy" : "failed", cause };
   }
-}
-
-function invalidRequestError(said: string): NetError {
-  return new NetError("invalid", { tried: "read the capture request", said });
 }

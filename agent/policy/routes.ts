@@ -1,5 +1,5 @@
-import { validateBody } from "../../api/body.ts";
-import { type PolicyOperations, policyRequest } from "../../api/policies.ts";
+import { listIgnoredFields, validateBody } from "../../api/body.ts";
+import { type PolicyOperations, type PolicyRequest, policyRequest } from "../../api/policies.ts";
 import { readQuery } from "../../api/query.ts";
 import type { Route } from "../../api/route.ts";
 import { coalesceRequests, get, ok, post } from "../../api/route-builders.ts";
@@ -20,7 +20,7 @@ export function policyRoutes(state: ApiState): Route[] {
       read((policies) => policies.list()),
     ),
     post("/v1/policies", async (body) => {
-      const request = validateBody(policyRequest, body, "change the policies", EXAMPLE);
+      const request = readPolicyRequest(body);
       return (await state.policy().load()).change(request);
     }),
     get("/v1/policy/check", async ({ query }) => {
@@ -39,4 +39,14 @@ export function policyRoutes(state: ApiState): Route[] {
       read((policies) => policies.review()),
     ),
   ];
+}
+
+/** If the policies are in an ignored field instead of `apply`, pruning would remove every policy. */
+function readPolicyRequest(body: unknown): PolicyRequest {
+  const tried = "change the policies";
+  const request = validateBody(policyRequest, body, tried, EXAMPLE);
+  const [ignored] = listIgnoredFields(body);
+  if (ignored === undefined || !request.prune || request.apply.length > 0) return request;
+  const remedy = "put the policies in apply, or omit the field to remove all policies";
+  throw new NetError("invalid", { tried, said: `${ignored}: unknown field (did you mean apply?)`, remedy });
 }

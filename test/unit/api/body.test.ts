@@ -1,4 +1,6 @@
 import { expect } from "chai";
+import { captureRequest } from "../../../agent/evidence/protocol.ts";
+import { listIgnoredFields, validateBody } from "../../../api/body.ts";
 import { changeDrain } from "../../../api/drains.ts";
 import { deleteAgents, forgetNodes } from "../../../api/overlay.ts";
 import { writePool } from "../../../api/pools.ts";
@@ -27,7 +29,7 @@ function setUp() {
 }
 
 function invalidVariants(valid: object): unknown[] {
-  const extra = ["dry_run", "__proto__", "constructor", "toString", ""].map((key) => ({ ...valid, [key]: true }));
+  const extra = ["dry_run", "dry-run", "DryRun", "isDryRun", "dry"].map((key) => ({ ...valid, [key]: true }));
   const changed = Object.keys(valid).flatMap((key) =>
     [undefined, null, 7, "", [1], ["../x"], [[]]].map((value) => ({ ...valid, [key]: value })),
   );
@@ -52,18 +54,25 @@ describe("API request bodies", () => {
       expect(effects()).to.deep.equal(before);
       await handler(state, valid);
     });
+
+    it(`ignores and reports extra fields in ${JSON.stringify(valid)}`, async () => {
+      const expected = await handler(setUp().state, valid);
+      for (const key of ["comment", "note", "source", "reason", "__proto__", "constructor", "toString"]) {
+        const body = { ...valid, [key]: { dryRun: true } };
+        expect(await handler(setUp().state, body), key).to.deep.equal(expected);
+        expect(listIgnoredFields(body)).to.deep.equal([key]);
+      }
+    });
   }
 
   for (const [body, message] of [
     [{ action: "delete", name: "web", dry_run: true }, "dry_run: unknown field (did you mean dryRun?)"],
     [{ action: "delete", name: "web", dryRun: "true" }, "dryRun: expected a boolean, got a string"],
-    [{ action: "delete", name: "web", dryRun: null }, "dryRun: expected a boolean, got null"],
-    [{ action: "delete", name: "web", pool: POOL }, "pool: unknown field (known fields: action, name, dryRun)"],
-    [{ action: "update", pol: POOL }, "pool: is missing, and pol is unknown (did you mean pool?)"],
-    [
-      { action: "update", document: POOL },
-      "pool: is missing, and document is unknown (known fields: action, pool, dryRun, force)",
-    ],
+    [{ action: "delete", name: "web", dryRun: 1 }, "dryRun: expected a boolean, got a number"],
+    [{ action: "delete", name: "web", dryRun: false, dryrun: true }, "dryrun: unknown field (did you mean dryRun?)"],
+    [{ action: "update", pool: POOL, froce: true }, "froce: unknown field (did you mean force?)"],
+    [{ action: "update", pol: POOL }, "pol: unknown field (did you mean pool?)"],
+    [{ action: "update", document: POOL }, "pool: is missing"],
     [{ action: "remove" }, 'action: expected "create" or "update" or "delete"'],
     [{}, "action: is missing"],
     [[], "expected an object, got an array"],
@@ -72,6 +81,23 @@ describe("API request bodies", () => {
       expect(await rejectionOf(writePool(setUp().state, body))).to.include({ status: 400, said: message });
     });
   }
+
+  it("accepts one body format for all pool actions, and unset flags of other types", async () => {
+    for (const dryRun of [null, 0, "", "false"]) {
+      const [{ state }, body] = [setUp(), { name: "web", pool: POOL, dryRun }];
+      expect(await writePool(state, { ...body, action: "update" })).to.include({ did: "updated" });
+      expect(await writePool(state, { ...body, action: "delete" })).to.include({ did: "deleted" });
+    }
+  });
+
+  it("applies the same rules to nested objects", () => {
+    const flow = { protocol: "tcp", destination: "192.0.2.1", destinationPort: 80 };
+    const body = { flow: { ...flow, label: "x" } };
+    expect(validateBody(captureRequest, body, "capture", "").flow).to.deep.equal(flow);
+    expect(listIgnoredFields(body)).to.deep.equal(["flow.label"]);
+    const misspelled = { flow: { ...flow, source_port: 1 } };
+    expect(() => validateBody(captureRequest, misspelled, "capture", "")).to.throw("flow.source_port: unknown field");
+  });
 
   it("keeps a pool if its new document cannot be published", async () => {
     const { state, effects } = setUp();
