@@ -20,7 +20,11 @@ export interface Access {
   /** Whether to accept write requests from proxies and other hosts. */
   readonly remoteChanges: boolean;
   /** Set on a host migrated from DC/OS, where Admin Router forwards requests with hostnames that are not configured. */
-  readonly adminRouter?: { readonly apiPort: number };
+  readonly adminRouter?: {
+    readonly apiPort: number;
+    /** Lets a proxy reach every route by IP address or as `localhost`, as on a host that is not migrated. */
+    readonly exposesAllRoutes?: boolean;
+  };
   /** Looks up the socket's owner in the kernel. */
   readonly ownerOf: (peer: Peer) => Owner;
 }

@@ -6,13 +6,17 @@ import { HttpError } from "./http-error.ts";
  * malicious site can point its hostname at loopback, but the browser still sends that hostname in `Host`.
  */
 export function checkHost(host: string | undefined, names: ReadonlySet<string>): void {
-  const name = hostName(host ?? "");
-  if (name === "localhost" || names.has(name) || tryParseIp(name) !== undefined) return;
+  if (isAllowedHost(host ?? "", names)) return;
   throw new HttpError(421, "permission", {
     tried: "accept the request",
     said: `the Host header ${JSON.stringify((host ?? "").slice(0, 100))} is not allowed`,
     remedy: "use localhost or an IP address, such as http://127.0.0.1:62080/, or add the hostname to api_names",
   });
+}
+
+export function isAllowedHost(host: string, names: ReadonlySet<string>): boolean {
+  const name = hostName(host);
+  return name === "localhost" || names.has(name) || tryParseIp(name) !== undefined;
 }
 
 /** Strips the port and brackets from a `Host` value (RFC 9110, section 7.2). Returns "" if the value is malformed. */

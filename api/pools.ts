@@ -4,6 +4,7 @@ import { MAX_DOCUMENT, type PoolDocument, poolName } from "../l7lb/edge-lb/docum
 import { formatRemark } from "../l7lb/edge-lb/remark.ts";
 import { reviewDefinition } from "../l7lb/edge-lb/review.ts";
 import { NetError } from "../lib/error.ts";
+import { readIgnoredInputs } from "../lib/l7-inputs.ts";
 import { jsonObject, strictObject } from "../lib/schema.ts";
 import { ShapeError } from "../lib/shape.ts";
 import { validateBody } from "./body.ts";
@@ -39,7 +40,7 @@ export interface WrittenPool extends DocumentDifference {
   readonly notes: readonly string[];
 }
 
-export type WriteState = PlanState & Pick<ApiState, "writePool">;
+export type WriteState = PlanState & Pick<ApiState, "writePool" | "responseSettings">;
 
 /** Clients in other languages send these values for a flag that is not set. */
 const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
@@ -64,7 +65,7 @@ const PLACEMENT_REMEDY = "correct the field; see docs/l7-pools.md#placement";
  * Creates, updates or deletes a pool. A dry run only reports the changes. Throws a NetError `invalid` (with the field's
  * path), `already-exists`, `not-found` or `conflict`.
  */
-export async function writePool(state: WriteState, body: unknown): Promise<WrittenPool> {
+export async function writePool(state: WriteState, body: unknown, allowsConflicts = false): Promise<WrittenPool> {
   const request = validateBody(poolRequest, body, "change a pool", EXAMPLE);
   const { action, dryRun } = request;
   const did = dryRun ? "nothing" : ({ create: "created", update: "updated", delete: "deleted" } as const)[action];
@@ -82,7 +83,7 @@ export async function writePool(state: WriteState, body: unknown): Promise<Writt
   const difference = diffDocuments(readPrevious(state, action, name), document);
   const text = serializePool(request.pool);
   const plan = wrapShapeErrors(tried, PLACEMENT_REMEDY, () => planPool(state, name, text));
-  if (!request.force) rejectConflicts(tried, plan);
+  if (!request.force && !allowsConflicts) rejectConflicts(tried, plan);
   if (!dryRun) await state.writePool(name, text, plan.selected);
   const allWarnings = [...warnings, ...plan.conflicts, ...plan.warnings];
   return { name, did, ...difference, nodes: plan.nodes, warnings: allWarnings, notes };
@@ -92,9 +93,10 @@ export function poolNotFoundError(tried: string): NetError {
   return new NetError("not-found", { tried, said: "the pool does not exist", remedy: "see `dcos-net pool list`" });
 }
 
-function review({ facts }: WriteState, pool: unknown) {
+function review({ facts, responseSettings }: WriteState, pool: unknown) {
   const templates = [...facts().nodes.values()].some(({ fact }) => fact.body.l7?.templates === true);
-  const { document, errors, warnings, notes } = reviewDefinition(pool, { templates });
+  const options = { templates, ...(responseSettings && { ignored: readIgnoredInputs(responseSettings()) }) };
+  const { document, errors, warnings, notes } = reviewDefinition(pool, options);
   if (document !== undefined) return { document, warnings: warnings.map(formatRemark), notes: notes.map(formatRemark) };
   const reason = errors.map(formatRemark).join("; ");
   throw new NetError("invalid", { tried: "read the pool definition", said: reason, remedy: FIELD_REMEDY });

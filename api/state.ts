@@ -102,6 +102,12 @@ export interface FeatureState {
   readonly encryption?: EncryptionState | undefined;
   readonly overlay: () => OwnOverlayState;
   readonly settings: () => SettingsState;
+  /** The settings that change API responses. If absent, their defaults apply. */
+  readonly responseSettings?: () => {
+    readonly health_scope: "network" | "all";
+    readonly l7_ignore: string;
+    readonly l7_pool_errors: "fail" | "warn";
+  };
   readonly bindings: () => BindingsState;
   readonly networks: () => NetworksState;
   readonly policy: () => PolicyState;

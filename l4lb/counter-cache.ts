@@ -41,8 +41,9 @@ export class CounterCache {
   }
 
   /** Starts a read if one is due, and waits a limited time for the read in progress. Never rejects. */
-  async refresh(serviceCount: number): Promise<void> {
-    const limitMs = this.counters().length < serviceCount ? FIRST_WAIT_MS : REFRESH_WAIT_MS;
+  async refresh(isIncomplete: boolean): Promise<void> {
+    this.#readIfDue();
+    const limitMs = isIncomplete ? FIRST_WAIT_MS : REFRESH_WAIT_MS;
     // The caller that started the read reports its failure.
     const reading = this.#reading?.catch(() => undefined);
     if (reading !== undefined) await withTimeLimit(limitMs, reading, this.#clock, async () => undefined);

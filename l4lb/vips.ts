@@ -223,7 +223,7 @@ export class Vips implements VipReport {
   }
 
   refreshCounters(): Promise<void> {
-    return this.#counterCache.refresh(this.serviceCount);
+    return this.#counterCache.refresh(this.cachedCounters().length < this.serviceCount);
   }
 
   counters(): Promise<readonly ServiceCounters[]> {

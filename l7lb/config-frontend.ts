@@ -14,7 +14,7 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
   const renderOwned = (matches: typeof isRule): Directive[] =>
     backendRules.flatMap(({ backend, lines }) => renderBackendRules(backend, lines.filter(matches)));
   return [
-    directive`frontend ${word(proxyName(frontend, pool))}`,
+    directive`frontend ${word(proxyName(frontend, pool, environment))}`,
     ...renderBinds(frontend, environment),
     ...(frontend.tls?.revision ? [directive`  # certificates ${word(frontend.tls.revision)}`] : []),
     ...(mode === "http" ? [directive`  mode http`, directive`  option httplog`] : [directive`  mode tcp`]),
@@ -39,8 +39,12 @@ export function renderFrontend(frontend: Frontend, pool: Pool, environment: Hapr
 const USE_ROUTED_BACKEND = directive`  use_backend %[var(txn.to)] if { var(txn.to) -m found }`;
 
 /** Returns a listener's name in HAProxy. HAProxy 3.3 and later reject a frontend that has the name of a backend. */
-export function proxyName({ name }: Listener, { backends }: Pick<Pool, "backends">): string {
-  return backends.has(name) ? `${name}:frontend` : name;
+export function proxyName(
+  { name }: Listener,
+  { backends }: Pick<Pool, "backends">,
+  environment?: HaproxyEnvironment,
+): string {
+  return backends.has(name) && !environment?.sharesProxyNames?.() ? `${name}:frontend` : name;
 }
 
 /** The comments identify the owner of the lines if HAProxy rejects one of them. */

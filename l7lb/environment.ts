@@ -14,6 +14,8 @@ export interface HaproxyEnvironment {
   readonly errorPages?: readonly ErrorPage[];
   /** True if the host supports IPv6. */
   readonly ipv6: boolean;
+  /** Returns true if a frontend keeps its name although a backend has the same name. */
+  readonly sharesProxyNames?: () => boolean;
   readonly forwarding?: Forwarding;
   readonly oldWorkers?: OldWorkerLimits;
 }

@@ -58,7 +58,7 @@ export function findPartAt(pool: Pool, lines: readonly string[], number: number)
     const [, keyword, name = ""] = /^(\w+|\s+# rules of) ?(\S*)/.exec(text) ?? [];
     if (keyword === undefined || (keyword.includes("#") && !isInRules)) continue;
     if (keyword === "frontend") {
-      const listener = listListeners(pool).find((each) => proxyName(each, pool) === name);
+      const listener = listListeners(pool).find((each) => each.name === name || proxyName(each, pool) === name);
       return listener && { kind: "listener", name: listener.name };
     }
     if (pool.backends.has(name)) return { kind: "backend", name };

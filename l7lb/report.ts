@@ -13,6 +13,8 @@ export interface PoolProblem {
   readonly remedy: string;
   /** True for a harmless difference. `l7 ls` and `l7 check` list notes, but `status` ignores them. */
   readonly isNote?: boolean;
+  /** True if a port is closed because the load balancer cannot enforce a rule that may restrict access. */
+  readonly isBlocked?: boolean;
 }
 
 /** A load balancer's status, for the API and diagnosis. */

@@ -1,5 +1,6 @@
+import { isInHealthScope } from "../../api/health.ts";
 import { countBy, gauge, labelled, type Metric } from "../../api/metric.ts";
-import { type Area, SEVERITIES } from "../../diagnosis/finding.ts";
+import { SEVERITIES } from "../../diagnosis/finding.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { lossRatio } from "../../diagnosis/paths/loss.ts";
 
@@ -13,12 +14,12 @@ const LOSSY_THRESHOLD = 0.05;
  */
 export const DIAGNOSIS_METRICS: readonly Metric[] = [
   countFindings(
-    "network",
+    isInHealthScope,
     "dcos_net_findings",
-    "Number of network findings. Failing findings make the node unhealthy.",
+    "Number of network findings, or of all findings if health_scope is all. Failing findings make the node unhealthy.",
   ),
   countFindings(
-    "application",
+    ({ area }) => area === "application",
     "dcos_net_application_findings",
     "Number of application findings. Several nodes can report the same problem.",
   ),
@@ -37,11 +38,11 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
   ),
 ];
 
-function countFindings(area: Area, name: string, help: string): Metric {
+function countFindings(isCounted: typeof isInHealthScope, name: string, help: string): Metric {
   return labelled("gauge", name, "severity", help, ({ state }) =>
     countBy(
       SEVERITIES,
-      state.findings().flatMap((finding) => (finding.area === area ? [finding.severity] : [])),
+      state.findings().flatMap((finding) => (isCounted(finding, state) ? [finding.severity] : [])),
     ),
   );
 }

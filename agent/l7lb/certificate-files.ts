@@ -3,6 +3,7 @@ import { hasCertificateExtension } from "../../l7lb/tls/file-names.ts";
 import { mayHoldCertificates } from "../../l7lb/tls/formats.ts";
 import type { FileContent, FileProblem } from "../../l7lb/tls/identities.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
@@ -49,6 +50,12 @@ export function scanDirectory(directory: string, maxFiles = MAX_FILES): Certific
     problems.push({ file, problem, remedy, isNotice: group === others });
   }
   return { signatures, directories, problems };
+}
+
+/** Applies the entry `other-extensions` of the setting `l7_ignore`. */
+export function omitIgnoredFiles(scan: CertificateFiles, ignored: IgnoredInputs): CertificateFiles {
+  if (!ignored.has("other-extensions")) return scan;
+  return { ...scan, signatures: new Map([...scan.signatures].filter(([path]) => hasCertificateExtension(path))) };
 }
 
 /** Reads certificate files and caches them until they change. */

@@ -6,9 +6,10 @@ import { CertificateStore } from "../../l7lb/tls/store.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { CertificateReader, fileSignature, readContent, scanDirectory } from "./certificate-files.ts";
+import { CertificateReader, fileSignature, omitIgnoredFiles, readContent, scanDirectory } from "./certificate-files.ts";
 import { checkConfigFile } from "./haproxy.ts";
 
 /** Files written within this interval are loaded together. */
@@ -29,6 +30,7 @@ export interface CertificateOptions {
   readonly clientAuthorities: string;
   /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
   readonly stateDir: string;
+  readonly ignored: IgnoredInputs;
   readonly haproxy: string;
   readonly files: Files;
   readonly log: Log;
@@ -139,7 +141,10 @@ export class RunningCertificates {
 
   #scan() {
     const { clientAuthorities: clientCaFile } = this.#options;
-    const scans = this.#sources.map((source) => ({ ...source, found: scanDirectory(source.directory) }));
+    const scans = this.#sources.map((source) => ({
+      ...source,
+      found: omitIgnoredFiles(scanDirectory(source.directory), this.#options.ignored),
+    }));
     const signatures = scans.map(({ found }) => [...found.signatures, JSON.stringify(found.problems)].join("\n"));
     return {
       scans,

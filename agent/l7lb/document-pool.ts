@@ -18,6 +18,7 @@ import { dcosFragment } from "../../lib/dcos-label.ts";
 import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos-names.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
+import { readIgnoredInputs } from "../../lib/l7-inputs.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { removeObsoleteBalancers } from "./resources.ts";
 import { listManagementListeners } from "./settings.ts";
@@ -372,8 +373,8 @@ export class DocumentPool {
     if (this.#certificateProblem !== undefined) {
       yield { object, problem: this.#certificateProblem, remedy: `restore the certificate, or ${DEFINITION_REMEDY}` };
     }
-    for (const { at, problem, remedy = DEFINITION_REMEDY } of this.#serving?.table.problems() ?? []) {
-      yield { object, at, problem, remedy };
+    for (const { remedy = DEFINITION_REMEDY, ...remark } of this.#serving?.table.problems() ?? []) {
+      yield { object, ...remark, remedy };
     }
     for (const problem of this.#serving?.table.refusals() ?? []) {
       yield {
@@ -393,6 +394,7 @@ export function buildCompileOptions(config: Config, certificateStore: Certificat
   return {
     tls: { list, revision, ...(clientAuthorities !== undefined && { clientAuthorities }) },
     certificate: (name) => certificateStore.pathOf(name),
+    ignored: readIgnoredInputs(config),
     templates: config.l7_templates === "on",
     statistics: listManagementListeners(config).find(({ statistics }) => statistics),
   };

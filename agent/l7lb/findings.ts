@@ -50,9 +50,15 @@ function observeBalancer(report: PoolReport): ObservedBalancer {
     unreachable,
     refused: [...problems()]
       .filter(({ isNote }) => isNote !== true)
+      .sort((a, b) => Number(b.isBlocked === true) - Number(a.isBlocked === true))
       .slice(0, MAX_PROBLEMS_PER_POOL)
-      .map(({ object, at, problem: message, remedy }) => {
-        return { object, cause: at === undefined ? message : `${at} ${message}`, remedy };
+      .map(({ object, at, problem: message, remedy, isBlocked }) => {
+        return {
+          object,
+          cause: at === undefined ? message : `${at} ${message}`,
+          remedy,
+          ...(isBlocked && { isBlocked }),
+        };
       }),
   };
 }

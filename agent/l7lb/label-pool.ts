@@ -13,6 +13,7 @@ import type { PoolProblem, PoolReport } from "../../l7lb/report.ts";
 import type { CertificateStore } from "../../l7lb/tls/store.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
+import { readIgnoredInputs } from "../../lib/l7-inputs.ts";
 import { startMarathonClient } from "./marathon.ts";
 import { MarathonTasks } from "./marathon-tasks.ts";
 import { labelPoolName, listManagementListeners } from "./settings.ts";
@@ -199,6 +200,8 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
   return new LabelTable({
     groups: parseGroups(config.l7_groups),
     templates: config.l7_templates === "on",
+    ignored: readIgnoredInputs(config),
+    hasPlainNames: config.l7_proxy_names === "plain",
     strict: config.l7_strict === "on",
     standalone,
     addresses,

@@ -1,6 +1,7 @@
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import type { HttpSend } from "../../facts/sources/mesos-http.ts";
 import type { Config } from "../../host/config.ts";
+import { DefinitionCache } from "../../l7lb/marathon-lb/definition-cache.ts";
 import { Marathon, type MarathonOptions } from "../../l7lb/marathon-lb/marathon.ts";
 import { MarathonApi } from "../../l7lb/marathon-lb/marathon-api.ts";
 import type { MarathonLogin, StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
@@ -58,12 +59,25 @@ export function startMarathonClient(dependencies: MarathonDependencies): Maratho
     clock: systemClock,
     random: Math.random,
     ...(prepareTasks && { prepareTasks }),
-    saved: () => files.read(`${directory}/marathon.json`, MAX_CACHE_BYTES),
+    saved: () => readCacheFile(config, files),
     save(text) {
       files.makeDirectory(directory, 0o755);
       files.replace(`${directory}/marathon.json`, text, 0o600);
     },
   });
+}
+
+/** Returns the applications that a load balancer on this host last read from Marathon. */
+export function readSavedDefinitions(
+  config: Config,
+  files: Files,
+  log: Log,
+): Pick<DefinitionCache, "framework" | "definitions"> {
+  return new DefinitionCache({ clock: systemClock, log, saved: () => readCacheFile(config, files), save() {} });
+}
+
+function readCacheFile(config: Config, files: Files): Uint8Array | undefined {
+  return files.read(`${config.state_dir}/l7/marathon.json`, MAX_CACHE_BYTES);
 }
 
 /** Creates a client that starts no background work. Throws a NetError `invalid` if a URL or the login is invalid. */

@@ -18,6 +18,7 @@ import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { checkConfigFile, createHaproxyHost, findWorkerUser } from "./haproxy.ts";
+import { acceptsSharedNames } from "./haproxy-version.ts";
 import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
 import { parseTrustedProxies } from "./settings.ts";
 
@@ -27,7 +28,7 @@ export interface EnvironmentOptions {
   readonly log: Log;
   /** Letters, digits and `-` only, because the name appears in unit names and paths. */
   readonly name: string;
-  /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does. */
+  /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does, if its defaults apply. */
   readonly keepsForwardedProto?: boolean;
 }
 
@@ -101,9 +102,10 @@ export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironmen
     masterSocket: `${run}/master.sock`,
     user: findWorkerUser(),
     ipv6: hasIpv6(),
+    sharesProxyNames: () => config.l7_proxy_names === "plain" && acceptsSharedNames(config.l7_haproxy),
     forwarding: {
       trustedProxies: parseTrustedProxies(config),
-      keepsProto: keepsForwardedProto,
+      keepsProto: keepsForwardedProto && config.l7_standalone_defaults === "marathon-lb",
       ...(config.l7_proxy_protocol === "on" && { proxyProtocolPorts: [config.l7_http_port, config.l7_https_port] }),
     },
     oldWorkers: { drainMs: config.l7_drain_ms, count: config.l7_max_old_workers },

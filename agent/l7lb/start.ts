@@ -16,6 +16,7 @@ import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos-names.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
+import { readIgnoredInputs } from "../../lib/l7-inputs.ts";
 import type { Log } from "../../lib/log.ts";
 import { RunningAcme } from "./acme.ts";
 import { RunningAdminRouter } from "./admin-router.ts";
@@ -81,6 +82,7 @@ export class RunningL7 implements L7State {
       clientAuthorities: config.l7_client_authorities,
       stateDir: `${config.state_dir}/l7`,
       haproxy: config.l7_haproxy,
+      ignored: readIgnoredInputs(config),
       files: dependencies.files,
       log: dependencies.log,
       onChange: () => this.#applyCertificates(),

@@ -101,7 +101,7 @@ function checkUsage(command: Command, flags: GivenFlags, isStandalone: boolean):
 }
 
 /** The directory holds copies of private keys, so it is also removed if the user interrupts the command. */
-async function withTemporaryDirectory<T>(use: (directory: string) => Promise<T>): Promise<T> {
+export async function withTemporaryDirectory<T>(use: (directory: string) => Promise<T>): Promise<T> {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-l7-check-"));
   const remove = (): void => rmSync(directory, { recursive: true, force: true });
   const onSignal = (signal: (typeof SIGNALS)[number]): void => {

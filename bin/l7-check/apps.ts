@@ -125,7 +125,7 @@ function describeClosedPorts(
 }
 
 /** Passes the tasks through the same publisher and view as the tasks of a running load balancer. */
-function loadTable(apps: readonly JsonObject[], { config, certificateStore, standalone }: Target): LoadedTable {
+export function loadTable(apps: readonly JsonObject[], { config, certificateStore, standalone }: Target): LoadedTable {
   const { facts } = createStandaloneSource(SILENT_LOG);
   const failures = new Map<string, string>();
   const appByTask = new Map<string, string>();

@@ -2,7 +2,9 @@ import { createMarathonApi } from "../../agent/l7lb/marathon.ts";
 import { loadLogin } from "../../agent/l7lb/standalone/login.ts";
 import type { MarathonLbOptions } from "../../agent/l7lb/standalone/options.ts";
 import { buildStandaloneConfig, loadStandaloneFiles } from "../../agent/l7lb/standalone/prepare.ts";
+import { findStandaloneRelease } from "../../agent/l7lb/standalone/previous-release.ts";
 import type { Config, Settings } from "../../host/config.ts";
+import { withInheritedValues } from "../../host/settings/inherited.ts";
 import { type FoundDefinition, findDefinitions } from "../../l7lb/check/definitions.ts";
 import {
   type CheckReport,
@@ -20,7 +22,7 @@ import { checkApps, checkPod } from "./apps.ts";
 import type { Inputs } from "./inputs.ts";
 import { checkMarathonLbApp, findMarathonLbArguments } from "./marathon-lb-app.ts";
 import { checkPool, findPoolConflicts } from "./pools.ts";
-import { openTarget, type Target } from "./target.ts";
+import { openTarget, SILENT_LOG, type Target } from "./target.ts";
 
 export interface CheckRequest {
   readonly settings: Settings;
@@ -87,7 +89,8 @@ function requireResult(results: readonly CheckResult[], isStandalone: boolean): 
 
 type Configured = Pick<Target, "config" | "standalone"> & { readonly findings: readonly Finding[] };
 
-function configureStandalone({ settings, directory, options }: CheckRequest): Configured {
+function configureStandalone({ settings: given, files, directory, options }: CheckRequest): Configured {
+  const settings = withInheritedValues(given, findStandaloneRelease(given.config, files, SILENT_LOG));
   const group = options.group.length > 0 ? options.group : parseGroups(settings.config.l7_groups);
   const redirected = { ...settings, config: { ...settings.config, state_dir: directory } };
   const config = buildStandaloneConfig(redirected, { ...options, group });

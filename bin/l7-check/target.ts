@@ -1,5 +1,5 @@
 import { existsSync } from "node:fs";
-import { CertificateReader, readContent, scanDirectory } from "../../agent/l7lb/certificate-files.ts";
+import { CertificateReader, omitIgnoredFiles, readContent, scanDirectory } from "../../agent/l7lb/certificate-files.ts";
 import { checkConfigFile } from "../../agent/l7lb/haproxy.ts";
 import { buildEnvironment } from "../../agent/l7lb/start-balancer.ts";
 import type { Config } from "../../host/config.ts";
@@ -10,6 +10,7 @@ import { CertificateStore } from "../../l7lb/tls/store.ts";
 import { type Validation, validatePool } from "../../l7lb/validate.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
+import { readIgnoredInputs } from "../../lib/l7-inputs.ts";
 import type { Log } from "../../lib/log.ts";
 
 /** The load balancer that the definitions are checked against. Its `state_dir` is a temporary directory. */
@@ -38,7 +39,7 @@ export async function openTarget(
     check: (file) => runHaproxyCheck({ config, hasHaproxy }, file),
     isUsed: () => false,
   });
-  const scan = scanDirectory(config.l7_certificates);
+  const scan = omitIgnoredFiles(scanDirectory(config.l7_certificates), readIgnoredInputs(config));
   await certificateStore.update(
     new CertificateReader(config.l7_certificates).read(scan),
     config.l7_client_authorities === "" ? undefined : readContent(config.l7_client_authorities),

@@ -25,7 +25,13 @@ export interface ObservedBalancer {
     readonly hostnames: readonly string[];
   }[];
   /** The first few labels or pool settings that could not be applied. */
-  readonly refused: readonly { readonly object: string; readonly cause: string; readonly remedy: string }[];
+  readonly refused: readonly {
+    readonly object: string;
+    readonly cause: string;
+    readonly remedy: string;
+    /** True if a port is closed because the load balancer cannot enforce a rule that may restrict access. */
+    readonly isBlocked?: boolean;
+  }[];
 }
 
 /** Rules for layer 7 load balancers. */
@@ -89,7 +95,10 @@ export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
     area: "application",
     *find({ balancers = [] }) {
       for (const { refused } of balancers) {
-        for (const { object, cause, remedy } of refused) yield { object, cause, remedy, subjects: [] };
+        for (const { object, cause, remedy, isBlocked } of refused) {
+          const outage = { severity: "failing", impact: "clients cannot reach the application's port" } as const;
+          yield { object, cause, remedy, subjects: [], ...(isBlocked && outage) };
+        }
       }
     },
   },

@@ -1,3 +1,4 @@
+import { OPTIONAL_L7_INPUTS } from "../../lib/l7-inputs.ts";
 import type { Config, Key, Settings } from "../config.ts";
 import { findDcosModeConflict, isDcosMode } from "./dcos-mode.ts";
 
@@ -54,6 +55,29 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
   { key: "l4lb_cni_dns", value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" },
   { key: "traffic_counters", value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
   { key: "flow_cache", value: "off", keeps: "firewall rules, counters and captures see every packet" },
+  { key: "api_proxy_routes", value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },
+  { key: "health_scope", value: "all", keeps: "a failing application counts in /health and dcos_net_findings" },
+  {
+    key: "l7_health_check",
+    value: "",
+    keeps: "the load balancer's health check listens only on the l7_statistics address",
+  },
+  {
+    key: "l7_ignore",
+    value: OPTIONAL_L7_INPUTS.join(","),
+    keeps: "labels, pool fields and certificate files that had no effect still have none",
+  },
+  {
+    key: "l7_proxy_names",
+    value: "plain",
+    keeps: "frontends and backends keep their names in statistics, logs and metrics",
+  },
+  { key: "l7_pool_errors", value: "warn", keeps: "pool commands succeed once the definition is stored" },
+  {
+    key: "l7_standalone_defaults",
+    value: "agent",
+    keeps: "the standalone load balancer applies no templates and opens no control endpoints",
+  },
 ];
 
 /** Replaces built-in defaults with the values that a host inherits from `release`. */

@@ -93,3 +93,21 @@ export const integer = (fallback: number, unit: string, min: number, max: number
       : undefined;
   },
 });
+
+const MAX_ENTRIES = 32;
+
+/** A comma-separated list whose entries must match `pattern`. */
+export function listOf(entries: string, pattern: RegExp, doc: string): Setting<string> {
+  const setting = list("", doc, 1000);
+  return {
+    ...setting,
+    article: "a",
+    type: `list of up to ${MAX_ENTRIES} ${entries}`,
+    accept(value) {
+      const found = setting.accept(value);
+      if (found === undefined || found === "") return found;
+      const all = found.split(",").map((entry) => entry.trim());
+      return all.length <= MAX_ENTRIES && all.every((entry) => pattern.test(entry)) ? all.join(",") : undefined;
+    },
+  };
+}

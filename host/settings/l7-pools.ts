@@ -1,24 +1,6 @@
-import { list, type Setting } from "./kinds.ts";
+import { choice, listOf, type Setting } from "./kinds.ts";
 
-const MAX_ENTRIES = 32;
-
-/** A comma-separated list whose entries must match `pattern`. */
-function listOf(entries: string, pattern: RegExp, doc: string): Setting<string> {
-  const setting = list("", doc, 1000);
-  return {
-    ...setting,
-    article: "a",
-    type: `list of up to ${MAX_ENTRIES} ${entries}`,
-    accept(value) {
-      const found = setting.accept(value);
-      if (found === undefined || found === "") return found;
-      const all = found.split(",").map((entry) => entry.trim());
-      return all.length <= MAX_ENTRIES && all.every((entry) => pattern.test(entry)) ? all.join(",") : undefined;
-    },
-  };
-}
-
-/** The settings that select the Edge-LB pools of a node. */
+/** The settings for Edge-LB pools. */
 export const L7_POOL_SETTINGS = {
   l7_pool_roles: listOf(
     "Mesos roles",
@@ -29,5 +11,10 @@ export const L7_POOL_SETTINGS = {
     "NAME:VALUE pairs",
     /^[\w./-]+:[\w./-]+$/,
     "Attributes of this node for pool constraints, such as zone:east.",
+  ),
+  l7_pool_errors: choice(
+    ["fail", "warn"],
+    "fail",
+    "Result of a pool change through this node if a port is in use or a node cannot apply the change.",
   ),
 } as const satisfies Readonly<Record<string, Setting>>;

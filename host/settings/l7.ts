@@ -1,4 +1,5 @@
-import { choice, integer, list, path, type Setting, text } from "./kinds.ts";
+import { OPTIONAL_L7_INPUTS } from "../../lib/l7-inputs.ts";
+import { choice, integer, list, listOf, path, type Setting, text } from "./kinds.ts";
 import { L7_MARATHON_SETTINGS } from "./l7-marathon.ts";
 import { L7_POOL_SETTINGS } from "./l7-pools.ts";
 import { L7_TLS_SETTINGS } from "./l7-tls.ts";
@@ -13,6 +14,21 @@ export const L7_SETTINGS = {
     ["off", "on"],
     "off",
     "Allow labels such as HAPROXY_0_BACKEND_HEAD to add lines to the HAProxy configuration.",
+  ),
+  l7_ignore: listOf(
+    `entries from ${OPTIONAL_L7_INPUTS.join(", ")}`,
+    new RegExp(`^(?:${OPTIONAL_L7_INPUTS.join("|")})$`),
+    "Kinds of labels, pool fields and files that the load balancer does not apply.",
+  ),
+  l7_proxy_names: choice(
+    ["qualified", "plain"],
+    "qualified",
+    "Names in HAProxy's statistics and logs. plain omits :frontend and a pod's container name where possible.",
+  ),
+  l7_standalone_defaults: choice(
+    ["marathon-lb", "agent"],
+    "marathon-lb",
+    "The load balancer whose defaults `l7 marathon-lb` follows.",
   ),
   l7_error_pages: path("/etc/dcos-net/error-pages", "Directory of custom HAProxy error pages, such as 503.html."),
   l7_http_port: integer(80, "port", 0, 65_535, "HTTP port for virtual hosts. 0 disables the port."),

@@ -48,6 +48,16 @@ export const NODE_SETTINGS = {
   ),
   api_users: list("", "User names or IDs that may make changes through the HTTP API, in addition to root.", 4000),
   api_remote_changes: choice(["yes", "no"], "no", "Accept HTTP API changes from proxies and other hosts."),
+  api_proxy_routes: choice(
+    ["daemon", "all"],
+    "daemon",
+    "Routes that a proxy can reach by IP address or as localhost on a host migrated from DC/OS.",
+  ),
+  health_scope: choice(
+    ["network", "all"],
+    "network",
+    "Findings that count in /health and dcos_net_findings. all includes application findings.",
+  ),
   keep_disabled: featureList(
     "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
   ),

@@ -1,14 +1,17 @@
+import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import type { Frontend, Listener, ManagementListener } from "../pool.ts";
 import { type CompiledBackend, compileBackend } from "./compile-backend.ts";
 import { compileFrontend, type FrontendOptions } from "./compile-frontend.ts";
 import type { PoolDocument } from "./document.ts";
 import { withFieldPath } from "./field-errors.ts";
+import { omitIgnoredFields } from "./ignored-fields.ts";
 import { compileStats, PortPicker } from "./ports.ts";
 import { listLinkedBackends, resolveBackendProtocol, resolveFrontendProtocol } from "./protocols.ts";
 import { type ClassifiedRemark, collectInto, reportBelow } from "./remark.ts";
 
 export interface CompileOptions extends FrontendOptions {
+  readonly ignored?: IgnoredInputs;
   /** The node's `l7_statistics` setting. Absent if statistics are disabled. */
   readonly statistics?: Omit<Listener, "name"> | undefined;
 }
@@ -35,10 +38,11 @@ export const NODE_INDEPENDENT_OPTIONS: CompileOptions = {
  * Compiles a pool definition. Throws a ShapeError with the path of an invalid field. A missing certificate or an
  * unusable raw line closes only its frontend or backend.
  */
-export function compile({ name, haproxy }: PoolDocument, options: CompileOptions): CompiledPool {
-  const { backends: backendSpecs = [], stats = {} } = haproxy;
+export function compile(document: PoolDocument, options: CompileOptions): CompiledPool {
   const remarks: ClassifiedRemark[] = [];
   const report = collectInto(remarks);
+  const { name, haproxy } = omitIgnoredFields(document, options.ignored, report);
+  const { backends: backendSpecs = [], stats = {} } = haproxy;
   const names = new Set(backendSpecs.map((backend) => backend.name));
   if (names.size < backendSpecs.length) throw new ShapeError("haproxy.backends", "two backends have the same name");
   const ports = new PortPicker(

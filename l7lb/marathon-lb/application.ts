@@ -9,6 +9,8 @@ export interface Application {
   readonly framework: string;
   /** In Marathon's format, such as `/shop/web`. */
   readonly id: string;
+  /** The pod's ID, if the application is one container of a pod. */
+  readonly pod?: string;
 }
 
 /** A Marathon application definition. */

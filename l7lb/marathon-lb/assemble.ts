@@ -45,7 +45,6 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   const reportGlobal = (problem: Omit<LabelProblem, "closes">): void => report({ application: GLOBAL, ...problem });
   const backends = new Map<string, Backend>();
   const owners = new Map<string, string>();
-  const applications = new Map<string, string>();
   const services = all.filter((service) => {
     const { backend, application } = service;
     // Two ports of one application request the same service port, or two IDs differ only by `/` and `_`.
@@ -54,9 +53,6 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
     owners.set(backend.name, application.id);
     backends.set(backend.name, backend);
     checkClientCa(service, shared, report);
-    const id = application.id.toLowerCase();
-    if (backend.mode === "http" && !service.followsClosedPort && !applications.has(id))
-      applications.set(id, backend.name);
     return true;
   });
   const plain = services.flatMap(({ hostRules, routes }) => (hostRules === undefined ? routes : []));
@@ -69,6 +65,8 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   for (const problem of describeRouteOverlaps(services)) report(problem);
   const fallback = services.find((service) => canBeDefaultBackend(service, shared));
   if (fallback !== undefined) reportDefaultBackend(fallback, report);
+  const blocked = fallback === undefined ? services.find((service) => requestsHttpPort(service, shared)) : undefined;
+  if (blocked !== undefined) reportBlockedDefault(blocked, report);
   const names = new Set(backends.keys());
   const closed: Frontend[] = [];
   const common = buildSharedFrontends(services, plain, shared, fallback).flatMap((frontend) => {
@@ -79,7 +77,7 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   // The port of a closed shared frontend stays reserved, so that no application can take its requests.
   const reserved = [shared.http, shared.https, shared.application, ...shared.reservedPorts];
   const dedicated = allocateServicePorts(
-    services.filter((service) => service !== fallback),
+    services.filter((service) => service !== fallback && service !== blocked),
     [...reserved, ...common.map(({ port }) => port)],
     shared,
     report,
@@ -88,11 +86,24 @@ export function assemble(all: readonly Service[], shared: SharedPorts, templates
   if (restrictsAllPorts(templates)) closed.push(...frontends.splice(0));
   const head = Object.keys(templates).length > 0 && compileHead(templates, reportGlobal);
   return {
-    pool: { frontends, backends, routes, applications, ...head },
+    pool: { frontends, backends, routes, applications: mapApplicationIds(services), ...head },
     backends,
     closedFrontends: closed,
     problems: [...problems.values()],
   };
+}
+
+/** Maps each `X-Marathon-App-Id` value to its first HTTP backend. A pod's ID selects the pod's first container. */
+function mapApplicationIds(services: readonly Service[]): Map<string, string> {
+  const eligible = services.filter(({ backend, followsClosedPort }) => backend.mode === "http" && !followsClosedPort);
+  const applications = new Map<string, string>();
+  for (const field of ["id", "pod"] as const) {
+    for (const { application, backend } of eligible) {
+      const id = application[field]?.toLowerCase();
+      if (id !== undefined && !applications.has(id)) applications.set(id, backend.name);
+    }
+  }
+  return applications;
 }
 
 /**
@@ -104,6 +115,10 @@ function canBeDefaultBackend({ frontend, hostRules, applicationRules }: Service,
   const { address, tls, bindOptions, redirectUnless, backendRules } = frontend;
   const restrictions = [tls, bindOptions, redirectUnless, backendRules, hostRules, applicationRules];
   return address === "" && restrictions.every((each) => each === undefined);
+}
+
+function requestsHttpPort({ frontend }: Service, { http }: SharedPorts): boolean {
+  return frontend?.port === http && frontend.mode === "http";
 }
 
 function buildSharedFrontends(
@@ -188,6 +203,18 @@ function reportDefaultBackend({ application, labelNames }: Service, report: Repo
     remedy: "no action is needed; to receive only some hostnames, use the VHOST label",
     isNote: true,
     changesTraffic: true,
+  });
+}
+
+function reportBlockedDefault({ application, frontend, labelNames }: Service, report: Report): void {
+  report({
+    application: application.id,
+    label: labelNames.port,
+    problem: `service port ${frontend?.port} is already used by ${ITSELF}`,
+    remedy:
+      "the shared port cannot apply a bind address, bind options, a certificate or frontend templates; " +
+      "remove these labels, choose another port, or set l7_http_port to 0",
+    isBlocked: true,
   });
 }
 

@@ -87,7 +87,7 @@ export function planPorts(
     : [{ ...first, problems: [...first.problems, ...findUnknownLabels(labels)] }, ...others];
 }
 
-function planUnchanged(index: number, labels: Labels): PortPlan {
+export function planUnchanged(index: number, labels: Labels): PortPlan {
   return { index, labels, problems: [], rename: (problem) => problem, finish: (service) => service };
 }
 

@@ -55,6 +55,8 @@ export interface LabelProblem {
 /** A problem and the application that it belongs to. */
 export interface ApplicationProblem extends Omit<LabelProblem, "closes"> {
   readonly application: string;
+  /** True if a port is closed because the load balancer cannot enforce a rule that may restrict access. */
+  readonly isBlocked?: boolean;
 }
 
 export type Labels = Readonly<Record<string, string>>;

@@ -1,6 +1,8 @@
+import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import type { Backend, Check, Frontend, HttpOptions, Mode, Route } from "../pool.ts";
 import { type Application, type DefinedCheck, type Definition, listTaskPorts } from "./application.ts";
 import { auditLabels, describeDifferences, describeUnreachablePort, findOverflow } from "./audit.ts";
+import { planBasicPorts } from "./basic-edge-labels.ts";
 import { type PortPlan, planPorts } from "./edge-labels.ts";
 import { type LabelProblem, type Labels, type PortLabels, parseGroups, readPort } from "./port.ts";
 import { buildServers, type Instance } from "./servers.ts";
@@ -18,6 +20,8 @@ export interface ApplicationState {
   readonly application: Application;
   readonly labels: Readonly<Record<string, string>>;
   readonly definition: Definition | undefined;
+  /** Replaces the application's ID in backend names. */
+  readonly backendId?: string;
   readonly instances: readonly Instance[];
 }
 
@@ -28,6 +32,7 @@ export interface ServiceOptions {
   readonly strict: boolean;
   /** Allows template labels, which contain raw configuration lines. */
   readonly templates?: boolean;
+  readonly ignored?: IgnoredInputs;
   /** Set if the load balancer replaces marathon-lb and follows its defaults. */
   readonly standalone?: StandaloneOptions | undefined;
   /** Resolves a certificate's file name to an absolute path. Returns undefined if it does not exist. */
@@ -68,7 +73,8 @@ export function buildServices(appState: ApplicationState, options: ServiceOption
   const services: Service[] = [];
   const problems: LabelProblem[] = [];
   let followsClosedPort = false;
-  for (const plan of planPorts(labels, names, count, options.certificate)) {
+  const planner = options.ignored?.has("auto-pool-options") ? planBasicPorts : planPorts;
+  for (const plan of planner(labels, names, count, options.certificate)) {
     const portProblems = [...plan.problems, ...findOverflow(labels)];
     const report = (problem: LabelProblem): void => void portProblems.push(problem);
     const portLabels = readPort(plan.labels, plan.index, report);
@@ -104,6 +110,10 @@ export function selectsGroups(labels: Labels, groups: readonly string[]): boolea
   return groups.includes("*") || listGroups(labels).some((group) => groups.includes(group));
 }
 
+function followsMarathonLb({ standalone }: ServiceOptions): boolean {
+  return standalone !== undefined && standalone.hasAgentDefaults !== true;
+}
+
 function isServed({ enabled, groups }: PortLabels, options: ServiceOptions): boolean {
   if (!(enabled ?? !options.strict)) return false;
   return options.groups.includes("*") || groups.some((group) => options.groups.includes(group));
@@ -125,7 +135,8 @@ function buildPlannedService(
   const isStandalone = options.standalone !== undefined;
   // Auto pool labels have their own reports.
   const own = { ...portLabels, hosts: `HAPROXY_${index}_VHOST` in appState.labels ? portLabels.hosts : [] };
-  for (const note of describeDifferences(appState.labels, index, own, service.backend.mode, isStandalone)) report(note);
+  for (const note of describeDifferences(appState.labels, index, own, service.backend.mode, followsMarathonLb(options)))
+    report(note);
   const templated = applyTemplates(plan.finish(service), {
     labels,
     index,
@@ -133,12 +144,13 @@ function buildPlannedService(
     check,
     applicationId: appState.application.id,
     allowsLabels: options.templates === true,
+    ignoresEmpty: options.ignored?.has("empty-templates") === true,
     defaults: options.standalone?.templates ?? {},
     certificate: options.certificate,
     isStandalone,
     report,
   });
-  if (templated === undefined || !isStandalone) return templated;
+  if (templated === undefined || !followsMarathonLb(options)) return templated;
   return { ...templated, backend: redirectRootOfHosts(templated.backend, portLabels.hosts) };
 }
 
@@ -150,7 +162,7 @@ interface PortState {
 }
 
 function buildService(
-  { application, definition, instances, labels }: ApplicationState,
+  { application, definition, instances, labels, backendId = application.id }: ApplicationState,
   { index, rename }: PortPlan,
   { portLabels, check, checkIndex }: PortState,
   options: ServiceOptions,
@@ -166,10 +178,10 @@ function buildService(
     if (instances.length > 0) for (const problem of describeUnreachablePort(labels, index, reason)) report(problem);
     return undefined;
   }
-  const name = formatBackendName(application, index, port);
+  const name = formatBackendName({ ...application, id: backendId }, index, port);
   const source = { certificate: options.certificate, isStandalone: options.standalone !== undefined };
   const tls = resolveCertificates(portLabels.certificates, source, `HAPROXY_${index}_SSL_CERT`, report);
-  const backend = buildBackend({ name, mode, servers }, portLabels, check, source.isStandalone);
+  const backend = buildBackend({ name, mode, servers }, portLabels, check, followsMarathonLb(options));
   const frontend: Frontend | undefined =
     port === undefined
       ? undefined

@@ -1,5 +1,6 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
+import { isTemplateLabel } from "../../facts/l7-labels.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../../lib/bindings.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -13,10 +14,14 @@ import { buildUnitState, resolveBalancedApplication, type UnitContext } from "./
 
 /** Labels that cannot restrict access, so that an application can keep their previous values. */
 const HARMLESS_LABEL = /^HAPROXY_(?:DEPLOYMENT_\w+|\d+_(?:BALANCE|STICKY|COMPRESS|HTTP2|BACKEND_WEIGHT))$/;
+/** The labels under which unreplicated labels and unusable default templates are reported. */
+const STAND_IN_LABEL = /^HAPROXY_(?:GROUP|\d+_VHOST)$/;
 
 export interface LabelTableOptions extends ServiceOptions {
   /** This node's addresses in canonical form. */
   readonly addresses: readonly string[];
+  /** Names the backends of one container in each pod after the pod. */
+  readonly hasPlainNames?: boolean;
   readonly shared: () => SharedPorts;
   /** Returns undefined if Marathon is not configured or does not have the application. */
   readonly definitionOf: (application: Application) => Definition | undefined;
@@ -45,6 +50,8 @@ interface Unit {
   /** Tasks on unreachable nodes. */
   readonly lost: Map<string, TaskFact>;
   built: Services;
+  /** The pod whose name the unit's backends use. */
+  readonly pod: string | undefined;
   /** The last configuration that was built without an exception. */
   valid?: Configuration;
 }
@@ -58,6 +65,8 @@ export class LabelTable {
   readonly #units = new Map<string, Unit>();
   /** Maps task keys to unit names. */
   readonly #unitByTask = new Map<string, string>();
+  /** The pods whose name a unit uses. */
+  readonly #namedPods = new Set<string>();
   #assembled: Assembled | undefined;
   #sharedClaims: readonly SharedClaim[] = [];
   /** The service that each assembled backend belongs to. Two services can request the same backend name. */
@@ -136,7 +145,13 @@ export class LabelTable {
     for (const [name, { built }] of [...this.#units].sort(([a], [b]) => (a < b ? -1 : 1))) {
       for (const { closes, problem, ...rest } of built.problems) {
         const cause = closes ? `${problem}; the port is disabled to prevent unintended access` : problem;
-        yield { application: name.slice(name.indexOf("\n") + 1), problem: cause, ...rest };
+        const isBlocked = closes && (isTemplateLabel(rest.label) || STAND_IN_LABEL.test(rest.label));
+        yield {
+          application: name.slice(name.indexOf("\n") + 1),
+          problem: cause,
+          ...rest,
+          ...(isBlocked && { isBlocked }),
+        };
       }
     }
     yield* this.assembled().problems;
@@ -147,13 +162,29 @@ export class LabelTable {
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
     if (state !== "running" && state !== "killing") return undefined;
-    const { framework, id } = resolveBalancedApplication(fact);
+    const { framework, id, pod } = resolveBalancedApplication(fact);
     const name = `${framework}\n${id}`;
-    const unit = this.#units.get(name) ?? { tasks: new Map(), lost: new Map(), built: NO_SERVICES };
+    const unit = this.#units.get(name) ?? {
+      tasks: new Map(),
+      lost: new Map(),
+      built: NO_SERVICES,
+      pod: this.#claimName(pod),
+    };
     (lost ? unit.lost : unit.tasks).set(key, fact);
     this.#units.set(name, unit);
     this.#unitByTask.set(`${lost} ${key}`, name);
     return name;
+  }
+
+  #claimName(pod: string | undefined): string | undefined {
+    if (pod === undefined || !this.#options.hasPlainNames || this.#namedPods.has(pod)) return undefined;
+    this.#namedPods.add(pod);
+    return pod;
+  }
+
+  #removeUnit(name: string, { pod }: Unit): void {
+    this.#units.delete(name);
+    if (pod !== undefined) this.#namedPods.delete(pod);
   }
 
   #removeTask(key: string, lost: boolean): string | undefined {
@@ -178,7 +209,7 @@ export class LabelTable {
       pool ||= !Bun.deepEquals(stripServers(before), stripServers(unit.built));
       if (pool) this.#assembled = undefined;
       else for (const service of unit.built.services) this.#updateServers(service);
-      if (unit.tasks.size + unit.lost.size === 0) this.#units.delete(name);
+      if (unit.tasks.size + unit.lost.size === 0) this.#removeUnit(name, unit);
     }
     return { backends, pool };
   }
@@ -191,12 +222,12 @@ export class LabelTable {
   }
 
   #createContext(): UnitContext {
-    const { addresses, definitionOf, standalone, isMarathonCurrent } = this.#options;
+    const { addresses, definitionOf, standalone, isMarathonCurrent, ignored } = this.#options;
     return {
       addresses,
       definitionOf,
       isDrained: (key, fact) => this.#drainRequests.since(key, fact) !== undefined,
-      requiresResults: standalone?.requiresHealthResults ?? true,
+      requiresResults: !ignored?.has("marathon-results") && (standalone?.requiresHealthResults ?? true),
       isStandalone: standalone !== undefined,
       isCurrent: isMarathonCurrent?.() ?? true,
     };
@@ -208,6 +239,7 @@ export class LabelTable {
     try {
       state = buildUnitState(unit, context);
       if (state === undefined) return NO_SERVICES;
+      if (unit.pod !== undefined) state = { ...state, backendId: unit.pod };
       const built = buildServices(state, this.#options);
       unit.valid = { labels: state.labels, definition: state.definition };
       return built;

@@ -55,7 +55,7 @@ export function resolveBalancedApplication({ body }: TaskFact): Application {
   if (group) return { framework, id: `/${group.replace(/^\//, "")}` };
   // The containers of a pod have different ports and labels.
   const container = podContainerOf(body);
-  return { framework, id: container === undefined ? id : `${id}/${container}` };
+  return container === undefined ? { framework, id } : { framework, id: `${id}/${container}`, pod: id };
 }
 
 function listCandidates(facts: ReadonlyMap<string, TaskFact>, isLost: boolean, context: UnitContext): Candidate[] {

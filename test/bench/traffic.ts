@@ -190,7 +190,7 @@ async function measureScrapes(vips: number, count: number): Promise<Measurement>
   const host = new Host<Request, Reply>(join(import.meta.dir, "vip-event-host.ts"), spec);
   try {
     const { scrapeTimes } = await host.send({ changes: 0, scrapes: { count, flows: FLOWS } });
-    const name = `Repeated scrape, ${formatNumber(FLOWS)} connections, ${formatNumber(vips)} VIPs`;
+    const name = `Scrape, ${formatNumber(FLOWS)} connections, ${formatNumber(vips)} VIPs`;
     return { name, dcosNet: summarize(scrapeTimes), budget: { max: 50 } };
   } finally {
     await host.close();

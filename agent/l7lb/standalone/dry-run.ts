@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import type { Config, Settings } from "../../../host/config.ts";
+import { withInheritedValues } from "../../../host/settings/inherited.ts";
 import { buildConfig, renderConfigFile } from "../../../l7lb/config.ts";
 import { planHandover } from "../../../l7lb/handover.ts";
 import { PortClaims } from "../../../l7lb/listeners.ts";
@@ -12,6 +13,7 @@ import { validatePool } from "../../../l7lb/validate.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
+import { readIgnoredInputs } from "../../../lib/l7-inputs.ts";
 import type { Log } from "../../../lib/log.ts";
 import { RunningCertificates } from "../certificates.ts";
 import { checkConfigFile } from "../haproxy.ts";
@@ -23,6 +25,7 @@ import { describeForwarding } from "./endpoints.ts";
 import { logNotices } from "./notice.ts";
 import type { MarathonLbOptions } from "./options.ts";
 import { createStandaloneSource, prepareStandalone } from "./prepare.ts";
+import { findStandaloneRelease } from "./previous-release.ts";
 import { ProblemLog } from "./problem-log.ts";
 
 const POLL_INTERVAL_MS = 20;
@@ -38,7 +41,11 @@ export interface DryRunDependencies {
 }
 
 /** Reads Marathon once, logs all problems and returns the HAProxy configuration. Writes only temporary files. */
-export async function renderOnce({ settings, ...dependencies }: DryRunDependencies): Promise<string> {
+export async function renderOnce({ settings: given, ...dependencies }: DryRunDependencies): Promise<string> {
+  const settings = withInheritedValues(
+    given,
+    findStandaloneRelease(given.config, dependencies.files, dependencies.log),
+  );
   const directory = mkdtempSync(`${tmpdir()}/dcos-net-dry-`);
   try {
     const temporary = { ...settings, config: { ...settings.config, state_dir: directory } };
@@ -53,13 +60,16 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
   const { config, standalone, notices } = prepareStandalone(settings, options);
   logNotices(log, notices);
   const forward = describeForwarding(config);
-  const management = listManagementListeners(config).map((each) => (each.statistics ? { ...each, forward } : each));
+  const management = listManagementListeners(config).map((each) =>
+    each.statistics && !standalone.hasAgentDefaults ? { ...each, forward } : each,
+  );
   const certificates = new RunningCertificates({
     directory: config.l7_certificates,
     acmeDirectory: undefined,
     clientAuthorities: config.l7_client_authorities,
     stateDir: `${config.state_dir}/l7`,
     haproxy: config.l7_haproxy,
+    ignored: readIgnoredInputs(config),
     files,
     log,
     onChange() {},

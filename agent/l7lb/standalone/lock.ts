@@ -1,7 +1,8 @@
 import type { Host } from "../../../host/cleanup/host.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { FileLock } from "../../../lib/files.ts";
-import { listStandalonePools } from "./processes.ts";
+import { labelPoolName } from "../settings.ts";
+import { listStandaloneProcesses } from "./processes.ts";
 
 // The standalone command `dcos-net l7 marathon-lb` can use the same directories as an agent. The command locks its
 // pool, so that the agent does not stop the pool's HAProxy as obsolete.
@@ -19,7 +20,7 @@ export function lockStandalone(host: Directories, pool: string): FileLock {
 
 /** Releases before 0.3.0 take no lock, so their processes are recognized by their command lines. */
 export function isStandalone(host: Directories, pool: string): boolean {
-  return isLocked(host, pool) || listStandalonePools(host.config.run_dir).includes(pool);
+  return isLocked(host, pool) || listStandaloneProcesses(host.config.run_dir).map(labelPoolName).includes(pool);
 }
 
 function isLocked(host: Directories, pool: string): boolean {

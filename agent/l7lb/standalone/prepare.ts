@@ -5,6 +5,7 @@ import type { Config, Key, Settings } from "../../../host/config.ts";
 import type { StandaloneOptions } from "../../../l7lb/marathon-lb/standalone-options.ts";
 import { restrictsStatistics } from "../../../l7lb/marathon-lb/templates/global.ts";
 import { systemClock } from "../../../lib/clock.ts";
+import { describeIgnored, readIgnoredInputs } from "../../../lib/l7-inputs.ts";
 import type { Log } from "../../../lib/log.ts";
 import { gatherCertificates } from "./certificates.ts";
 import { loadLogin } from "./login.ts";
@@ -14,12 +15,13 @@ import { loadTemplates } from "./templates.ts";
 
 const ID = "marathon-lb";
 
-/** The settings whose default differs from the agent's default. */
-const MARATHON_LB_DEFAULTS: Partial<Config> = {
-  l7_templates: "on",
-  l7_statistics: "0.0.0.0:9090",
-  l7_drain_ms: 0,
-  l7_max_old_workers: 0,
+/** Marathon checks the load balancer's health on this port. */
+const STATISTICS = "0.0.0.0:9090";
+
+/** The defaults that differ from the built-in defaults, keyed by `l7_standalone_defaults`. */
+const DEFAULTS: Readonly<Record<Config["l7_standalone_defaults"], Partial<Config>>> = {
+  "marathon-lb": { l7_templates: "on", l7_statistics: STATISTICS, l7_drain_ms: 0, l7_max_old_workers: 0 },
+  agent: { l7_statistics: STATISTICS },
 };
 
 /** Combines marathon-lb's defaults, the operator's explicit settings and the options, in increasing precedence. */
@@ -27,7 +29,9 @@ export function buildStandaloneConfig(
   { config, origins }: Pick<Settings, "config" | "origins">,
   options: MarathonLbOptions,
 ): Config {
-  const defaults = Object.entries(MARATHON_LB_DEFAULTS).filter(([key]) => origins[key as Key] === "default");
+  const defaults = Object.entries(DEFAULTS[config.l7_standalone_defaults]).filter(
+    ([key]) => origins[key as Key] === "default",
+  );
   return {
     ...config,
     ...Object.fromEntries(defaults),
@@ -57,7 +61,15 @@ export function loadStandaloneFiles(
   const notices: Notice[] = [];
   const [login, templates] = [loadLogin(options.login), loadTemplates(options.templates, notices)];
   notices.push(...gatherCertificates(certificateDirectory(config), options.certificates));
-  return { standalone: { login, templates, requiresHealthResults, assignedPorts, ownApplication }, notices };
+  if (requiresHealthResults && readIgnoredInputs(config).has("marathon-results")) {
+    notices.push({ name: "--health-check", ...describeIgnored("marathon-results") });
+  }
+  const standalone = { login, templates, requiresHealthResults, assignedPorts, ownApplication };
+  if (config.l7_standalone_defaults === "marathon-lb") return { standalone, notices };
+  const problem = "global templates are ignored, because l7_standalone_defaults is agent";
+  const remedy = "to apply the template, set l7_standalone_defaults to marathon-lb";
+  notices.push(...Object.keys(templates).map((name) => ({ name, problem, remedy })));
+  return { standalone: { ...standalone, templates: {}, hasAgentDefaults: true }, notices };
 }
 
 /** Combines {@link buildStandaloneConfig} and {@link loadStandaloneFiles}, and returns all notices. */

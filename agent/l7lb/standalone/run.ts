@@ -1,4 +1,6 @@
 import type { Settings } from "../../../host/config.ts";
+import { recordDefaults } from "../../../host/release-history.ts";
+import { withInheritedValues } from "../../../host/settings/inherited.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { every } from "../../../lib/every.ts";
@@ -15,6 +17,7 @@ import { lockStandalone } from "./lock.ts";
 import { logNotices } from "./notice.ts";
 import type { MarathonLbOptions } from "./options.ts";
 import { buildStandaloneConfig, createStandaloneSource, prepareStandalone } from "./prepare.ts";
+import { findStandaloneRelease } from "./previous-release.ts";
 import { ProblemLog } from "./problem-log.ts";
 import { handleSignals } from "./signals.ts";
 import { applySysctls } from "./sysctl.ts";
@@ -37,7 +40,8 @@ export interface StandaloneDependencies {
 
 /** Runs a replacement for marathon-lb until `stopped` resolves. It joins no cluster and reads tasks from Marathon. */
 export async function runStandalone(dependencies: StandaloneDependencies, stopped: Promise<void>): Promise<void> {
-  const { settings, options, files, kernel, log } = dependencies;
+  const { options, files, kernel, log } = dependencies;
+  const settings = await inheritDefaults(dependencies);
   // HAProxy inherits the environment, and a template label could copy a variable into a response.
   for (const variable of SECRET_VARIABLES) delete process.env[variable];
   const name = labelPoolName(buildStandaloneConfig(settings, options));
@@ -46,7 +50,14 @@ export async function runStandalone(dependencies: StandaloneDependencies, stoppe
   const { config, standalone, notices } = prepareStandalone(settings, options);
   const forward = describeForwarding(config);
   logNotices(log, [...notices, ...applySysctls(kernel, options.sysctls), ...checkWorkerAccess(forward.socket)]);
-  const running = new RunningL7({ config, files, log, standalone, forward, source: createStandaloneSource(log) });
+  const running = new RunningL7({
+    config,
+    files,
+    log,
+    standalone,
+    ...(!standalone.hasAgentDefaults && { forward }),
+    source: createStandaloneSource(log),
+  });
   // The label pool exists, because `buildStandaloneConfig` enables `l7`.
   const labelPool = running.labelPool as RunningLabelPool;
   const report = labelPool.report();
@@ -77,4 +88,11 @@ export async function runStandalone(dependencies: StandaloneDependencies, stoppe
     await running.stop();
   }
   await haproxy.stop();
+}
+
+/** Records the previous release, because this run overwrites the evidence of it. */
+async function inheritDefaults({ settings, files, log }: StandaloneDependencies): Promise<Settings> {
+  const release = findStandaloneRelease(settings.config, files, log);
+  if (release !== undefined) await recordDefaults(files, settings.config.state_dir, release);
+  return withInheritedValues(settings, release);
 }

@@ -22,14 +22,14 @@ function open(durationMs: number) {
 describe("the cache of virtual IP counters", () => {
   it("lets a scrape wait for a quick read", async () => {
     const { clock, cache } = open(10);
-    const result = cache.refresh(1).then(() => cache.counters());
+    const result = cache.refresh(cache.counters().length === 0).then(() => cache.counters());
     await clock.advance(10);
     expect(await result).to.equal(COUNTERS);
   });
 
   it("lets every first scrape wait for a slow read, but not later scrapes", async () => {
     const { clock, state, cache } = open(3000);
-    const scrape = () => cache.refresh(1).then(() => cache.counters());
+    const scrape = () => cache.refresh(cache.counters().length === 0).then(() => cache.counters());
     const first = Promise.all([scrape(), scrape()]);
     await clock.advance(61_000);
     expect([await first, state.reads]).to.deep.equal([[COUNTERS, COUNTERS], 1]);
@@ -40,7 +40,7 @@ describe("the cache of virtual IP counters", () => {
 
   it("ends the wait before a scrape times out", async () => {
     const { clock, cache } = open(60_000);
-    const result = cache.refresh(1).then(() => cache.counters());
+    const result = cache.refresh(cache.counters().length === 0).then(() => cache.counters());
     await clock.advance(8000);
     expect(await result).to.deep.equal([]);
   });

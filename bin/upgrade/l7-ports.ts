@@ -1,0 +1,96 @@
+import { createLabelTable } from "../../agent/l7lb/label-pool.ts";
+import { readSavedDefinitions } from "../../agent/l7lb/marathon.ts";
+import { listStandaloneProcesses } from "../../agent/l7lb/standalone/processes.ts";
+import type { TaskFact } from "../../facts/fact.ts";
+import { FactView, type Snapshot } from "../../facts/view.ts";
+import type { Config } from "../../host/config.ts";
+import { simulateDeployment } from "../../l7lb/check/simulate.ts";
+import type { LabelTable } from "../../l7lb/marathon-lb/table.ts";
+import { memoWeak } from "../../lib/memo.ts";
+import { withTemporaryDirectory } from "../commands/l7-check.ts";
+import { loadTable } from "../l7-check/apps.ts";
+import { openTarget, SILENT_LOG, type Target } from "../l7-check/target.ts";
+import type { UpgradeCheck, UpgradeContext } from "./check.ts";
+
+const PLACEHOLDER_CREDENTIALS = "realm:user:$6$salt$hashOfThePassword";
+
+export const l7PortCheck: UpgradeCheck = {
+  name: "layer 7 access rules",
+  change: "a port is closed if the load balancer cannot enforce a label that may restrict access",
+  since: "0.3.0",
+  stopsService: true,
+  remedy:
+    "change each application as described; old agents do not replicate multi-line frontend templates, " +
+    "so upgrade the nodes of those tasks first, or set l7_marathon",
+  async find(context) {
+    const problems = (await loadTables(context)).flatMap((table) => [...table.problems()]);
+    const lines = problems.flatMap(({ application, label, problem, remedy, isBlocked }) =>
+      isBlocked ? `${application}: ${label} ${problem}; ${remedy}` : [],
+    );
+    return [...new Set(lines)];
+  },
+};
+
+export const l7TemplateCheck: UpgradeCheck = {
+  name: "layer 7 frontend templates",
+  change: "with l7_templates on, the rules in frontend templates are enforced",
+  since: "0.3.0",
+  stopsService: false,
+  remedy: "review these applications with `dcos-net l7 check`",
+  async find(context) {
+    const services = (await loadTables(context)).flatMap((table) => table.services());
+    const affected = services.filter((each) => each.hostRules ?? each.applicationRules ?? each.frontend?.backendRules);
+    return [...new Set(affected.map(({ application }) => application.id))];
+  },
+};
+
+/** Builds the label pools that the agent and the running standalone load balancers will have after the upgrade. */
+const loadTables = memoWeak(async (context: UpgradeContext): Promise<LabelTable[]> => {
+  const { config, files } = context;
+  const load = (own: Config, build: (target: Target) => LabelTable | Promise<LabelTable>): Promise<LabelTable> =>
+    withTemporaryDirectory(async (directory) => {
+      const redirected = { ...own, l7_ignore: config.l7_ignore, state_dir: directory };
+      return build((await openTarget({ config: redirected, files, standalone: undefined })).target);
+    });
+  const tables = config.l7 === "on" ? [await load(config, (target) => buildAgentTable(context, target))] : [];
+  for (const own of listStandaloneProcesses(config.run_dir)) {
+    tables.push(await load(own, (target) => buildStandaloneTable(own, target)));
+  }
+  return tables;
+});
+
+async function buildAgentTable({ config, files, view, node }: UpgradeContext, target: Target): Promise<LabelTable> {
+  const saved = config.l7_marathon === "" ? undefined : readSavedDefinitions(config, files, SILENT_LOG);
+  const snapshot = await view();
+  const table = createLabelTable({
+    ...target,
+    addresses: snapshot.nodes.get(node)?.fact.body.addresses ?? [],
+    definitionOf: ({ framework, id }) => (framework === saved?.framework ? saved.definitions.get(id) : undefined),
+  });
+  table.begin(withPlaceholderCredentials(snapshot));
+  return table;
+}
+
+/** A standalone load balancer saves its applications, but not their tasks. */
+function buildStandaloneTable(config: Config, target: Target): LabelTable {
+  const apps = [...readSavedDefinitions(config, target.files, SILENT_LOG).definitions]
+    .filter(([, { instances }]) => instances > 0)
+    .map(([id, { labels, servicePorts, checks }]) => ({ id, labels, ports: servicePorts, healthChecks: checks }));
+  return loadTable(simulateDeployment(apps), target).table;
+}
+
+/** The API hides credentials. An invalid `AUTH` label would close the port before its templates are examined. */
+function withPlaceholderCredentials(snapshot: Snapshot): Snapshot {
+  const restore = (fact: TaskFact): TaskFact => {
+    const { l7 } = fact.body;
+    if (l7 === undefined) return fact;
+    const entries = Object.entries(l7.values).map(([label, value]) => [
+      label,
+      /^HAPROXY_\d+_AUTH$/.test(label) ? PLACEHOLDER_CREDENTIALS : value,
+    ]);
+    return { ...fact, body: { ...fact.body, l7: { ...l7, values: Object.fromEntries(entries) } } };
+  };
+  const view = new FactView();
+  view.apply([...snapshot.tasks.values()].map((fact) => ({ type: "put", fact: restore(fact) })));
+  return { ...snapshot, tasks: view.snapshot().tasks };
+}
