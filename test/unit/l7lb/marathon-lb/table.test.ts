@@ -3,7 +3,7 @@ import { factName } from "../../../../facts/fact.ts";
 import type { Task } from "../../../../facts/task.ts";
 import { FactView } from "../../../../facts/view.ts";
 import type { Definition } from "../../../../l7lb/marathon-lb/application.ts";
-import { LabelTable, type TableChange } from "../../../../l7lb/marathon-lb/table.ts";
+import { LabelTable, type LabelTableOptions, type TableChange } from "../../../../l7lb/marathon-lb/table.ts";
 import { endpointOf } from "../../../../l7lb/pool.ts";
 import { drainFact, nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
 import { byLevel } from "../../../support/level.ts";
@@ -26,8 +26,9 @@ class Node {
   }
 
   /** The certificate `throw.pem` causes an exception. */
-  createTable(strict = false): LabelTable {
+  createTable(strict = false, options: Partial<LabelTableOptions> = {}): LabelTable {
     const table = new LabelTable({
+      ...options,
       groups: ["external"],
       strict,
       addresses: [],
@@ -58,6 +59,40 @@ class Node {
 }
 
 describe("LabelTable", () => {
+  it("routes a pod's ID to its first container, which has the pod's name if names are plain", () => {
+    const node = new Node();
+    const put = (name: string) =>
+      node.put("shop", 1, { HAPROXY_0_MODE: "http" }, { id: `shop.instance-00001000${UUID}.${name}` });
+    const listIds = (table: LabelTable) => Object.fromEntries(table.assembled().pool.applications);
+    put("api");
+    const plain = node.createTable(false, { hasPlainNames: true });
+    node.view.subscribe((delta) => void plain.change(delta));
+    put("web");
+    expect(listIds(node.table)).to.deep.equal({
+      "/shop": "shop_api.0",
+      "/shop/api": "shop_api.0",
+      "/shop/web": "shop_web.0",
+    });
+    expect(listIds(plain)).to.deep.equal({ "/shop": "shop.0", "/shop/api": "shop.0", "/shop/web": "shop_web.0" });
+  });
+
+  it("does not wait for Marathon's results if they are ignored", () => {
+    const node = new Node();
+    const labels = { HAPROXY_GROUP: "external" };
+    const pending = { hasReadinessCheck: true, tasks: {} };
+    node.definitions.set("/shop", {
+      servicePorts: [10_001],
+      checks: [],
+      labels,
+      instances: 1,
+      scaledAt: 0,
+      ...pending,
+    });
+    node.put("shop", 1, {});
+    const tables = [node.table, node.createTable(false, { ignored: new Set(["marathon-results"]) })];
+    expect(tables.map((table) => table.backend("shop_10001")?.servers[0]?.weight)).to.deep.equal([0, 1]);
+  });
+
   it("does not send the application ID port's requests to another port while the first port is closed", () => {
     const ports = [8000, 8001].map((container) => ({ protocol: "tcp" as const, container, vips: [] }));
     const route = (labels: Readonly<Record<string, string>>): unknown => {
