@@ -6,7 +6,8 @@ import type { Host } from "../host/cleanup/host.ts";
 import type { ManagedResource } from "../host/cleanup/resource.ts";
 import type { Config } from "../host/config.ts";
 import type { RunningSettings } from "../host/running-settings.ts";
-import type { LinkAddress } from "../kernel/kernel.ts";
+import type { LinkAddress, Route } from "../kernel/kernel.ts";
+import type { Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
@@ -73,6 +74,10 @@ export interface AppliedOverlay {
   readonly networks: readonly LocalNetwork[];
   /** The host's addresses. A pass follows every change of them. */
   readonly addresses: readonly LinkAddress[];
+  /** The routes in the main table before the pass. */
+  readonly routes: readonly Route[];
+  /** The overlay addresses that never follow the default route. */
+  readonly claimed: readonly Prefix[];
   /** Absent if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup;
 }

@@ -14,6 +14,7 @@ import { diagnosisFeature } from "./diagnosis/feature.ts";
 import { directFeature } from "./direct/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
+import { egressFeature } from "./egress/feature.ts";
 import { encryptionFeature } from "./encryption/feature.ts";
 import { evidenceFeature } from "./evidence/feature.ts";
 import type { Feature } from "./feature.ts";
@@ -66,6 +67,7 @@ export const FEATURES: readonly Feature[] = [
   guardFeature,
   wireguardFeature,
   policyFeature,
+  egressFeature,
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,

@@ -1,5 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
-import { formatIp, formatPrefix, type Ip } from "../lib/address.ts";
+import { formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../overlay/encryption/model.ts";
 import { createPrefixLister } from "../overlay/encryption/peers.ts";
@@ -27,13 +27,13 @@ export function buildOverlayView(
   cluster: Cluster,
   node: string,
   scope: OverlayScope,
-  upstreams: readonly Ip[],
+  allocated: readonly Prefix[],
   mode: EncryptedRouting["mode"] = "off",
 ): OverlayView {
   const hostNetwork = readHostNetwork(kernel);
-  const input = collectDesiredStateInput(cluster, node, hostNetwork, upstreams);
+  const input = collectDesiredStateInput(cluster, node, hostNetwork);
   const encryption = inferEncryption(cluster, mode, hostNetwork);
-  const desired = computeDesiredState({ ...input, scope, encryption });
+  const desired = computeDesiredState({ ...input, allocated, scope, encryption });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
 }

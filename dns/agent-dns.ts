@@ -14,6 +14,7 @@ import type { Forwarder } from "./forward/forwarder.ts";
 import { lookUpExternal } from "./forward/lookup.ts";
 import { type ForwardZone, rejectSelfForwarding } from "./forward/route.ts";
 import { startForwarder } from "./forwarding.ts";
+import { readOriginalServers } from "./host-upstreams.ts";
 import { InterfaceEndpoints } from "./interface-endpoints.ts";
 import { withoutWildcards } from "./mesos/zone.ts";
 import type { Query } from "./message.ts";
@@ -22,8 +23,6 @@ import { Names, type NamesOptions } from "./names.ts";
 import { buildDomainAliases } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import type { DnsRepair, DnsReport, DnsState } from "./report.ts";
-import { selectUpstreams } from "./resolv-conf.ts";
-import { ResolvConfFile } from "./resolv-conf-file.ts";
 import type { SandboxHandover } from "./sandbox/handover.ts";
 import { DnsServer } from "./server.ts";
 import type { DnsSettings } from "./settings.ts";
@@ -45,7 +44,6 @@ const PRELOADED_NAMES = 10_000;
 const POLL_INTERVAL_MS = 2000;
 const FIRST_RETRY_MS = 500;
 const MAX_RETRY_MS = 30_000;
-const DNS_PORT = 53;
 /** The Mesos-DNS port on DC/OS (gen/dcos-config.yaml). */
 export const MESOS_DNS_PORT = 61_053;
 /** The Mesos-DNS forward zone, and the maximum number of masters used as its upstreams. */
@@ -438,9 +436,4 @@ export class AgentDns {
       return false;
     }
   }
-}
-
-function readOriginalServers({ addresses, listen, resolvConf }: DnsSettings, found: readonly Endpoint[]): Endpoint[] {
-  const own = [...addresses, ...[...listen, ...found].map(({ ip }) => ip)];
-  return selectUpstreams(new ResolvConfFile(resolvConf).before(), own).map((ip) => ({ ip, port: DNS_PORT }));
 }

@@ -20,6 +20,8 @@ export const LIMIT = {
   addresses: 64,
   /** Interface addresses listed in a node fact. */
   interfaceAddresses: 128,
+  /** Addresses of VIP labels that a node checks on its networks. */
+  probedAddresses: 256,
   /** Frameworks in one binding. */
   boundFrameworks: 64,
   /** Aliases, or links, of a container on one network. */

@@ -57,7 +57,7 @@ export interface AgentStatus {
   readonly warnings: readonly string[];
   readonly mtu?: { readonly bytes: number; readonly reason: string };
   readonly overlays: readonly string[];
-  /** The addresses of the DNS upstreams, which the overlay keeps reachable. Older releases omit this field. */
+  /** The addresses of the DNS upstreams. Older releases omit this field. */
   readonly upstreams?: readonly string[];
   readonly counts: {
     readonly peers: number;

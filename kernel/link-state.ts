@@ -7,7 +7,7 @@ import { encodeLinkGet, formatMac } from "./link.ts";
 import { encodeFdbDump, encodeNeighborDump } from "./neighbor.ts";
 import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 
-// Link layer state that only the diagnosis reads. All functions use the current namespace.
+// Link layer state that only the diagnosis and probes read. All functions use the current namespace.
 
 /** Constants from linux/neighbour.h, linux/if_link.h and linux/if.h. */
 const NDA = { header: 12, dst: 1, mac: 2, master: 9 } as const;

@@ -1,7 +1,7 @@
-import { ipBytes, ipFromBytes } from "../lib/address.ts";
+import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU16, readU32 } from "./attribute.ts";
-import type { FdbEntry, Neighbor } from "./kernel.ts";
+import type { FdbEntry, Mac, Neighbor } from "./kernel.ts";
 import { formatMac, macBytes } from "./link.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
 
@@ -13,8 +13,10 @@ const NDA_DST = 1;
 const NDA_LLADDR = 2;
 const NDA_IFINDEX = 8;
 const NUD_REACHABLE = 0x02;
+const NUD_FAILED = 0x20;
 const NUD_NOARP = 0x40;
 const NUD_PERMANENT = 0x80;
+const NTF_USE = 0x01;
 const NTF_SELF = 0x02;
 const AF_BRIDGE = 7;
 const NDMSG_LENGTH = 12;
@@ -96,4 +98,26 @@ export function decodeFdb({ payload }: Message, index: number): Omit<FdbEntry, "
   const mac = attributes.get(NDA_LLADDR);
   if (remote === undefined || mac === undefined) return undefined;
   return { mac: formatMac(mac), remote: ipFromBytes(remote) };
+}
+
+/** Encodes `ip neighbor add … use`, which starts a resolution. It would make a permanent entry dynamic. */
+export function encodeNeighborUse(index: number, ip: Ip): Uint8Array {
+  return startMessage("replace", AF[ip.family], index, 0, NTF_USE).attribute(NDA_DST, ipBytes(ip)).finish();
+}
+
+export interface Resolution {
+  readonly ip: Ip;
+  /** `resolved` includes static entries, and all addresses on a link without ARP. A stale entry is `pending`. */
+  readonly state: "resolved" | "failed" | "pending";
+  readonly mac: Mac | undefined;
+}
+
+/** Decodes a neighbor on link `index` in any state. */
+export function decodeResolution({ payload }: Message, index: number): Resolution | undefined {
+  const attributes = readAttributes(payload, NDMSG_LENGTH);
+  const [ip, mac, flags] = [attributes.get(NDA_DST), attributes.get(NDA_LLADDR), readU16(payload, 8)];
+  if (readU32(payload, 4) !== index || ip === undefined) return undefined;
+  const unresolved = (flags & NUD_FAILED) === 0 ? "pending" : "failed";
+  const state = (flags & (NUD_REACHABLE | NUD_NOARP | NUD_PERMANENT)) === 0 ? unresolved : "resolved";
+  return { ip: ipFromBytes(ip), state, mac: mac?.length === 6 ? formatMac(mac) : undefined };
 }

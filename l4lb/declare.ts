@@ -1,6 +1,6 @@
 import { type TaskEndpoint, taskEndpoints } from "../facts/reach.ts";
 import type { Task, TaskPort } from "../facts/task.ts";
-import type { Family } from "../lib/address.ts";
+import type { Family, Ip } from "../lib/address.ts";
 import { type BalanceOptions, readBalance } from "./balance.ts";
 import { formatVip, readVipLabel, type Vip, type VipHost } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
@@ -127,4 +127,15 @@ function explainNoBackend({ host }: Vip, task: Task): string {
 
 function formatPort({ protocol, host, container, name }: TaskPort): string {
   return name ?? `${container ?? host}/${protocol}`;
+}
+
+/** A task's label that specifies an address. */
+export interface LiteralClaim {
+  readonly task: Task;
+  readonly ip: Ip;
+  readonly port: number;
+}
+
+export function listLiteralClaims(task: Task): LiteralClaim[] {
+  return listDeclaredVips(task).flatMap(({ host, port }) => (host.kind === "ip" ? { task, ip: host.ip, port } : []));
 }

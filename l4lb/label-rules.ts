@@ -4,6 +4,7 @@ import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { type Bindings, describeBinding, excludes } from "../lib/bindings.ts";
 import type { VipHost } from "./label.ts";
+import { Occupancy } from "./occupancy.ts";
 import { ReservedAddresses, type ReservedRange } from "./reserved.ts";
 import { TaskAddresses } from "./task-addresses.ts";
 
@@ -12,7 +13,23 @@ export interface LabelRulesOptions {
   readonly bindings: () => Bindings;
   /** The ranges of the overlays and the tunnel. */
   readonly overlayRanges: () => readonly ReservedRange[];
+  /** Returns true if the previous agent left a virtual IP at this address in the kernel. */
+  readonly wasServed?: (address: string) => boolean;
+  readonly isComplete?: () => boolean;
+  /** Called when an address is checked for the first time since the revision changed. */
+  readonly onClaim?: () => void;
 }
+
+export interface Refusal {
+  /**
+   * `reserved`: the cluster or another host has the address. `displaced`: another host turned out to have the address
+   * of a virtual IP in service. `forbidden`: by the operator. `unverified`: a probe result is missing.
+   */
+  readonly kind: "reserved" | "displaced" | "forbidden" | "unverified";
+  readonly reason: string;
+}
+
+const BINDING_HINT = "an operator can allow the address with `dcos-net binding add`";
 
 /**
  * Decides which addresses and names a VIP label may use. The address indexes are built when the first label with a
@@ -27,6 +44,9 @@ export class LabelRules {
   /** The addresses that have been checked since the revision last changed. */
   readonly #checked = new Set<string>();
   #revision = 0;
+  #occupancy: Occupancy | undefined;
+  /** The last decision about each address that needed no binding. */
+  readonly #history = new Map<string, "served" | "displaced" | "reserved">();
 
   constructor(options: LabelRulesOptions) {
     this.#options = options;
@@ -45,40 +65,88 @@ export class LabelRules {
   setAllowedRanges(ranges: readonly Prefix[]): void {
     if (Bun.deepEquals(ranges, this.#allowedRanges)) return;
     this.#allowedRanges = ranges;
-    this.#invalidate();
+    this.invalidate();
   }
 
   /** Call with every delta, before the delta reaches a table. */
   change(delta: ViewDelta): void {
-    if (this.#tasks?.change(delta).some((address) => this.#checked.has(address))) this.#invalidate();
+    if (this.#tasks?.change(delta).some((address) => this.#checked.has(address))) this.invalidate();
     if (this.#reserved === undefined || !this.#affectsReserved(delta)) return;
     this.#reserved = undefined;
-    this.#invalidate();
+    this.#occupancy = undefined;
+    this.invalidate();
   }
 
   /** Returns the reason why the task may not use the host part of a label, or undefined if it may. */
   check(host: VipHost, task: Task): string | undefined {
-    if (host.kind === "ip") return this.#checkAddress(host.ip, task.framework.name);
+    if (host.kind === "ip") return this.checkAddress(host.ip, task.framework.name)?.reason;
     const binding = this.bindings.findForVipName(host.name);
     const isRefused = binding !== undefined && excludes(binding, task.framework.name) && !isPoolTask(task);
     return isRefused ? describeBinding(binding) : undefined;
   }
 
-  #checkAddress(ip: Ip, framework: string): string | undefined {
+  /** Returns true if the address is in service without a binding. */
+  isServed(address: string): boolean {
+    const last = this.#history.get(address);
+    return last === undefined ? this.#options.wasServed?.(address) === true : last === "served";
+  }
+
+  /** Forgets the addresses that labels no longer claim, so that a new label needs a new probe. */
+  retain(claimed: ReadonlySet<string>): void {
+    for (const known of [this.#history, this.#checked])
+      for (const address of known.keys()) if (!claimed.has(address)) known.delete(address);
+  }
+
+  /** Returns true if only a probe can decide whether labels may use the address. */
+  needsProbe(ip: Ip): boolean {
+    this.#reserved ??= this.#buildReserved();
+    const network = this.#reserved.findBindable(ip);
+    return network !== undefined && !this.#isBound(ip, network) && this.#reserved.findOwner(ip) === undefined;
+  }
+
+  checkAddress(ip: Ip, framework: string): Refusal | undefined {
     const address = formatIp(ip);
+    if (!this.#checked.has(address)) this.#options.onClaim?.();
     this.#checked.add(address);
     this.#tasks ??= new TaskAddresses(this.#options.snapshot());
     this.#reserved ??= this.#buildReserved();
     const owner = this.#reserved.findOwner(ip) ?? this.#tasks.describe(address);
-    if (owner !== undefined) return `${address} is ${owner}`;
+    if (owner !== undefined) return { kind: "reserved", reason: `${address} is ${owner}` };
     if (this.#allowedRanges.length > 0 && !this.#allowedRanges.some((range) => contains(range, ip)))
-      return `${address} is outside l4lb_label_ranges (${this.#allowedRanges.map(formatPrefix).join(", ")})`;
+      return {
+        kind: "forbidden",
+        reason: `${address} is outside l4lb_label_ranges (${this.#allowedRanges.map(formatPrefix).join(", ")})`,
+      };
     const binding = this.bindings.findForAddress(ip);
-    if (binding !== undefined && excludes(binding, framework)) return describeBinding(binding);
+    if (binding !== undefined && excludes(binding, framework))
+      return { kind: "forbidden", reason: describeBinding(binding) };
     const network = this.#reserved.findBindable(ip);
-    // A wider binding, such as 10.0.0.0/8, does not show that the operator meant this network.
-    if (network === undefined || (binding?.range.length ?? -1) >= network.prefix.length) return undefined;
-    return `${address} is ${network.by}; an operator can allow the address with \`dcos-net binding add\``;
+    return this.#isBound(ip, network) ? undefined : this.#checkOccupancy(ip, network);
+  }
+
+  /** A wider binding, such as 10.0.0.0/8, does not show that the operator meant this network. */
+  #isBound(ip: Ip, network: ReservedRange | undefined): boolean {
+    return (this.bindings.findForAddress(ip)?.range.length ?? -1) >= (network?.prefix.length ?? 0);
+  }
+
+  /** A new virtual IP waits for the probes. One in service does not, so that restarts and joins cannot interrupt it. */
+  #checkOccupancy(ip: Ip, network: ReservedRange | undefined): Refusal | undefined {
+    const address = formatIp(ip);
+    this.#occupancy ??= new Occupancy(this.#options.snapshot().nodes.values());
+    const user = this.#occupancy.findUser(ip);
+    if (user !== undefined) {
+      const kind = this.isServed(address) || this.#history.get(address) === "displaced" ? "displaced" : "reserved";
+      this.#history.set(address, kind);
+      return { kind, reason: `${address} is ${user}; ${BINDING_HINT}` };
+    }
+    if (network !== undefined && !this.isServed(address) && !this.#occupancy.isUnused(ip))
+      return {
+        kind: "unverified",
+        reason: `${address} is ${network.by} and not yet known to be unused; ${BINDING_HINT}`,
+      };
+    // An incomplete view can lack the node that has the network or the upstream.
+    if (network !== undefined || this.#options.isComplete?.() !== false) this.#history.set(address, "served");
+    return undefined;
   }
 
   #buildReserved(): ReservedAddresses {
@@ -90,13 +158,16 @@ export class LabelRules {
   #affectsReserved({ nodes, assignments }: ViewDelta): boolean {
     if (nodes.added.length + nodes.removed.length > 0) return true;
     const isMoved = nodes.changed.some(
-      ({ before, after }) => !Bun.deepEquals(selectAddresses(before.fact.body), selectAddresses(after.fact.body)),
+      ({ before, after }) =>
+        before.liveness !== after.liveness ||
+        !Bun.deepEquals(selectAddresses(before.fact.body), selectAddresses(after.fact.body)),
     );
     const hasAssignments = assignments.added.length + assignments.changed.length + assignments.removed.length > 0;
     return isMoved || (hasAssignments && !Bun.deepEquals(this.#overlayRanges, this.#options.overlayRanges()));
   }
 
-  #invalidate(): void {
+  /** Makes the tables check all literal labels again. */
+  invalidate(): void {
     this.#checked.clear();
     this.#revision += 1;
   }

@@ -13,6 +13,8 @@ export interface VipState {
   current(): VipReport | undefined;
   /** Returns the current startup or reconciliation error, if any. */
   problem(): string | undefined;
+  /** Returns the virtual IPs that worked and whose labels are now refused, with the reason for each. */
+  stopped?(): ReadonlyMap<string, string>;
 }
 
 /**

@@ -7,7 +7,7 @@ import type { Family, Ip } from "../lib/address.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../lib/bindings.ts";
 import type { VipPools } from "./address.ts";
 import type { NameAssignment } from "./address-table.ts";
-import { parseTaskVips } from "./declare.ts";
+import { type LiteralClaim, listLiteralClaims, parseTaskVips } from "./declare.ts";
 import { type DrainCause, Drains } from "./drain.ts";
 import { collectRows, type KnownVip, KnownVips } from "./known-vips.ts";
 import { formatVip, type Vip, type VipHost } from "./label.ts";
@@ -184,6 +184,17 @@ export class VipTable {
       bindings,
     );
     return this.#sharedClaims;
+  }
+
+  /** Lists the literal labels of the tasks that have a label error. */
+  listDoubtfulClaims(): LiteralClaim[] {
+    return [...this.#labelProblems.values()].flatMap(({ fact }) => listLiteralClaims(fact.body));
+  }
+
+  /** Lists the addresses in labels, with the accepted ones first. May repeat an address. */
+  listClaimedAddresses(): Ip[] {
+    const accepted = [...this.#vips.literal].flatMap(({ vip: { host } }) => (host.kind === "ip" ? host.ip : []));
+    return [...accepted, ...this.listDoubtfulClaims().map(({ ip }) => ip)];
   }
 
   /** Returns one task's label errors. */

@@ -202,6 +202,10 @@ export class Vips implements VipReport {
     return this.#table.sharedClaims();
   }
 
+  get labels(): Pick<VipTable, "listDoubtfulClaims" | "listClaimedAddresses"> {
+    return this.#table;
+  }
+
   recheckLabels(): void {
     this.#queueChanges(this.#table.tick());
     if (this.#retired.tick()) this.request();

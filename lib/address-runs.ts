@@ -1,4 +1,4 @@
-import { compareIp, contains, firstAddress, type Ip, lastAddress, type Prefix } from "./address.ts";
+import { compareIp, contains, firstAddress, type Ip, lastAddress, type Prefix, prefixesBetween } from "./address.ts";
 
 /** Consecutive addresses, including both ends. */
 export interface AddressRun {
@@ -17,4 +17,23 @@ export function splitAround(block: Prefix, excluded: readonly Ip[]): AddressRun[
     next = end + 1n;
   }
   return runs;
+}
+
+/** Returns the fewest prefixes that cover the same addresses, in ascending order. The input may overlap. */
+export function mergePrefixes(prefixes: readonly Prefix[]): Prefix[] {
+  const runs: { readonly first: Ip; last: Ip }[] = [];
+  const sorted = prefixes
+    .map((prefix) => ({ first: firstAddress(prefix), last: lastAddress(prefix) }))
+    .sort((a, b) => compareIp(a.first, b.first));
+  for (const next of sorted) {
+    const run = runs.at(-1);
+    if (run?.last.family !== next.first.family || run.last.value + 1n < next.first.value) runs.push(next);
+    else if (next.last.value > run.last.value) run.last = next.last;
+  }
+  return runs.flatMap(({ first, last }) => prefixesBetween(first, last));
+}
+
+/** Returns true if every address of `inner` is in `outer`. */
+export function covers(outer: Prefix, inner: Prefix): boolean {
+  return outer.length <= inner.length && contains(outer, inner.ip);
 }

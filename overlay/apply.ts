@@ -6,7 +6,7 @@ import {
   removeTable,
 } from "../kernel/nft/protected-table.ts";
 import { createTableReader } from "../kernel/nft/table-reader.ts";
-import { formatIp, type Prefix, parseIp } from "../lib/address.ts";
+import type { Prefix } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast, type Revised } from "../lib/memo.ts";
@@ -18,6 +18,7 @@ import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetw
 import { buildReadyCommands } from "./guard/ready.ts";
 import { computeGuards, type GuardRequest, listFencedOverlays, withGuards } from "./guard/request.ts";
 import { occupiedRouteConflict } from "./host-routes.ts";
+import type { IsolationOptions } from "./isolated.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
@@ -46,8 +47,8 @@ export interface OverlayOptions {
   readonly services?: () => ContainerServices;
   /** Returns the current reduced path MTUs. See {@link DesiredStateInput.narrow}. */
   readonly narrow?: () => ReadonlyMap<string, number>;
-  /** Returns the addresses of the current upstream DNS servers. */
-  readonly upstreams?: () => readonly string[];
+  /** The ranges that the previous run knew to be allocated. */
+  readonly allocated?: readonly Prefix[];
   /** Returns the current scope. By default, no other program manages a part of the overlay. */
   readonly scope?: () => OverlayScope;
   /** Returns the current choice of tunnels, or undefined if the node has only VXLAN. */
@@ -56,6 +57,7 @@ export interface OverlayOptions {
   readonly onTunnelSwitch?: (destinations: readonly Prefix[]) => void;
   /** The elements of the isolation table that change with the tasks. By default, no service is shared. */
   readonly serviceSets?: ServiceSets;
+  readonly isolation?: () => IsolationOptions;
   /** Returns the guards that other features need. */
   readonly guards?: () => readonly GuardRequest[];
   /** Returns true if other programs must not be able to change the isolation table. False by default. */
@@ -67,7 +69,8 @@ export interface OverlayReport {
   readonly desired: DesiredState;
   /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
-  /** The links and addresses before the pass. */
+  /** The links, addresses and routes before the pass. */
+  readonly routes: HostNetworkState["routes"];
   readonly links: HostNetworkState["links"];
   readonly addresses: HostNetworkState["addresses"];
   /** Paths of the CNI configuration files that were written or removed. */
@@ -117,7 +120,6 @@ class Reconciler implements OverlayReconciler {
     | {
         readonly key: string;
         readonly narrow: string;
-        readonly upstreams: string;
         readonly cluster: Cluster;
         readonly desired: DesiredState;
       }
@@ -172,7 +174,6 @@ class Reconciler implements OverlayReconciler {
     const desired = this.#desiredCache?.desired;
     if (desired === undefined) return false;
     if (this.#desiredCache?.narrow !== this.#readPathMtus().text) return true;
-    if (this.#desiredCache.upstreams !== (this.#options.upstreams?.() ?? []).join()) return true;
     if (this.#sysctlDrift.check(desired.sysctls)) return true;
     if (this.#isolationState(desired) !== (desired.isolation.length > 0 ? "fits" : "absent")) return true;
     const fileInputs = [this.#options.cni?.changes?.revision(), desired, this.#options.services?.()];
@@ -201,7 +202,7 @@ class Reconciler implements OverlayReconciler {
     const apply = (): void => this.#applyPlan(intended, desired, files, failedSteps, removing);
     // The guard creates a bridge.
     if (desired.scope.isTunnelOnly) apply();
-    else guardTunnelSwap(kernel, cluster, hostNetwork.links, intended, apply);
+    else guardTunnelSwap(kernel, cluster, desired.claimed, hostNetwork.links, intended, apply);
     const { plan, failures } = separateOccupiedRoutes(intended, failedSteps);
     this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
@@ -212,6 +213,7 @@ class Reconciler implements OverlayReconciler {
     return {
       desired,
       plan,
+      routes: hostNetwork.routes,
       links: hostNetwork.links,
       addresses: hostNetwork.addresses,
       filesWritten,
@@ -222,20 +224,20 @@ class Reconciler implements OverlayReconciler {
   }
 
   #getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): DesiredState {
-    const upstreams = this.#options.upstreams?.() ?? [];
-    const input = collectDesiredStateInput(cluster, name, hostNetwork, upstreams.map(parseIp));
+    const input = collectDesiredStateInput(cluster, name, hostNetwork);
     const { nodes: narrow, text } = this.#readPathMtus();
     const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
     const routing = this.#options.encryption?.();
     const encryption = routing && matchRoutingToLinks(routing, hostNetwork.links);
     const tunnels = encryption && { ...encryption, peers: [...encryption.peers], revoked: [...encryption.revoked] };
     const requests = this.#options.guards?.() ?? [];
-    const gaps = input.upstreams?.map(formatIp);
-    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, upstreams, gaps]);
+    const isolation = this.#options.isolation?.();
+    const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
-      const state = computeDesiredState({ ...input, narrow, scope, encryption });
+      const allocated = this.#desiredCache?.desired.allocated ?? this.#options.allocated ?? [];
+      const state = computeDesiredState({ ...input, allocated, isolation, narrow, scope, encryption });
       const desired = addGuards(state, cluster, requests);
-      this.#desiredCache = { key, narrow: text, upstreams: upstreams.join(), cluster, desired };
+      this.#desiredCache = { key, narrow: text, cluster, desired };
     }
     return this.#desiredCache.desired;
   }

@@ -1,4 +1,3 @@
-import type { Overlay } from "./cluster.ts";
 import {
   ACCEPT_ICMP_ERRORS,
   ADDRESS_TYPE,
@@ -6,6 +5,7 @@ import {
   addSet,
   type Direction,
   FAMILIES,
+  type FilteredOverlay,
   listBridges,
   listRanges,
   MID_STREAM,
@@ -19,7 +19,7 @@ import {
  * Returns the sets and chains that enforce closed and internal overlays, or an empty list if there are none. The rules
  * also use the common sets and chains of overlay/isolation.ts.
  */
-export function buildClosedCommands(overlays: readonly Overlay[]): string[] {
+export function buildClosedCommands(overlays: readonly FilteredOverlay[]): string[] {
   const closed = overlays.filter((overlay) => overlay.closed === true);
   if (closed.length === 0) return [];
   const internal = closed.filter((overlay) => overlay.internal === true);

@@ -70,6 +70,8 @@ export interface Cluster {
   /** All enabled overlays, plus any disabled overlay in which a node still has a subnet. */
   readonly overlays: readonly Overlay[];
   readonly nodes: readonly ClusterNode[];
+  /** Set if a leader allocates the subnets. A nodes file can choose any subnet. */
+  readonly isAllocatedInOrder?: true;
   /** The name of the node that has each static address in use. Absent if no overlay has static addresses. */
   readonly staticNodes?: ReadonlyMap<string, string>;
 }

@@ -1,4 +1,4 @@
-import { type Family, formatPrefix } from "../lib/address.ts";
+import { type Family, formatPrefix, type Prefix } from "../lib/address.ts";
 import type { Overlay } from "./cluster.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
 
@@ -13,8 +13,17 @@ export function listBridges({ name }: Overlay): string[] {
   return [bridgeName("m", name), bridgeName("d", name)].map((bridge) => `"${bridge}"`);
 }
 
-export function listRanges(family: Family, overlays: readonly Overlay[]): string[] {
-  return overlays.flatMap((overlay) => overlayRange(overlay, family)?.subnet ?? []).map(formatPrefix);
+export interface FilteredOverlay extends Overlay {
+  /** The parts of the ranges that belong to the overlay; the rules treat the rest as external. Defaults to all. */
+  readonly claimed?: readonly Prefix[];
+}
+
+/** Returns the overlays' addresses as elements of an interval set. */
+export function listRanges(family: Family, overlays: readonly FilteredOverlay[]): string[] {
+  return overlays
+    .flatMap((overlay) => overlay.claimed ?? overlayRange(overlay, family)?.subnet ?? [])
+    .filter(({ ip }) => ip.family === family)
+    .map(formatPrefix);
 }
 
 export function addSet(name: string, type: string, interval: boolean, elements: readonly string[]): string {

@@ -1,5 +1,6 @@
 import { type Family, formatIp, formatPrefix, networkPrefix } from "../lib/address.ts";
-import type { ClusterNode, Overlay } from "./cluster.ts";
+import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
+import type { ClusterNode } from "./cluster.ts";
 import {
   ACCEPT_ICMP_ERRORS,
   ADDRESS_TYPE,
@@ -7,6 +8,7 @@ import {
   addSet,
   type Direction,
   FAMILIES,
+  type FilteredOverlay,
   listBridges,
   listRanges,
   MID_STREAM,
@@ -15,6 +17,16 @@ import {
   REPLY,
   REQUEST,
 } from "./filter-commands.ts";
+import { overlayRange } from "./subnet.ts";
+
+export interface IsolationOptions {
+  /** Refuses new TCP connections with an ICMP error instead of a reset. */
+  readonly rejectsWithIcmp?: boolean;
+  /** Keeps isolated containers from leaving their overlay through the `ipvs` and `socket` data planes. */
+  readonly needsDnat?: boolean;
+  /** Records the servers that refuse clients of virtual IPs, or clients outside the overlays. */
+  readonly recordsBlocked?: boolean;
+}
 
 /**
  * Returns the sets and chains that enforce isolated overlays, or an empty list if there are none. The rules also use
@@ -24,30 +36,49 @@ import {
  * and whether the client used a virtual IP. The server's node refuses all sources that the client's node should have
  * refused, as far as it can recognize them.
  */
-export function buildIsolatedCommands(overlays: readonly Overlay[], nodes: readonly ClusterNode[]): string[] {
+export function buildIsolatedCommands(
+  overlays: readonly FilteredOverlay[],
+  nodes: readonly ClusterNode[],
+  options: IsolationOptions,
+): string[] {
   const isolated = overlays.filter((overlay) => overlay.isolated);
   if (isolated.length === 0) return [];
   return [
     addSet("isolated_bridges", "ifname", false, isolated.flatMap(listBridges)),
     ...FAMILIES.flatMap((family) => buildAddressSets(family, isolated, nodes)),
-    // The kernel limits the rate of ICMP errors, but not that of resets.
-    ...addChain("refuse", ["meta l4proto tcp goto send_reset", "reject with icmpx type admin-prohibited"]),
+    // The kernel limits the rate of ICMP errors, but not that of resets. Only a reset ends an open connection.
+    ...addChain("refuse", [
+      `${options.rejectsWithIcmp ? "tcp flags & syn == 0" : "meta l4proto tcp"} goto send_reset`,
+      "reject with icmpx type admin-prohibited",
+    ]),
+    ...(options.recordsBlocked ? buildBlockedSets() : []),
+    ...[REQUEST, REPLY].flatMap(({ name, service }) =>
+      addChain(`block_${name}`, [...(options.recordsBlocked ? recordBlocked(service) : []), "goto refuse"]),
+    ),
     // After this chain, a source in an isolated range proves that the packet comes from that overlay.
     ...addChain("check_source", [
       ...perFamily("iifname . IP saddr @own# return"),
       "iifname @isolated_bridges drop",
       ...perFamily("iifname != @tunnels IP saddr @isolated# drop"),
     ]),
-    ...buildForwardChains(),
-    ...buildInputChains(),
-    ...buildOutputChains(),
+    ...buildForwardChains(options),
+    ...buildInputChains(options),
+    ...buildOutputChains(options),
   ];
 }
 
-function buildAddressSets(family: Family, isolated: readonly Overlay[], nodes: readonly ClusterNode[]): string[] {
+function buildAddressSets(
+  family: Family,
+  isolated: readonly FilteredOverlay[],
+  nodes: readonly ClusterNode[],
+): string[] {
   const type = ADDRESS_TYPE[family];
   const ranges = listRanges(family, isolated);
-  const pairs = ranges.map((range) => `${range} . ${range}`);
+  // Whole ranges keep this set small. It is consulted only for addresses in `isolated`.
+  const pairs = isolated
+    .flatMap((overlay) => overlayRange(overlay, family)?.subnet ?? [])
+    .map(formatPrefix)
+    .map((range) => `${range} . ${range}`);
   const addresses = nodes
     .flatMap(({ address, address6 }) => [address, address6])
     .flatMap((ip) => (ip?.family === family ? formatIp(ip) : []));
@@ -63,9 +94,9 @@ function buildAddressSets(family: Family, isolated: readonly Overlay[], nodes: r
   ];
 }
 
-function buildForwardChains(): string[] {
+function buildForwardChains(options: IsolationOptions): string[] {
   return [
-    ...[REQUEST, REPLY].flatMap(buildCrossingChains),
+    ...[REQUEST, REPLY].flatMap((direction) => buildCrossingChains(direction, options)),
     ...addChain("crossing", [
       ACCEPT_ICMP_ERRORS,
       `${MID_STREAM} goto refuse`,
@@ -91,7 +122,7 @@ function buildForwardChains(): string[] {
 }
 
 /** A connection between two isolated overlays must be allowed both to enter one and to leave the other. */
-function buildCrossingChains(direction: Direction): string[] {
+function buildCrossingChains(direction: Direction, options: IsolationOptions): string[] {
   const { name, clientLink, client, server, service } = direction;
   const clientKind = direction === REQUEST ? "iifkind" : "oifkind";
   return [
@@ -102,7 +133,7 @@ function buildCrossingChains(direction: Direction): string[] {
       ...perFamily(`meta ${clientKind} "bridge" ${service} @direct# return`),
       "goto refuse",
     ]),
-    ...addChain(`enter_vip_${name}`, [...perFamily(`${service} @shared# return`), "goto refuse"]),
+    ...addChain(`enter_vip_${name}`, [...perFamily(`${service} @shared# return`), `goto block_${name}`]),
     ...addChain(`enter_${name}`, [
       ...perFamily(`${clientLink} @tunnels ${client} @endpoints# return`),
       ...perFamily(`${clientLink} @tunnels ${client} @nodes# return`),
@@ -110,6 +141,7 @@ function buildCrossingChains(direction: Direction): string[] {
       // Any other translation is a published port.
       "ct status dnat return",
       ...perFamily(`${service} @shared# goto enter_shared_${name}`),
+      `${clientLink} != @bridges goto block_${name}`,
       "goto refuse",
     ]),
     ...addChain(`crossing_${name}`, [
@@ -118,19 +150,25 @@ function buildCrossingChains(direction: Direction): string[] {
       "ct status dnat accept",
       // IPVS sets no status, and only its replies use this hook.
       ...(direction === REPLY ? matchVip("accept") : []),
-      ...perFamily(`${service} @direct# accept`),
+      ...acceptSocketBackends(direction, options),
       "goto refuse",
     ]),
   ];
 }
 
-function buildInputChains(): string[] {
+function acceptSocketBackends({ service }: Direction, { needsDnat }: IsolationOptions): string[] {
+  return needsDnat ? [] : perFamily(`${service} @direct# accept`);
+}
+
+function buildInputChains(options: IsolationOptions): string[] {
   return [
     ...addChain("from_isolated", [
       ACCEPT_ICMP_ERRORS,
       "ct direction reply accept",
+      // Only with IPVS does a packet still have the virtual IP as its destination.
+      ...(options.needsDnat ? perFamily(`${REQUEST.service} @vips# goto refuse`) : []),
       "jump host_request",
-      ...perFamily(`${REQUEST.service} @direct# accept`),
+      ...acceptSocketBackends(REQUEST, options),
       "goto refuse",
     ]),
     // IPVS forwards from this hook to the output hook, which knows only the source address.
@@ -150,12 +188,12 @@ function buildInputChains(): string[] {
 }
 
 /** The output hook sees the packets of host processes, and the requests that IPVS forwards. */
-function buildOutputChains(): string[] {
+function buildOutputChains(options: IsolationOptions): string[] {
   return [
     ...addChain("reply_to_isolated", [
       "oifname != @isolated_bridges accept",
       "jump host_reply",
-      ...perFamily(`${REPLY.service} @direct# accept`),
+      ...acceptSocketBackends(REPLY, options),
       "goto refuse",
     ]),
     ...addChain("to_isolated", [
@@ -164,10 +202,10 @@ function buildOutputChains(): string[] {
       "ct state related accept",
       "ct direction reply goto reply_to_isolated",
       `${MID_STREAM} goto refuse`,
-      ...perFamily("IP saddr . IP daddr @same_overlay# accept"),
+      ...perFamily("IP saddr @isolated# IP saddr . IP daddr @same_overlay# accept"),
       "fib saddr type local accept",
       ...perFamily(`${REQUEST.service} @shared# accept`),
-      "goto refuse",
+      "goto block_request",
     ]),
     ...addChain(
       "output",

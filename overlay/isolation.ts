@@ -1,18 +1,19 @@
 import { type Family, formatIp, parseIp } from "../lib/address.ts";
 import { buildClosedCommands } from "./closed.ts";
-import type { ClusterNode, Overlay } from "./cluster.ts";
+import type { ClusterNode } from "./cluster.ts";
 import {
   ADDRESS_TYPE,
   addChain,
   addSet,
   FAMILIES,
+  type FilteredOverlay,
   ISOLATION_TABLE,
   listBridges,
   listRanges,
   matchVip,
   perFamily,
 } from "./filter-commands.ts";
-import { buildIsolatedCommands } from "./isolated.ts";
+import { buildIsolatedCommands, type IsolationOptions } from "./isolated.ts";
 import { buildServiceSets } from "./service-sets.ts";
 
 export { ISOLATION_TABLE };
@@ -66,11 +67,12 @@ const RESET_RULES = [
  * tunnel devices, which need not exist. The sets of overlay/service-sets.ts are created empty.
  */
 export function buildIsolationCommands(
-  overlays: readonly Overlay[],
+  overlays: readonly FilteredOverlay[],
   tunnels: readonly string[],
   nodes: readonly ClusterNode[],
+  options: IsolationOptions = {},
 ): string[] {
-  const specific = [...buildIsolatedCommands(overlays, nodes), ...buildClosedCommands(overlays)];
+  const specific = [...buildIsolatedCommands(overlays, nodes, options), ...buildClosedCommands(overlays)];
   if (specific.length === 0) return [];
   const restricted = overlays.filter(({ isolated, closed }) => isolated || closed === true);
   const loops = restricted.flatMap(listBridges).map((bridge) => `${bridge} . ${bridge}`);
@@ -98,7 +100,7 @@ export function buildIsolationRemoval(): string[] {
   return [`add table inet ${ISOLATION_TABLE}`, `delete table inet ${ISOLATION_TABLE}`];
 }
 
-function buildAddressSets(family: Family, overlays: readonly Overlay[]): string[] {
+function buildAddressSets(family: Family, overlays: readonly FilteredOverlay[]): string[] {
   const type = ADDRESS_TYPE[family];
   const own = overlays.flatMap((overlay) =>
     listRanges(family, [overlay]).flatMap((range) => listBridges(overlay).map((bridge) => `${bridge} . ${range}`)),

@@ -33,6 +33,8 @@ const EMPTY_STATE: DesiredState = {
   sysctls: [],
   isolation: [],
   networks: [],
+  allocated: [],
+  claimed: [],
   mtu: { mtu: 0, reason: "no overlay" },
   omitted: [],
   scope: EXCLUSIVE_SCOPE,

@@ -1,4 +1,5 @@
-import { compareIp, firstAddress, type Ip, lastAddress, type Prefix, prefixesBetween } from "../lib/address.ts";
+import type { Prefix } from "../lib/address.ts";
+import { mergePrefixes } from "../lib/address-runs.ts";
 import type { Overlay } from "./cluster.ts";
 import type { OverlayScope } from "./scope.ts";
 
@@ -25,13 +26,6 @@ export function listRanges(overlays: readonly Overlay[]): Prefix[] {
 
 /** Returns the fewest prefixes that cover exactly the disjoint `ranges`. Keeps their order if none can be merged. */
 function mergeAdjacent(ranges: Prefix[]): Prefix[] {
-  const runs: { readonly first: Ip; last: Ip }[] = [];
-  for (const range of ranges.toSorted((a, b) => compareIp(a.ip, b.ip))) {
-    const [first, last] = [firstAddress(range), lastAddress(range)];
-    const run = runs.at(-1);
-    if (run?.last.family === first.family && run.last.value + 1n === first.value) run.last = last;
-    else runs.push({ first, last });
-  }
-  const merged = runs.flatMap(({ first, last }) => prefixesBetween(first, last));
+  const merged = mergePrefixes(ranges);
   return merged.length < ranges.length ? merged : ranges;
 }

@@ -1,5 +1,6 @@
 import type { Nftables } from "../kernel/nft/nftables.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
+import { BLOCKED_SETS } from "./blocked-services.ts";
 import type { Overlay } from "./cluster.ts";
 import { ADDRESS_TYPE, addSet, FAMILIES, ISOLATION_TABLE } from "./filter-commands.ts";
 
@@ -26,7 +27,10 @@ export interface ServiceSource {
 }
 
 const SET_NAMES = KINDS.flatMap((kind) => FAMILIES.map((family) => `${kind}${family}`));
-const SET_BLOCK = new RegExp(`\\bset (?:${SET_NAMES.join("|")}) \\{(?:[^{}]|\\{[^{}]*\\})*\\}`, "g");
+const SET_BLOCK = new RegExp(
+  `\\bset (?:${[...SET_NAMES, ...BLOCKED_SETS].join("|")}) \\{(?:[^{}]|\\{[^{}]*\\})*\\}`,
+  "g",
+);
 /** Maximum elements per command. nft parses long commands slowly. */
 const MAX_ELEMENTS = 1000;
 
@@ -64,9 +68,11 @@ export class ServiceSets {
 
   /** Replaces an owner's elements. Call {@link commit} to write the change. */
   put(owner: string, entries: readonly ServiceEntry[]): void {
-    const format = ({ kind, ip, protocol, port }: ServiceEntry) =>
-      `${kind}${ip.family} ${formatIp(ip)} . ${protocol} . ${port}`;
-    this.#replace(owner, entries.map(format));
+    this.#replace(owner, entries.map(formatEntry));
+  }
+
+  has(entry: ServiceEntry): boolean {
+    return this.#counts.has(formatEntry(entry));
   }
 
   /** Removes the elements of all owners whose name has the prefix. */
@@ -145,6 +151,10 @@ export class ServiceSets {
     // An addition and a deletion of the same element cancel each other.
     if ((before === 0 || after === 0) && !this.#pending.delete(element)) this.#pending.set(element, after > 0);
   }
+}
+
+function formatEntry({ kind, ip, protocol, port }: ServiceEntry): string {
+  return `${kind}${ip.family} ${formatIp(ip)} . ${protocol} . ${port}`;
 }
 
 function buildCommands(verb: "add" | "delete", elements: readonly string[]): string[] {

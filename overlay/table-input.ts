@@ -1,8 +1,6 @@
-import type { Ip } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Cluster } from "./cluster.ts";
 import type { HostNetworkState } from "./observe.ts";
-import { selectUnroutedUpstreams } from "./rejected-ranges.ts";
 import { type DesiredStateInput, ROUTE_PROTOCOL } from "./table.ts";
 import { findUnderlay } from "./underlay.ts";
 
@@ -11,7 +9,6 @@ export function collectDesiredStateInput(
   cluster: Cluster,
   name: string,
   hostNetwork: HostNetworkState,
-  upstreams: readonly Ip[] = [],
 ): DesiredStateInput {
   const self = cluster.nodes.find((node) => node.name === name);
   if (self === undefined) throw unknownNode(name);
@@ -23,7 +20,6 @@ export function collectDesiredStateInput(
     self,
     underlay: findUnderlay(self, peers, { ...hostNetwork, routes: underlayRoutes }),
     ipv6: hostNetwork.ipv6,
-    upstreams: selectUnroutedUpstreams(cluster.overlays, upstreams, underlayRoutes),
   };
 }
 

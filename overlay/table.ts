@@ -12,6 +12,7 @@ import {
 } from "../lib/address.ts";
 import { splitAround } from "../lib/address-runs.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
+import { listAllocated } from "./allocated.ts";
 import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
@@ -21,12 +22,13 @@ import {
   listTunnelRanges,
   listUnderlayAddresses,
 } from "./encryption/routing.ts";
+import type { FilteredOverlay } from "./filter-commands.ts";
 import { listStaticAddresses } from "./flat.ts";
+import type { IsolationOptions } from "./isolated.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
-import { createExclusionLister, listRuleSources } from "./ranges.ts";
-import { listRejectedRanges } from "./rejected-ranges.ts";
+import { createExclusionLister, listRanges, listRuleSources } from "./ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
 import { bridgeName, overlayRange } from "./subnet.ts";
 import { listTunnelDevices, vtepName } from "./tunnel-devices.ts";
@@ -74,6 +76,10 @@ export interface DesiredState {
   readonly isolation: readonly string[];
   /** The enabled overlays in which this node has a subnet. */
   readonly networks: readonly LocalNetwork[];
+  /** The parts of the overlay ranges that the cluster can have allocated. */
+  readonly allocated: readonly Prefix[];
+  /** The overlay addresses that never follow the default route. */
+  readonly claimed: readonly Prefix[];
   readonly mtu: MtuChoice;
   /** Messages about parts of the configuration that this node cannot apply. */
   readonly omitted: readonly string[];
@@ -93,8 +99,9 @@ export interface DesiredStateInput {
   readonly scope?: OverlayScope;
   /** Undefined if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup | undefined;
-  /** The upstream DNS servers that the rejected ranges must exclude. */
-  readonly upstreams?: readonly Ip[];
+  readonly isolation?: IsolationOptions | undefined;
+  /** Earlier values of {@link DesiredState.allocated}. */
+  readonly allocated?: readonly Prefix[];
 }
 
 /** Mutable maps used to build the desired state. */
@@ -146,7 +153,10 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   const devices = overlays.length > 0 ? listRoutingDevices(dev, encryption) : [];
   if (overlays.length > 0) addTunnels(draft, { ...input, scope }, overlays, devices, v6);
-  if (!isTunnelOnly) rejectUnassignedSubnets(draft, overlays, input);
+  // The DC/OS mode adds only the objects that DC/OS itself creates.
+  const claims = isTunnelOnly ? [] : overlays.map((overlay) => claimAddresses(overlay, input));
+  const claimed = claims.flatMap((overlay) => overlay.claimed);
+  rejectUnroutedSubnets(draft, claimed);
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
   const own = overlays.filter((overlay) => listSubnets(subnetsOf(self, overlay)).length > 0);
   const bridged = isTunnelOnly ? [] : own.filter((overlay) => !isDockerOnly(overlay));
@@ -161,7 +171,9 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
     bridges,
     flatBridges: overlays.flatMap(({ name, gateway }) => (gateway === undefined ? [] : bridgeName("d", name))),
     sysctls: overlays.length > 0 ? buildSysctls(devices, bridged, v6) : [],
-    isolation: isTunnelOnly ? [] : buildIsolationCommands(overlays, listTunnelDevices(cluster.vni), cluster.nodes),
+    allocated: claims.flatMap((overlay) => overlay.allocated),
+    claimed,
+    isolation: buildIsolationCommands(claims, listTunnelDevices(cluster.vni), cluster.nodes, input.isolation),
     networks: own
       .filter(({ enabled }) => enabled)
       .map((overlay) => buildLocalNetwork(overlay, listExclusions(overlay), self, mtu.mtu)),
@@ -416,13 +428,21 @@ function reserveFlatRanges(draft: StateMaps, overlays: readonly Overlay[], dev: 
   }
 }
 
+/** Required encryption claims the whole ranges, because this node may not know every allocation yet. */
+function claimAddresses(
+  overlay: Overlay,
+  { cluster, encryption, allocated: earlier = [] }: DesiredStateInput,
+): FilteredOverlay & Pick<DesiredState, "allocated" | "claimed"> {
+  const allocated = listAllocated(overlay, cluster, earlier);
+  return { ...overlay, allocated, claimed: encryption?.mode === "required" ? listRanges([overlay]) : allocated };
+}
+
 /**
- * Keeps packets for a subnet that no node holds from leaving by the default route. These routes have no link, so they
- * also apply while the tunnel device is missing. The DC/OS mode adds only the objects that DC/OS itself creates.
+ * Keeps packets for the subnet of a removed node from leaving by the default route. These routes have no link, so they
+ * also apply while the tunnel device is missing.
  */
-function rejectUnassignedSubnets(draft: StateMaps, overlays: readonly Overlay[], input: DesiredStateInput): void {
-  const { cluster, encryption, upstreams = [] } = input;
-  for (const dst of listRejectedRanges(overlays, cluster.nodes, encryption?.mode === "required" ? [] : upstreams))
+function rejectUnroutedSubnets(draft: StateMaps, claimed: readonly Prefix[]): void {
+  for (const dst of claimed)
     addRoute(draft, { dst, unreachable: true, priority: UNREACHABLE_METRIC, protocol: ROUTE_PROTOCOL });
 }
 

@@ -1,5 +1,5 @@
 import type { Kernel, Link, Operation } from "../kernel/kernel.ts";
-import { networkPrefix } from "../lib/address.ts";
+import { networkPrefix, type Prefix } from "../lib/address.ts";
 import type { Cluster } from "./cluster.ts";
 import type { Plan } from "./plan.ts";
 import { OWNER_ALIAS, ROUTE_PROTOCOL } from "./table.ts";
@@ -20,6 +20,7 @@ const SINK_METRIC = 0x7f_ff_ff_ff;
 export function guardTunnelSwap(
   kernel: Kernel,
   cluster: Cluster,
+  claimed: readonly Prefix[],
   links: readonly Link[],
   plan: Plan,
   apply: () => void,
@@ -30,7 +31,7 @@ export function guardTunnelSwap(
     plan.links.some((step) => step.do === "link.delete" && isTunnel(step.dev));
   const isGuarded = isSwap && !links.some(({ name }) => name === SINK);
   // The swap proceeds even if a step fails, such as an IPv6 route on a host without IPv6.
-  if (isGuarded) kernel.attempt(planSink(cluster));
+  if (isGuarded) kernel.attempt(planSink(cluster, claimed));
   try {
     apply();
   } finally {
@@ -38,8 +39,9 @@ export function guardTunnelSwap(
   }
 }
 
-function planSink({ overlays, nodes: [node] }: Cluster): Operation[] {
-  const ranges = [node?.vtep.ip, node?.vtep.ip6, ...overlays.flatMap(({ v4, v6 }) => [v4?.subnet, v6?.subnet])];
+/** Uses the prefixes of the unreachable routes, which would take precedence over wider ones. */
+function planSink({ nodes: [node] }: Cluster, claimed: readonly Prefix[]): Operation[] {
+  const ranges = [node?.vtep.ip, node?.vtep.ip6, ...claimed];
   const route = { dev: SINK, priority: SINK_METRIC, protocol: ROUTE_PROTOCOL };
   return [
     { do: "link.add", link: { kind: "bridge", name: SINK, alias: OWNER_ALIAS, up: true } },

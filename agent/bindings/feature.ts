@@ -1,16 +1,17 @@
 import { get, post, withoutQuery } from "../../api/route-builders.ts";
 import { bindingKind } from "../../cluster/definition/kinds/binding.ts";
 import { SHARING_RULES, type SharingObservations } from "../../diagnosis/rules/sharing.ts";
-import type { LinkAddress } from "../../kernel/kernel.ts";
+import type { ProbedAddresses } from "../../facts/kinds/node.ts";
 import { type Binding, type BindingSource, Bindings } from "../../lib/bindings.ts";
 import { messageOf } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { clusterFeature } from "../cluster/feature.ts";
-import type { Feature, FeatureFindings, RunningFeature } from "../feature.ts";
-import { listOverlayRanges, selectReserved } from "./reserved.ts";
+import type { AppliedOverlay, Feature, FeatureFindings, RunningFeature } from "../feature.ts";
+import { listGateways, listOverlayRanges, selectReserved } from "./reserved.ts";
 
 export interface RunningBindings extends RunningFeature {
   readonly bindings: BindingSource;
+  readonly publishProbed: (probed: ProbedAddresses) => void;
 }
 
 const MAX_CLAIMS = 10;
@@ -36,12 +37,15 @@ export const bindingsFeature: Feature<RunningBindings> = {
     const { source } = context.get(clusterFeature);
     const { definition } = source;
     const index = memoLast((records: Parameters<typeof listBindings>[0]) => new Bindings(listBindings(records)));
-    const publish = (known?: readonly LinkAddress[]): void => {
+    let probed: ProbedAddresses | undefined = context.config.l4lb === "off" ? undefined : { used: [], unused: [] };
+    const publish = (known?: AppliedOverlay): void => {
       const operation = "publish the addresses of this node";
       try {
-        const addresses = known ?? kernel.addresses();
+        const addresses = known?.addresses ?? kernel.addresses();
         const host = { addresses, advertised: source.self.addresses, dns: state.dns()?.report() };
-        source.publishReserved(selectReserved({ ...host, overlayRanges: listOverlayRanges(source) }));
+        const overlayRanges = listOverlayRanges(source);
+        const gateways = listGateways(known?.routes ?? kernel.routes(), overlayRanges);
+        source.publishReserved({ ...selectReserved({ ...host, overlayRanges }), gateways, ...(probed && { probed }) });
         retries.note(operation, undefined);
       } catch (error) {
         retries.note(operation, messageOf(error));
@@ -54,9 +58,14 @@ export const bindingsFeature: Feature<RunningBindings> = {
         current: () => index(definition.list(bindingKind)),
         subscribe: (onChange) => definition.subscribe(bindingKind, onChange),
       },
+      publishProbed(next) {
+        if (Bun.deepEquals(next, probed)) return;
+        probed = next;
+        publish();
+      },
       state: { bindings: () => ({ list: () => listBindings(definition.list(bindingKind)), change }) },
       // The overlay runs a pass after every change of the host's addresses, so this feature needs no timer.
-      overlayApplied: ({ addresses }) => publish(addresses),
+      overlayApplied: publish,
       reload: () => publish(),
       stop() {},
     };

@@ -3,13 +3,15 @@ import { tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsReport } from "../../dns/report.ts";
 import type { NodeReserved } from "../../facts/kinds/node.ts";
 import { LIMIT } from "../../facts/limit.ts";
-import type { LinkAddress } from "../../kernel/kernel.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import type { LinkAddress, Route } from "../../kernel/kernel.ts";
 import { isUsableAddress } from "../../l4lb/label.ts";
 import type { ReservedRange } from "../../l4lb/reserved.ts";
 import { contains, formatIp, formatPrefix } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { networkFromBody } from "../../overlay/leader/fact-body.ts";
+import { ROUTE_PROTOCOL } from "../../overlay/table.ts";
 import { listNetworkRanges } from "../network/plan.ts";
 
 const listAssignedRanges = memoLast((body: Parameters<typeof networkFromBody>[0]): ReservedRange[] => {
@@ -19,8 +21,11 @@ const listAssignedRanges = memoLast((body: Parameters<typeof networkFromBody>[0]
 
 /** Returns the ranges of the overlays and the tunnel. Every accepted node's assignment lists all of them. */
 export function listOverlayRanges({ facts, self }: Pick<ChangeSource, "facts" | "self">): readonly ReservedRange[] {
-  const { assignments } = facts.view.snapshot();
-  const own = assignments.get(self.id);
+  return findOverlayRanges(facts.view.snapshot(), self.id);
+}
+
+export function findOverlayRanges({ assignments }: Snapshot, node: string): readonly ReservedRange[] {
+  const own = assignments.get(node);
   const accepted = own?.body.vtep ? own : [...assignments.values()].find(({ body }) => body.vtep !== undefined);
   return accepted === undefined ? [] : listAssignedRanges(accepted.body);
 }
@@ -51,6 +56,16 @@ export function selectReserved({ addresses, advertised, overlayRanges, dns }: Ho
     dns: listen.filter((address) => !overlayAddresses.has(address)).slice(0, LIMIT.addresses),
     upstreams: listUpstreamAddresses(dns),
   };
+}
+
+/** Lists the next hops outside the cluster, starting with those of the default routes. */
+export function listGateways(routes: readonly Route[], overlayRanges: readonly ReservedRange[]): string[] {
+  const gateways = routes
+    .filter(({ protocol }) => protocol !== ROUTE_PROTOCOL)
+    .sort((a, b) => a.dst.length - b.dst.length)
+    .flatMap(({ gateway }) => gateway ?? [])
+    .filter((ip) => isUsableAddress(ip) && !overlayRanges.some(({ prefix }) => contains(prefix, ip)));
+  return [...new Set(gateways.map(formatIp))].slice(0, LIMIT.addresses);
 }
 
 function listUpstreamAddresses(dns: HostAddresses["dns"]): string[] {

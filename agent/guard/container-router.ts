@@ -1,4 +1,3 @@
-import { listActiveNetns } from "../../host/process.ts";
 import type { Link, Netns } from "../../kernel/kernel.ts";
 import { listPeerNetnsIds, readNetnsId } from "../../kernel/link-netns.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
@@ -11,6 +10,7 @@ import { type ContainerPort, routeContainer } from "../../overlay/guard/containe
 import { listRanges } from "../../overlay/ranges.ts";
 import { bridgeName } from "../../overlay/subnet.ts";
 import type { FeatureContext } from "../feature.ts";
+import { listNamespacePaths } from "./namespaces.ts";
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "retries">;
 
@@ -18,8 +18,6 @@ type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "retrie
 type Ports = readonly (ContainerPort & { readonly name: string })[];
 
 const MAX_LISTED = 5;
-/** Runtimes mount a namespace here before the container has a process. */
-const NETNS_DIRECTORIES = ["/run/netns", "/run/docker/netns"];
 
 /**
  * Each CNI attachment adds a default route, and the kernel alternates between them. These routes take precedence, so
@@ -100,7 +98,7 @@ export class ContainerRouter {
     const problems: string[] = [];
     const describe = (ports: Ports) => `the container behind ${ports.map(({ name }) => name).join(" and ")}`;
     for (const id of pending.keys()) this.#routed.delete(id);
-    for (const path of this.#listNamespaces()) {
+    for (const path of listNamespacePaths(this.#dependencies.files)) {
       const netns = kernel.openNetns(path);
       if (netns === undefined) continue;
       let ports: Ports | undefined;
@@ -130,13 +128,5 @@ export class ContainerRouter {
     } finally {
       container.close();
     }
-  }
-
-  *#listNamespaces(): Generator<string> {
-    const { files } = this.#dependencies;
-    for (const directory of NETNS_DIRECTORIES) {
-      if (files.stat(directory) !== undefined) yield* files.list(directory).map((name) => `${directory}/${name}`);
-    }
-    for (const { path } of listActiveNetns()) yield path;
   }
 }

@@ -1,10 +1,12 @@
 import { ISOLATION_RULES } from "../../diagnosis/rules/isolation.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Overlay } from "../../overlay/cluster.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, RunningFeature } from "../feature.ts";
+import type { BlockedMonitor } from "./blocked.ts";
 import { observeIsolation } from "./observe.ts";
 import { IsolationServices } from "./services.ts";
 
@@ -15,7 +17,8 @@ interface RunningIsolation extends RunningFeature {
 /** Connects the tasks and the virtual IPs to the isolation table. The overlay feature owns the table. */
 export const isolationFeature: Feature<RunningIsolation> = {
   name: "isolation",
-  async start({ config, kernel, get, state, isStatic }) {
+  async start(context) {
+    const { config, kernel, get, state, isStatic } = context;
     const { source } = get(clusterFeature);
     const services = new IsolationServices({
       nftables: kernel.nftables,
@@ -24,6 +27,14 @@ export const isolationFeature: Feature<RunningIsolation> = {
       hasVips: config.l4lb !== "off",
     });
     let isolated: readonly Overlay[] = [];
+    let monitor: BlockedMonitor | undefined;
+    const restartMonitor = (): void => {
+      monitor?.stop();
+      monitor = undefined;
+      if (isolated.length === 0 || config.blocked_services !== "fail" || isDcosMode(config)) return;
+      const blocked = require("./blocked.ts") as typeof import("./blocked.ts");
+      monitor = new blocked.BlockedMonitor({ ...context, sets: services.sets }, isolated);
+    };
     // The claims are an argument only to invalidate the cache: they are a new list after every change of the rows.
     // A static cluster has no facts about other nodes.
     const observe = memoLast(
@@ -37,17 +48,24 @@ export const isolationFeature: Feature<RunningIsolation> = {
     const isolation = () => {
       if (isolated.length === 0) return undefined;
       const vips = state.vips()?.current();
-      return observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.sharedClaims());
+      const gaps = observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.sharedClaims());
+      return monitor === undefined ? gaps : { ...gaps, blocked: monitor.observation };
     };
     return {
       services,
       state: { isolation },
       overlayApplied({ cluster }) {
         const current = cluster.overlays.filter((overlay) => overlay.isolated);
-        if (!Bun.deepEquals(current, isolated)) isolated = current;
+        if (Bun.deepEquals(current, isolated)) return;
+        isolated = current;
+        restartMonitor();
       },
       stateChanged: () => services.settle(),
-      stop: () => services.stop(),
+      reload: restartMonitor,
+      stop() {
+        monitor?.stop();
+        services.stop();
+      },
     };
   },
   findings: { rules: ISOLATION_RULES, observe: (state) => ({ isolation: state.isolation?.() }) },

@@ -17,8 +17,15 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
     const dns = context.find(dnsFeature);
     const { RunningVips } = await import("./start.ts");
     const isolation = context.get(isolationFeature).services;
-    const { bindings } = context.get(bindingsFeature);
-    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, isolation, dns, bindings });
+    const { bindings, publishProbed } = context.get(bindingsFeature);
+    const vips = new RunningVips({
+      ...context,
+      source: context.get(clusterFeature).source,
+      isolation,
+      dns,
+      bindings,
+      publishProbed,
+    });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
     return {

@@ -18,12 +18,14 @@ export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
 function observeVips(vips: VipState, hasClosedOverlay: boolean): ObservedVips {
   const problem = vips.problem();
   const report = vips.current();
+  const stopped = [...(vips.stopped?.() ?? [])].slice(0, MAX_IDLE_VIPS).map(([vip, reason]) => ({ vip, reason }));
   const labels = [...(report?.problems() ?? [])];
   return {
     ...(problem !== undefined && { problem }),
     ...(hasClosedOverlay && report?.dataplane.kind === "socket" && { isBlockedByClosedNetworks: true }),
     labels: labels.slice(0, MAX_LABEL_PROBLEMS),
     ...(labels.length > MAX_LABEL_PROBLEMS && { omittedLabels: labels.length - MAX_LABEL_PROBLEMS }),
+    ...(stopped.length > 0 && { stopped }),
     idle: report?.isSettled === true ? [...findIdleVips(report.totals.degraded).take(MAX_IDLE_VIPS)] : [],
   };
 }

@@ -7,13 +7,13 @@ import { parseNetworkPool } from "../../host/settings/overlay.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { poolHas } from "../../l4lb/address.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";
-import type { DataplaneKind } from "../../l4lb/dataplane.ts";
+import type { Dataplane, DataplaneKind } from "../../l4lb/dataplane.ts";
 import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";
 import { LabelRules } from "../../l4lb/label-rules.ts";
 import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { PublishedName } from "../../l4lb/published.ts";
 import type { VipState } from "../../l4lb/report.ts";
-import type { Service } from "../../l4lb/service.ts";
+import { backendName, type Service } from "../../l4lb/service.ts";
 import { parseVipSettings, type VipSettings } from "../../l4lb/settings.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import type { ViewReadiness } from "../../l4lb/view-readiness.ts";
@@ -29,6 +29,7 @@ import { listOverlayRanges } from "../bindings/reserved.ts";
 import type { RunningDns } from "../dns/start.ts";
 import type { IsolationServices } from "../isolation/services.ts";
 import { createViewReadiness } from "../view-readiness.ts";
+import { AddressMonitor, type AddressMonitorOptions } from "./address-monitor.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
 import { withSelfTest } from "./trial.ts";
@@ -48,9 +49,10 @@ export interface VipDependencies {
   readonly dns: RunningDns | undefined;
   readonly isolation?: Pick<IsolationServices, "follow">;
   readonly bindings: BindingSource;
+  readonly publishProbed: AddressMonitorOptions["publish"];
 }
 
-type RemovalDependencies = Omit<VipDependencies, "source" | "dns" | "bindings">;
+type RemovalDependencies = Omit<VipDependencies, "source" | "dns" | "bindings" | "publishProbed">;
 
 /** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
 export function removeVips(dependencies: RemovalDependencies): void {
@@ -64,6 +66,9 @@ export class RunningVips implements VipState {
   readonly #usedDataplanes: UsedDataplanes;
   readonly #readiness: ViewReadiness;
   readonly #rules: LabelRules;
+  readonly #monitor: AddressMonitor;
+  /** Defined until the first complete pass has replaced the services of the previous agent. */
+  #wasServed: ((address: string) => boolean) | undefined;
   readonly #cancelBindings: Cancel;
   #vips: Vips | undefined;
   #localService: Service | undefined;
@@ -85,6 +90,18 @@ export class RunningVips implements VipState {
       snapshot: () => source.facts.view.snapshot(),
       bindings: () => bindings.current(),
       overlayRanges: () => listOverlayRanges(source),
+      isComplete: () => this.#readiness.isComplete(),
+      wasServed: (address) => this.#wasServed?.(address) === true,
+      onClaim: () => this.#monitor.request(),
+    });
+    this.#monitor = new AddressMonitor({
+      ...dependencies,
+      clock: systemClock,
+      random: Math.random,
+      rules: this.#rules,
+      snapshot: () => source.facts.view.snapshot(),
+      listClaimed: () => this.#vips?.labels.listClaimedAddresses() ?? [],
+      publish: dependencies.publishProbed,
     });
     this.#applyLabelRanges(dependencies.config);
     this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
@@ -107,6 +124,17 @@ export class RunningVips implements VipState {
     return this.#vips === undefined ? this.#problem : this.#vips.failure;
   }
 
+  stopped(): ReadonlyMap<string, string> {
+    const countsReserved = this.#dependencies.config.blocked_services === "fail";
+    const stopped = new Map<string, string>();
+    for (const claim of this.#vips?.labels.listDoubtfulClaims() ?? []) {
+      const refusal = this.#rules.checkAddress(claim.ip, claim.task.framework.name);
+      if (refusal?.kind === "displaced" || (countsReserved && refusal?.kind === "reserved"))
+        stopped.set(backendName(claim), refusal.reason);
+    }
+    return stopped;
+  }
+
   /** Calls `onChange` whenever the state may have changed. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;
@@ -125,6 +153,7 @@ export class RunningVips implements VipState {
   }
 
   async stop(): Promise<void> {
+    this.#monitor.stop();
     this.#cancelBindings();
     this.#cancelRetry?.();
     this.#cancelWatch?.();
@@ -186,6 +215,7 @@ export class RunningVips implements VipState {
     });
     const { kind } = chosen.dataplane;
     log.info("data plane of virtual IPs", { dataplane: kind, reason: chosen.reason });
+    this.#wasServed = createServedCheck(chosen.dataplane);
     return new Vips({
       chosen: { ...chosen, dataplane: this.#dependencies.isolation?.follow(chosen.dataplane) ?? chosen.dataplane },
       settings: this.#settings,
@@ -200,6 +230,10 @@ export class RunningVips implements VipState {
       publish: (updates) => publishClaims(source.facts, updates, log),
       name: (names) => publishNames(dns, names),
       onSettled: () => {
+        this.#wasServed = undefined;
+        // The rules record which addresses are in service only with a complete view.
+        this.#rules.invalidate();
+        this.#vips?.recheckLabels();
         this.#namesPublished.resolve();
         void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
           releaseBpfDirs(this.#dependencies, config.l4lb_bpf_dir),
@@ -211,6 +245,20 @@ export class RunningVips implements VipState {
       random: Math.random,
     });
   }
+}
+
+/** Reads the data plane on the first call, which only a label in a node's network or on another host causes. */
+function createServedCheck(dataplane: Dataplane): (address: string) => boolean {
+  let served: ReadonlySet<string> | undefined;
+  return (address) => {
+    try {
+      served ??= new Set(dataplane.read().map(({ ip }) => formatIp(ip)));
+    } catch {
+      // The label then waits for its probe, and the next pass reports the error.
+      return false;
+    }
+    return served.has(address);
+  };
 }
 
 /**

@@ -4,11 +4,13 @@ import { type ErrorSummary, summarizeError } from "../../diagnosis/error-summary
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import { describeOperation } from "../../kernel/encode.ts";
+import type { Prefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
+import { readAllocated, writeAllocated } from "../../overlay/allocated-file.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
 import type { GuardRequest } from "../../overlay/guard/request.ts";
@@ -101,6 +103,7 @@ export class RunningOverlay implements RunningFeature {
   #repairs = 0;
   readonly #cniChanges: DirectoryChanges;
   #polls = 0;
+  #savedAllocated: readonly Prefix[];
 
   constructor(dependencies: OverlayOptions) {
     const { config, kernel, files, clock } = dependencies;
@@ -108,6 +111,7 @@ export class RunningOverlay implements RunningFeature {
     this.#containerMtus = new ContainerMtus(kernel, dependencies.log);
     const changes = new DirectoryChanges(dependencies, config.cni_dir);
     this.#cniChanges = changes;
+    this.#savedAllocated = readAllocated(files, config.state_dir);
     const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir, changes };
     this.#reconciler = createOverlayReconciler({
       kernel,
@@ -121,7 +125,12 @@ export class RunningOverlay implements RunningFeature {
       onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
       guards: () => dependencies.guards?.() ?? [],
-      upstreams: () => dependencies.upstreams?.() ?? [],
+      allocated: this.#savedAllocated,
+      isolation: () => ({
+        rejectsWithIcmp: config.isolation_reject === "icmp",
+        needsDnat: config.isolation_vips === "nftables",
+        recordsBlocked: config.blocked_services === "fail",
+      }),
       protectsTable: () => config.protect_tables === "on",
     });
     this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
@@ -267,14 +276,24 @@ export class RunningOverlay implements RunningFeature {
     this.#problem = undefined;
     this.#lastSuccess = this.#now();
     source.recordPass({ cluster, failure: undefined });
-    const { networks, encryption } = report.desired;
+    const { networks, encryption, allocated, claimed } = report.desired;
+    this.#saveAllocated(allocated);
     this.#dependencies.notifyOverlayApplied({
       cluster,
       node: source.self.id,
       networks,
+      claimed,
+      routes: report.routes,
       addresses: report.plan.links.length + report.plan.local.length === 0 ? report.addresses : kernel.addresses(),
       ...(encryption && { encryption }),
     });
+  }
+
+  #saveAllocated(allocated: readonly Prefix[]): void {
+    if (Bun.deepEquals(allocated, this.#savedAllocated)) return;
+    this.#savedAllocated = allocated;
+    const { config, files, retries } = this.#dependencies;
+    void retries.attempt("record the allocated ranges", () => writeAllocated(files, config.state_dir, allocated));
   }
 
   #reportDcosModeProblems({ cluster }: KnownCluster, { misplacedBridges }: OverlayReport): void {

@@ -2,9 +2,12 @@ import type { Command } from "commander";
 import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
+import { listConfiguredUpstreams } from "../../dns/host-upstreams.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
 import { formatAge, show } from "../../host/output.ts";
-import { formatPrefix, parsePrefix } from "../../lib/address.ts";
-import { listUsedRanges } from "../../overlay/free-range.ts";
+import { formatPrefix, hostPrefix, parsePrefix } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { listUsedRanges, type UsedRange } from "../../overlay/free-range.ts";
 import type { App } from "../app.ts";
 import { integerInRange, repeatable } from "../checked.ts";
 import { findAdvertisedAddress, selectAdvertiseAddress } from "../membership/address.ts";
@@ -30,6 +33,7 @@ const TIMEOUT_REMEDY = "check `dcos-net status`, or undo the setup with `dcos-ne
 interface Options extends TokenOptions, TokenLimits {
   readonly advertiseAddr?: string;
   readonly avoid?: readonly ReturnType<typeof parsePrefix>[];
+  readonly privateRanges?: true;
   readonly encrypt?: boolean;
   readonly dryRun?: boolean;
   readonly json?: boolean;
@@ -42,6 +46,7 @@ export function addInit(program: Command, app: App): void {
       "--advertise-addr <address>",
       "address that other hosts connect to; required if this host has several addresses",
     )
+    .option("--private-ranges", "use free private address ranges instead of the DC/OS defaults, which are public")
     .option(
       "--avoid <subnets...>",
       "subnets that the cluster must not use, such as networks on other hosts",
@@ -59,7 +64,8 @@ This command checks the kernel, generates the cluster secret, writes the setting
 and waits until it is healthy. The host becomes the master: it allocates subnets and can also run
 containers. Existing settings are kept, and conflicts are reported. To undo, run \`dcos-net leave\`.
 Repeat the command with the same options to complete an interrupted setup or start a stopped agent.
-A different token, --ttl, --uses, --avoid or address is rejected, and nothing is changed.`,
+A different token, --ttl, --uses, --avoid or address is rejected, and nothing is changed. The same
+applies to --private-ranges if the cluster was created without it.`,
     )
     .action((options: Options) => init(app, options));
 }
@@ -131,6 +137,8 @@ async function planRepeat(app: App, { host, record, remaining }: ExistingSetup, 
     const remedy = "run `dcos-net encryption set required`";
     throw alreadyMemberError(OPERATION, "the cluster does not require encryption", remedy);
   }
+  if (options.privateRanges && !record.privateRanges)
+    throw alreadyMemberError(OPERATION, "the cluster was created without --private-ranges");
   const avoid = listAvoided(options);
   if (record.avoid === undefined) {
     if (avoid.length > 0) app.out.note("--avoid has no effect, because the cluster already has its address ranges");
@@ -154,7 +162,10 @@ function planCluster(app: App, host: NewHost, options: Options) {
   // because the agent can detect its IPv6 address only if it has peers.
   const isFixed = named !== undefined || address.includes(":");
   const avoided = (options.avoid ?? []).map((prefix) => ({ prefix, by: "another host (--avoid)" }));
-  const ranges = chooseRanges([...avoided, ...listUsedRanges(kernel)]);
+  const { privateRanges } = options;
+  if (privateRanges) rejectConfiguredRanges(app, host);
+  const resolvers = privateRanges ? listResolvers(host) : [];
+  const ranges = chooseRanges([...avoided, ...listUsedRanges(kernel), ...resolvers], privateRanges);
   for (const reason of ranges.reasons) out.note(reason);
   const secret = planSecretFile(app, `${host.dir}/secret`);
   const network = renderOverlayNetwork(ranges);
@@ -170,11 +181,37 @@ function planCluster(app: App, host: NewHost, options: Options) {
   };
   const settings = planSettings(files, host.configFile, needed, defaultTaskSettings(host));
   const { ttl, uses } = options;
-  const record = { command: "init", isComplete: false, avoid: listAvoided(options), ttl, uses } as const;
+  const record = {
+    command: "init",
+    isComplete: false,
+    avoid: listAvoided(options),
+    ttl,
+    uses,
+    ...(privateRanges && { privateRanges }),
+  } as const;
   const required = { mode: "required", port: DEFAULT_ENCRYPTION_PORT } as const;
   const encryption = planEncryption(app, host.config, OPERATION, options.encrypt === true ? required : undefined);
   const plan: SetupPlan = { settings, others: [secret, ...overlays, ...encryption], record };
   return { address, ranges: ranges.reasons, plan };
+}
+
+/** A value in the environment would override the selected range, so the settings file alone does not decide. */
+function rejectConfiguredRanges(app: App, { config }: NewHost): void {
+  const { origins } = app.settings();
+  const key = (["overlay_network_file", "l4lb_pool"] as const).find(
+    (each) => origins[each] !== "default" && (each === "l4lb_pool" || config[each] !== ""),
+  );
+  if (key === undefined) return;
+  throw new NetError("conflict", {
+    tried: OPERATION,
+    said: `--private-ranges selects the address ranges, but ${key} is already set (${origins[key]})`,
+    remedy: `remove ${key}, or omit --private-ranges`,
+  });
+}
+
+/** A name server is often the only sign of a site network behind the default route. */
+function listResolvers({ config }: NewHost): UsedRange[] {
+  return listConfiguredUpstreams(parseDnsSettings(config)).map(({ ip }) => ({ prefix: hostPrefix(ip), by: "DNS" }));
 }
 
 /** Reuses the secret file if it exists. */

@@ -8,9 +8,9 @@ import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved-clu
 import type { Fact } from "../../facts/fact.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { formatCount, show, table } from "../../host/output.ts";
-import { readStatus } from "../../host/status-file.ts";
 import { describeOperation } from "../../kernel/encode.ts";
-import { formatIp, formatPrefix, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
+import { readAllocated } from "../../overlay/allocated-file.ts";
 import type { ClusterNode, Overlay } from "../../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { isEmpty, type Plan } from "../../overlay/plan.ts";
@@ -59,16 +59,16 @@ async function loadView(app: App, options: Options): Promise<OverlayView> {
   const { config } = readEffectiveSettings(app.files, app.settings());
   const encryption = readSavedEncryption(app.files, config.state_dir);
   const scope = overlayScopeOf(config);
-  const upstreams = (readStatus(app.files, config.run_dir)?.upstreams ?? []).flatMap((text) => tryParseIp(text) ?? []);
+  const allocated = readAllocated(app.files, config.state_dir);
   if (options.nodes === undefined && config.cluster_secret_file !== "") {
     const facts = await fetchFacts(app);
     const live = facts && clusterFromAgentFacts(app.files, config, facts);
     const { cluster, node } = live ?? loadSavedCluster(app.files, config);
-    return buildOverlayView(app.kernel, cluster, options.node ?? node, scope, upstreams, encryption?.mode);
+    return buildOverlayView(app.kernel, cluster, options.node ?? node, scope, allocated, encryption?.mode);
   }
   const nodesFile = options.nodes === undefined ? config.nodes_file : resolve(options.nodes);
   const node = options.node ?? (config.node === "" ? hostname() : config.node);
-  return buildOverlayView(app.kernel, readCluster(nodesFile, node), node, scope, upstreams);
+  return buildOverlayView(app.kernel, readCluster(nodesFile, node), node, scope, allocated);
 }
 
 /** Fetches the current facts. Returns undefined if the agent is unreachable; the caller then uses the saved view. */

@@ -23,17 +23,27 @@ const DEFAULT_RANGES = {
 } as const;
 const PURPOSE = { overlay: "containers", pool: "virtual IPs", endpoints: "tunnel endpoints" } as const;
 
+/** Ranges that container runtimes use by default, possibly on another host or only after a later installation. */
+const RUNTIME_RANGES: readonly UsedRange[] = Object.entries({
+  Docker: ["172.17.0.0/16", "172.18.0.0/15", "172.20.0.0/14", "172.24.0.0/13"],
+  "Docker Swarm": ["10.0.0.0/16"],
+  // Podman's pools continue to the end of 10.0.0.0/8, but it reaches the rest only after 1,792 networks.
+  Podman: ["10.88.0.0/13"],
+  nerdctl: ["10.4.0.0/16"],
+  "CRI-O": ["10.85.0.0/16"],
+}).flatMap(([by, prefixes]) => prefixes.map((text) => ({ prefix: parsePrefix(text), by })));
+
 /**
- * Returns the default ranges, but replaces each default that is in use with a free range. Throws a NetError `exhausted`
- * if no range is free.
+ * Returns the default ranges, but replaces each default that is in use with a free private range. `isPrivate` replaces
+ * all of them. Throws a NetError `exhausted` if no range is free.
  */
-export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
-  const unavailable = [...used];
+export function chooseRanges(used: readonly UsedRange[], isPrivate = false): ChosenRanges {
+  const unavailable = [...used, ...(isPrivate ? RUNTIME_RANGES : [])];
   const reasons: string[] = [];
   const choose = (purpose: keyof typeof DEFAULT_RANGES): Prefix => {
     const builtIn = DEFAULT_RANGES[purpose];
     const conflict = unavailable.find(({ prefix }) => overlaps(prefix, builtIn));
-    const chosen = conflict === undefined ? builtIn : findFreeRange(LENGTHS[purpose], unavailable);
+    const chosen = conflict === undefined && !isPrivate ? builtIn : findFreeRange(LENGTHS[purpose], unavailable);
     if (chosen === undefined) {
       throw new NetError("exhausted", {
         tried: `find addresses for ${PURPOSE[purpose]}`,
@@ -42,7 +52,8 @@ export function chooseRanges(used: readonly UsedRange[]): ChosenRanges {
           "pass fewer subnets to --avoid, or define the ranges in a file and set overlay_network_file to its path (see docs/configuration.md)",
       });
     }
-    if (conflict !== undefined) {
+    if (isPrivate) reasons.push(`${PURPOSE[purpose]} will use ${formatPrefix(chosen)}`);
+    else if (conflict !== undefined) {
       reasons.push(
         `${PURPOSE[purpose]} will use ${formatPrefix(chosen)}, because ${formatPrefix(builtIn)} is used by ${conflict.by}`,
       );

@@ -89,6 +89,8 @@ export interface SetupRecord {
   readonly isComplete: boolean;
   /** The sorted subnets of `init --avoid`. */
   readonly avoid?: readonly string[];
+  /** Set by `init --private-ranges`. */
+  readonly privateRanges?: true;
   /** The values of `init --ttl`, in milliseconds, and `init --uses`. */
   readonly ttl?: number;
   readonly uses?: number | undefined;

@@ -1,7 +1,16 @@
 import type { UpgradeCheck } from "./check.ts";
+import { ISOLATION_CHECKS } from "./isolation.ts";
 import { l7PortCheck, l7TemplateCheck } from "./l7-ports.ts";
 import { savedRulesetCheck } from "./saved-rulesets.ts";
+import { vipLabelCheck } from "./vip-labels.ts";
 import { vipPoolCheck } from "./vip-pools.ts";
 
 /** The checks that `preflight` runs on a host with an earlier release. */
-export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [vipPoolCheck, savedRulesetCheck, l7PortCheck, l7TemplateCheck];
+export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [
+  vipPoolCheck,
+  savedRulesetCheck,
+  l7PortCheck,
+  l7TemplateCheck,
+  vipLabelCheck,
+  ...ISOLATION_CHECKS,
+];

@@ -12,6 +12,19 @@ export interface IsolationObservation {
   readonly dcosNodes: readonly string[];
   /** Virtual IPs whose backends admit different clients. `overlays` names those that have an unshared backend. */
   readonly mixedVips: readonly { readonly vip: string; readonly overlays: readonly string[] }[];
+  /** Set if `blocked_services` is `fail`. */
+  readonly blocked?: BlockedObservation;
+}
+
+export interface BlockedObservation {
+  /** The servers that recently refused a client of a virtual IP, or a client outside the overlays. */
+  readonly services: readonly { readonly server: string; readonly overlay: string; readonly vips: readonly string[] }[];
+  /** The containers that have an address from which they cannot send. */
+  readonly containers: readonly {
+    readonly name: string;
+    readonly overlay: string;
+    readonly addresses: readonly string[];
+  }[];
 }
 
 export interface IsolationObservations {
@@ -40,6 +53,30 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
           cause: `these nodes are in the DC/OS mode and do not enforce isolation: ${formatNames(dcosNodes)}`,
           remedy: "switch the nodes to the full mode, or remove the isolated key from the overlays",
           impact: "other networks can reach isolated containers through these nodes",
+        };
+      }
+    },
+  },
+  {
+    kind: "isolation-blocked",
+    severity: "failing",
+    area: "application",
+    *find({ isolation }) {
+      const accept = "if this is intended, set blocked_services to ignore";
+      for (const { server, overlay, vips } of isolation?.blocked?.services ?? []) {
+        yield {
+          object: vips.length === 0 ? server : `${server}, a backend of virtual IP ${formatNames(vips)}`,
+          cause: `isolated overlay ${overlay} recently refused a client from another network`,
+          remedy: `use a virtual IP with the label L4LB_SHARED=true, publish the port, or attach the client to the overlay; ${accept}`,
+          impact: `clients outside overlay ${overlay} cannot reach ${server}`,
+        };
+      }
+      for (const { name, overlay, addresses } of isolation?.blocked?.containers ?? []) {
+        yield {
+          object: name,
+          cause: `the container has ${formatNames(addresses)}, but isolated overlay ${overlay} allows only leased addresses`,
+          remedy: `replace the additional address with a virtual IP, or move the container to another network; ${accept}`,
+          impact: "the container's additional addresses are unreachable",
         };
       }
     },

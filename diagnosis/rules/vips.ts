@@ -17,6 +17,8 @@ export interface ObservedVips {
   readonly labels: readonly string[];
   /** The number of further messages. */
   readonly omittedLabels?: number;
+  /** Virtual IPs that worked, and whose labels are now refused. */
+  readonly stopped?: readonly { readonly vip: string; readonly reason: string }[];
   /** Virtual IPs with no available backend. */
   readonly idle: readonly IdleVip[];
   /** True if the node uses the socket data plane and has a closed network. */
@@ -64,6 +66,22 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
           impact: `connections to ${idle.vip} are refused or time out`,
           ...(idle.keptNodes === undefined ? diagnoseIdleVip(idle) : diagnoseKeptBackends(idle.keptNodes, missing)),
           scope: idle.vip,
+        };
+      }
+    },
+  },
+  {
+    kind: "vip-refused",
+    severity: "failing",
+    area: "application",
+    *find({ vips }) {
+      for (const { vip, reason } of vips?.stopped ?? []) {
+        yield {
+          object: vip,
+          subjects: [],
+          cause: `the label of this virtual IP is refused: ${reason}`,
+          remedy: "move the virtual IP and its clients to an unused address, or remove the label",
+          impact: `connections to ${vip} no longer reach its tasks`,
         };
       }
     },

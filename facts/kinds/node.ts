@@ -116,6 +116,16 @@ export interface NodeReserved {
   readonly dns: readonly string[];
   /** The addresses of the upstream resolvers. */
   readonly upstreams: readonly string[];
+  /** The next hops of the host's own routes. Absent before 0.4.0. */
+  readonly gateways?: readonly string[];
+  /** Absent if the node does not probe: before 0.4.0, and if its virtual IPs are off. */
+  readonly probed?: ProbedAddresses;
+}
+
+/** The addresses in a node's networks that VIP labels claim, by whether another host has them. */
+export interface ProbedAddresses {
+  readonly used: readonly string[];
+  readonly unused: readonly string[];
 }
 
 /** The settings that determine which pools a node serves. */
@@ -236,6 +246,13 @@ const nodeBody = object<NodeBody>({
       interfaces: list(prefixText(), LIMIT.interfaceAddresses),
       dns: list(ipText, LIMIT.addresses),
       upstreams: list(ipText, LIMIT.addresses),
+      gateways: maybe(list(ipText, LIMIT.addresses)),
+      probed: maybe(
+        object<ProbedAddresses>({
+          used: list(ipText, LIMIT.probedAddresses),
+          unused: list(ipText, LIMIT.probedAddresses),
+        }),
+      ),
     }),
   ),
   speaks: object<NodeAuthority>({

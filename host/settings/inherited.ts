@@ -53,6 +53,13 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
     keeps: "new Docker containers do not start with the highest addresses, which may be static",
   },
   { key: "l4lb_cni_dns", value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" },
+  { key: "isolation_reject", value: "icmp", keeps: "refused TCP clients of isolated overlays get an ICMP error" },
+  {
+    key: "isolation_vips",
+    value: "nftables",
+    keeps: "the ipvs and socket data planes do not lead out of an isolated overlay",
+  },
+  { key: "blocked_services", value: "fail", keeps: "status fails if a security fix stops a service" },
   { key: "traffic_counters", value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
   { key: "flow_cache", value: "off", keeps: "firewall rules, counters and captures see every packet" },
   { key: "api_proxy_routes", value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },

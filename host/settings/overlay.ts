@@ -75,6 +75,21 @@ export const OVERLAY_SETTINGS = {
     "off",
     "Route open networks without VXLAN to peers on the same segment that have this setting, while probes succeed.",
   ),
+  isolation_reject: choice(
+    ["reset", "icmp"],
+    "reset",
+    "How isolated overlays refuse new TCP connections: reset, or icmp for an ICMP error.",
+  ),
+  isolation_vips: choice(
+    ["all", "nftables"],
+    "all",
+    "Data planes whose virtual IPs lead out of an isolated overlay: all or nftables.",
+  ),
+  blocked_services: choice(
+    ["ignore", "fail"],
+    "ignore",
+    "Whether status fails if isolation or a reserved address blocks a service that 0.1.0 allowed: ignore or fail.",
+  ),
   protect_tables: choice(
     ["on", "off"],
     "on",

@@ -37,6 +37,7 @@ export function buildCluster(facts: ClusterFacts): Cluster | undefined {
     vtepMtu: network.vtepMtu,
     overlays: overlaysInUse(network, assignments),
     nodes: buildNodes(network, assignments, facts.addressesOf),
+    isAllocatedInOrder: true,
   };
 }
 

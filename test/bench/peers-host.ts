@@ -70,10 +70,10 @@ function countEntries(): Record<string, number> {
 
 function check(): void {
   const found = JSON.stringify(countEntries());
-  // Each family also has one unreachable route for the overlay's range.
+  const countRejected = (family: number) => bench.desired.claimed.filter(({ ip }) => ip.family === family).length;
   const wanted = JSON.stringify({
-    routes4: 2 * peers + 1,
-    routes6: peers + 1,
+    routes4: 2 * peers + countRejected(4),
+    routes6: peers + countRejected(6),
     neighbors: 2 * peers,
     forwarding: peers,
   });

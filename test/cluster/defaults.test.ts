@@ -29,7 +29,8 @@ describeLab("a cluster without isolation, encryption or policy", function () {
   it("has only the VXLAN filter, which uses no connection tracking", async () => {
     const tables = await listLines("nft list tables | cut -d ' ' -f 3");
     const others = tables.filter(
-      (name) => !["dcos_dns", "dcos_host_ports", "dcos_l4lb", "dcos_masquerade", "dcos_traffic"].includes(name),
+      (name) =>
+        !["dcos_dns", "dcos_egress", "dcos_host_ports", "dcos_l4lb", "dcos_masquerade", "dcos_traffic"].includes(name),
     );
     expect(others).to.deep.equal(["dcos_tunnel"]);
     expect(await readFilter()).not.to.match(/\bct |\bnat\b|\bflags owner/);

@@ -68,6 +68,11 @@ describeLab("init and join", () => {
       );
     });
 
+    it("rejects --private-ranges if a setting already defines a range", async () => {
+      const env = { DCOS_NET_L4LB_POOL: "12.0.0.0-12.0.0.255" };
+      expect(await a.refused("dcos-net init --private-ranges", { env })).to.contain("l4lb_pool is already set");
+    });
+
     it("reports conflicting settings and leaves them unchanged", async () => {
       await a.must("mkdir -p /etc/dcos-net");
       await a.machine.write("/etc/dcos-net/config.json", '{ "role": "agent", "log_level": "debug" }');

@@ -111,21 +111,18 @@ describeLab("settings and networks in a running cluster", function () {
 
   it("keeps the DNS upstreams of a node routable and out of automatic ranges", async () => {
     const original = cluster.config(2);
-    const rejected = () => cluster.onHost(2, "ip", "route", "show", "type", "unreachable");
+    const rejected = () => cluster.onHost(2, "ip", "route", "show", "type", "unreachable", "match", "9.200.0.1");
     const automatic = async () => (await json(3, "network create red --open --dry-run")).network.subnet;
-    // Five consecutive addresses leave a gap that looks like a missing route.
-    const inOverlay = [1, 2, 3, 4, 5].map((last) => `9.200.0.${last}`);
-    edit(2, { dns_upstreams: [...inOverlay, "198.19.0.53"].join(" ") });
+    edit(2, { dns_upstreams: "9.200.0.1 198.19.0.53" });
     await cluster.signal(2, "SIGHUP");
     await eventuallyEquals(HANG_MS, automatic, "198.18.0.0/16");
     await ok(3, "network create red --subnet 198.19.0.0/16 --dry-run");
-    await eventually(HANG_MS, rejected, (routes) => routes.includes("9.200.0.6/31"));
+    expect(await rejected()).to.equal("");
     await retry(() => ok(2, "overlay show"));
 
     cluster.configure(2, original);
     await cluster.signal(2, "SIGHUP");
     await eventuallyEquals(HANG_MS, automatic, "198.19.0.0/16");
-    await eventually(HANG_MS, rejected, (routes) => routes.includes("9.0.0.0/8"));
   });
 
   it("gives concurrently created networks separate ranges", async () => {

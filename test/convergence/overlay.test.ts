@@ -48,6 +48,7 @@ function localInterference(vtep: string, { cni_dir: cniDir }: Input): string[] {
     "ip rule delete priority 32042",
     "nft 'add table inet dcos_overlay; add chain inet dcos_overlay stale'",
     "nft 'add table inet dcos_tunnel; flush table inet dcos_tunnel; add chain inet dcos_tunnel stale'",
+    "nft 'add table inet dcos_egress; flush table inet dcos_egress; add chain inet dcos_egress stale'",
     `rm ${cniDir}/dcos.conf`,
     `sed -i s/m-dcos/m-other/ ${cniDir}/dcos-net.conflist`,
   ];

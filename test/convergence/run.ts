@@ -10,6 +10,8 @@ const HEALTHY = /^status exit 0$/;
 /** Longer than the interval of the repair loops. */
 const IDLE_MS = 3000;
 const TENANT_TABLE = /^table inet dcos_(?:overlay|policy)$/;
+/** A node keeps rejecting the subnets of removed nodes, so this record is an input of the fresh host too. */
+const ALLOCATED_FILE = "/var/lib/dcos-net/allocated-ranges";
 const LOG_LINES_SHOWN = 5;
 const FIRST_SIGNAL_EXIT_CODE = 128;
 
@@ -35,7 +37,8 @@ export class Run {
   async apply(step: Step): Promise<void> {
     if ("set" in step) {
       this.#input = { ...this.#input, ...step.set };
-      await settleAll([this.#changeInput(step), this.#replaceReference()]);
+      const allocated = await this.#subject.machine.read(ALLOCATED_FILE);
+      await settleAll([this.#changeInput(step), this.#replaceReference(allocated)]);
     } else if (step.kind === "interfere") {
       // The pause keeps the agent from repairing the damage before it is verified.
       await this.#subject.signalAgent("SIGSTOP");
@@ -142,9 +145,10 @@ export class Run {
     await subject.startAgent();
   }
 
-  async #replaceReference(): Promise<void> {
+  async #replaceReference(allocated?: string): Promise<void> {
     await this.#reference?.host.machine.stop();
     this.#reference = new Reference(await Host.create());
+    if (allocated !== undefined) await this.#reference.host.setFile(ALLOCATED_FILE, allocated);
     await this.#boot(this.#reference.host);
   }
 

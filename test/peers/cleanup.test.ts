@@ -109,8 +109,8 @@ describePeer("host cleanup", NEEDS, () => {
       "left table ip dcos_host_ports",
       "left table ip6 dcos_host_ports",
       `left CNI plugins in ${join(directory, "plugins")}`,
-      "left route unreachable 9.0.0.0/8",
-      "left route unreachable fd01:b::/64",
+      "left route unreachable 9.0.0.0/24",
+      "left route unreachable fd01:b::/80",
     ]);
     expect(done.filter(({ did }) => did === "left").every(({ reason }) => reason !== undefined)).to.equal(true);
     expect(existsSync(lab.path(1, "state")), "its memory").to.equal(true);

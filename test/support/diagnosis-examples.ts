@@ -373,6 +373,15 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       ],
     },
   ],
+  "vip-refused": [
+    {
+      vips: {
+        labels: [],
+        idle: [],
+        stopped: [{ vip: "192.168.7.12:80", reason: "192.168.7.12 is an address of node node-b" }],
+      },
+    },
+  ],
   "vip-label": [{ vips: { labels: ['task web.1: VIP label "web" is not <name or address>:<port>'], idle: [] } }],
   "source-failing": [{ sources: [{ name: "docker", problem: "no answer in 10 s" }] }],
   "connections-rejected": [{ listeners: [{ listener: "gossip", overload: { client: "192.168.7.50" } }] }],
@@ -513,6 +522,19 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "isolation-unenforced": [
     { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
     { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
+  ],
+  "isolation-blocked": [
+    {
+      isolation: {
+        olderNodes: [],
+        dcosNodes: [],
+        mixedVips: [],
+        blocked: {
+          services: [{ server: "tcp 10.64.0.2:5432", overlay: "payments", vips: ["tcp db.shop:5432"] }],
+          containers: [],
+        },
+      },
+    },
   ],
   "isolation-mixed-vip": [
     { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },

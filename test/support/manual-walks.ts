@@ -31,6 +31,8 @@ export interface Walk {
   readonly staysConnected?: boolean;
 }
 
+/** The tutorial creates the cluster with private ranges, and the other pages show the default range. */
+const PRIVATE_RANGE = { "9.0.": "10.240." };
 const API = "http://127.0.0.1:62080";
 const REMOVE_CONTAINERS = `podman rm --force --all --time 0
 docker ps --all --quiet | xargs --no-run-if-empty docker rm --force`;
@@ -43,7 +45,7 @@ done`;
 
 const checkNodes = (condition: string): string => `curl -s ${API}/v1/nodes | jq -e '., (${condition})'`;
 const CLUSTER_INTACT = checkNodes(
-  'all(.status == "alive") and any(.leader) and map(.subnets.dcos[0]) == ["9.0.0.0/24", "9.0.1.0/24"]',
+  'all(.status == "alive") and any(.leader) and map(.subnets.dcos[0]) == ["10.240.0.0/24", "10.240.1.0/24"]',
 );
 
 /** The walks run in this order and share two hosts: first as a gossip cluster, then as a static cluster. */
@@ -74,12 +76,12 @@ export const WALKS: readonly Walk[] = [
       },
     },
   },
-  { page: "docs/docker.md", on: ["b"] },
+  { page: "docs/docker.md", on: ["b"], replace: PRIVATE_RANGE },
   { page: "docs/symptoms/docker-start.md", on: ["b"], steps: { nft: { prints: /tcp \. 8080/ } } },
   {
     page: "docs/symptoms/vip-does-not-answer.md",
     on: ["b"],
-    steps: { "dcos-net trace": { prints: /9\.0\.0\.\d+:80/ } },
+    steps: { "dcos-net trace": { prints: /10\.240\.0\.\d+:80/ } },
   },
   {
     page: "docs/symptoms/name-not-found.md",
@@ -89,7 +91,7 @@ export const WALKS: readonly Walk[] = [
   { page: "docs/symptoms/names-of-others.md", on: ["b"], steps: { dig: { prints: /EDE: 2[02]/ } } },
   { page: "docs/mesos.md", on: ["b"] },
   { page: "docs/runtimes.md", on: ["a"] },
-  { page: "docs/task-files.md", on: ["a"] },
+  { page: "docs/task-files.md", on: ["a"], replace: PRIVATE_RANGE },
   { page: "docs/page.md", on: ["a"], steps: { "dcos-net ui": { prints: /127\.0\.0\.1:62080\/ui\// } } },
   {
     page: "docs/dns-setup.md",
@@ -102,7 +104,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/vips.md",
     on: ["a", "b"],
-    steps: { "dcos-net vip show": { prints: /^(?=.*9\.0\.0\.\d+:8080)(?=.*9\.0\.1\.\d+:8080)/s } },
+    steps: { "dcos-net vip show": { prints: /^(?=.*10\.240\.0\.\d+:8080)(?=.*10\.240\.1\.\d+:8080)/s } },
   },
   {
     page: "docs/policy.md",
@@ -130,7 +132,7 @@ export const WALKS: readonly Walk[] = [
       [`curl -s '${API}/v1/vips`]: { prints: /"vip":"web\.shop\.l4lb\.thisdcos\.directory:80"/ },
       [`curl -s '${API}/v1/tasks`]: { prints: /"generation".*"name":"web"/s },
       [`curl -s '${API}/v1/facts`]: { prints: /"generation".*"kind":"status"/s },
-      [`curl -s ${API}/v1/hosts`]: { prints: /"host".*"ip":"9\.0\.0\./ },
+      [`curl -s ${API}/v1/hosts`]: { prints: /"host".*"ip":"10\.240\.0\./ },
       [`curl -s ${API}/v1/services`]: { prints: /"service":"_web\._tcp\.shop/ },
       "dcos-net node ls": { prints: /192\.168\.7\.11.*192\.168\.7\.12/s },
       "dcos-net node forget n2": { status: 1, prints: /node-b/ },
@@ -142,7 +144,7 @@ export const WALKS: readonly Walk[] = [
     on: ["a"],
     until: "## Disable the load balancer",
     // The web server from docs/docker.md acts as the wiki.
-    replace: { "10.0.0.7": "9.0.0.130" },
+    replace: { "10.0.0.7": "10.240.0.130" },
     steps: {
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
       "dcos-net pool endpoints": { prints: /8000 +192\.168\.7\.11/ },
@@ -171,7 +173,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/add-overlay.md",
     on: ["a"],
-    steps: { "dcos-net network inspect": { prints: /10\.255\.24\d\.0\/24 .* ok/ } },
+    steps: { "dcos-net network inspect": { prints: /10\.238\.22\d\.0\/24 .* ok/ } },
   },
   {
     page: "docs/compose.md",

@@ -79,10 +79,19 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     });
   });
 
-  it("keeps an unreachable route for each range while the tunnel is missing, and restores a deleted one", () => {
+  it("keeps an unreachable route for the allocated subnets while the tunnel is missing, and restores a deleted one", () => {
     const cluster = testCluster(3);
     const ranges = () => listUnreachableRoutes(host.kernel).map(({ dst }) => formatPrefix(dst));
-    const all = ["9.0.0.0/8", "10.64.0.0/12", "fd01:b::/64", "fd01:c::/64"];
+    const all = [
+      "9.0.0.0/23",
+      "9.0.2.0/24",
+      "10.64.0.0/23",
+      "10.64.2.0/24",
+      "fd01:b::/79",
+      "fd01:b:0:0:2::/80",
+      "fd01:c::/79",
+      "fd01:c:0:0:2::/80",
+    ];
     reconcile(cluster);
     host.kernel.apply([{ do: "link.delete", dev: "vtep1024" }]);
     expect(ranges()).to.have.members(all);
@@ -94,29 +103,16 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     expect(ranges()).to.deep.equal([]);
   });
 
-  for (const [upstream, range, wider, other] of [
-    ["9.9.9.9", "9.0.0.0/8", "9.9.0.0/16", "9.8.0.0/16"],
-    ["fd01:b::9:9:9:9", "fd01:b::/64", "fd01:b:0:0:9::/80", "fd01:b:0:0:8::/80"],
-  ] as const) {
-    it(`leaves a gap for the DNS upstream ${upstream} without overriding an unmanaged route`, () => {
-      const cluster = testCluster(3);
-      const { reconciler } = newReconciler(host.kernel, directory, [upstream]);
-      const rejected = () => {
-        reconciler.reconcile(cluster, "n1");
-        return listUnreachableRoutes(host.kernel).flatMap(({ dst }) =>
-          contains(parsePrefix(range), dst.ip) ? dst : [],
-        );
-      };
-      const hasGap = () => !rejected().some((dst) => contains(dst, parseIp(upstream)));
-      const route = (dst: string) => ({ dst: parsePrefix(dst), dev: "eth0" });
-      host.kernel.apply([{ do: "route.add", route: route(other) }]);
-      expect(hasGap(), "with a route to other addresses").to.equal(true);
-      host.kernel.apply([{ do: "route.add", route: route(wider) }]);
-      expect(rejected().map(formatPrefix)).to.deep.equal([range]);
-      host.kernel.apply([{ do: "route.delete", route: route(wider) }]);
-      expect(hasGap(), "after the route is deleted").to.equal(true);
-    });
-  }
+  it("replaces the route with which 0.3.0 rejected a whole range, and keeps the subnet of a removed node", () => {
+    const range = parsePrefix("9.0.0.0/8");
+    const route = { dst: range, unreachable: true, priority: 4_000_000_000, protocol: 171 };
+    host.kernel.apply([{ do: "route.add", route }]);
+    for (const nodes of [4, 2]) {
+      reconcile(testCluster(nodes));
+      const rejected = listUnreachableRoutes(host.kernel).filter(({ dst }) => contains(range, dst.ip));
+      expect(rejected.map(({ dst }) => formatPrefix(dst))).to.deep.equal(["9.0.0.0/22"]);
+    }
+  });
 
   it("changes nothing after a restart", () => {
     const cluster = testCluster(3);
@@ -439,12 +435,12 @@ function prepare(kernel: Kernel): void {
   ]);
 }
 
-function newReconciler(kernel: Kernel, directory: string, upstreams: readonly string[] = []) {
+function newReconciler(kernel: Kernel, directory: string) {
   const metrics = newOverlayMetrics();
   const cni = { dir: join(directory, "net.d"), dataDir: undefined };
   return {
     metrics,
-    reconciler: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni, upstreams: () => upstreams }),
+    reconciler: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }),
   };
 }
 

@@ -8,6 +8,7 @@ import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../firewall/portma
 import { probe } from "../../l4lb/probe.ts";
 import { type Prefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import type { IsolationOptions } from "../../overlay/isolated.ts";
 import { createExclusionLister } from "../../overlay/ranges.ts";
 import { buildRestrictedCluster, ClosedNetwork, type Restrictions } from "./closed-network.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
@@ -48,14 +49,14 @@ export class TenantNetwork extends ClosedNetwork {
   #version = 0;
 
   /** `isComplete` stands for the end of an agent's initial sync. */
-  constructor(restrictions = TENANTS, isComplete = () => true) {
+  constructor(restrictions = TENANTS, isComplete = () => true, isolation = (): IsolationOptions => ({})) {
     const view = new FactView();
     const services = new Map<number, IsolationServices>();
     super(restrictions, (number, { nftables }) => {
       services.get(number)?.stop();
       const started = new IsolationServices({ nftables, view, isComplete, hasVips: true });
       services.set(number, started);
-      return { serviceSets: started.sets };
+      return { serviceSets: started.sets, isolation };
     });
     this.view = view;
     this.#services = services;

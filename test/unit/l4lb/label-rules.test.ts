@@ -127,6 +127,51 @@ describe("VIP label rules", () => {
     });
   }
 
+  describe("in a network that nodes probe", () => {
+    const ADDRESS = "172.17.0.9";
+    const claimant = task("t", "blue", [`${ADDRESS}:80`]);
+    let version = 1;
+    function prober(id: string, result?: "used" | "unused", gateways: string[] = []): Fact {
+      const probed = { used: [], unused: [], ...(result && { [result]: [ADDRESS] }) };
+      const reserved = { interfaces: ["172.17.0.1/16"], dns: [], upstreams: [], gateways, probed };
+      return { ...node(id, { reserved }), version: ++version };
+    }
+    const outcome = (bench: Bench) =>
+      bench.served().length > 0 ? "served" : bench.rules.checkAddress(parseIp(ADDRESS), "blue")?.kind;
+
+    it("wait for every live node", () => {
+      const bench = new Bench(prober("n2", "unused"), prober("n3"), claimant);
+      expect(outcome(bench)).to.equal("unverified");
+      bench.view.apply([{ type: "owner", owner: "n3", liveness: "unreachable" }]);
+      expect(outcome(bench)).to.equal("served");
+    });
+
+    it("keep a virtual IP while a new node probes, but not after a host has answered", () => {
+      const bench = new Bench(prober("n2", "unused"), claimant);
+      bench.put(prober("n3"));
+      expect(outcome(bench)).to.equal("served");
+      bench.put(prober("n3", "used"));
+      expect(outcome(bench)).to.equal("displaced");
+      bench.put(prober("n3"));
+      expect(outcome(bench)).to.equal("unverified");
+    });
+
+    it("refuse a gateway that does not answer, unless it is bound", () => {
+      const bench = new Bench(prober("n2", "unused", [ADDRESS]), claimant);
+      expect(outcome(bench)).to.equal("reserved");
+      bench.bind({ [`${ADDRESS}/32`]: "blue" });
+      expect(outcome(bench)).to.equal("served");
+    });
+
+    it("need a new probe after the label was gone", () => {
+      const bench = new Bench(prober("n2", "unused"), claimant);
+      bench.drop(claimant);
+      bench.rules.retain(new Set());
+      bench.put(prober("n2"), claimant);
+      expect(outcome(bench)).to.equal("unverified");
+    });
+  });
+
   it("refuse an IPv4 address in IPv6 form", () => {
     expect(new Bench(task("t", "blue", ["[::ffff:10.0.0.1]:80"])).problems()).to.include("not a routable unicast");
   });

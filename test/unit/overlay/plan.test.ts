@@ -272,8 +272,10 @@ describe("the overlay plan", () => {
     expect(names(plan.local)).to.deep.equal(["rule.delete", "rule.delete"]);
     // Deleting a link also removes its neighbors, FDB entries, addresses and routes.
     expect(plan.peers.map(describeOperation)).to.deep.equal([
-      "delete route unreachable 9.0.0.0/8",
-      "delete route unreachable fd01:b::/64",
+      "delete route unreachable 9.0.0.0/23",
+      "delete route unreachable 9.0.2.0/24",
+      "delete route unreachable fd01:b::/79",
+      "delete route unreachable fd01:b:0:0:2::/80",
     ]);
   });
 });

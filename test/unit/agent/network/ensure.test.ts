@@ -38,7 +38,7 @@ function createNode(forwardToLeader: EnsureContext["forwardToLeader"] = () => Pr
   }
   function apply(): void {
     const cluster = clusterFromFacts(view.snapshot(), "a", undefined);
-    applied = cluster && { cluster, node: "a", networks: [], addresses: [] };
+    applied = cluster && { cluster, node: "a", networks: [], addresses: [], routes: [], claimed: [] };
   }
   const ensure = (options: Partial<EnsureRequest> = {}) =>
     ensureNetwork(

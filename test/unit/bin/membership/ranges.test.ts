@@ -33,3 +33,27 @@ describe("range selection for a new cluster", () => {
     expect(() => chooseRanges(used(...usedRanges, "172.30.0.0/15"))).to.throw("cover all private ranges");
   });
 });
+
+describe("the ranges of init --private-ranges", () => {
+  function choosePrivate(...used: string[]): string {
+    const { overlay, pool, endpoints } = chooseRanges(
+      used.map((by) => ({ prefix: parsePrefix(by), by })),
+      true,
+    );
+    return `${formatPrefix(overlay)} ${pool} ${formatPrefix(endpoints)}`;
+  }
+
+  it("replace every public default", () => {
+    expect(choosePrivate()).to.equal("10.240.0.0/12 10.239.0.0-10.239.255.255 10.238.240.0/20");
+  });
+
+  it("avoid the host's routes and Podman's networks", () => {
+    expect(choosePrivate("10.128.0.0/9", "10.96.0.0/11")).to.equal(
+      "10.64.0.0/12 10.87.0.0-10.87.255.255 10.86.240.0/20",
+    );
+  });
+
+  it("never fall back to Docker's pools", () => {
+    expect(() => choosePrivate("10.0.0.0/8", "100.64.0.0/10")).to.throw("cover all private ranges");
+  });
+});

@@ -35,6 +35,7 @@ const routesTo = (number: number, dev: string) => [
   `9.0.${number - 1}.0/24 ${dev}`,
   `10.0.0.${number}/32 ${dev} 42`,
 ];
+const ALLOCATED = ["9.0.0.0/23 unreachable", "9.0.2.0/24 unreachable"];
 const REJECTIONS = [
   "9.0.0.0/8 unreachable",
   "44.128.0.0/20 unreachable",
@@ -45,11 +46,7 @@ const REJECTIONS = [
 describe("the overlay's desired state with encryption", () => {
   it("routes only the probed peers through WireGuard", () => {
     const { desired } = compute({ peers: new Set(["n2"]) });
-    expect(listRoutes(desired)).to.have.members([
-      ...routesTo(2, "dcos-wg"),
-      ...routesTo(3, "vtep1024"),
-      "9.0.0.0/8 unreachable",
-    ]);
+    expect(listRoutes(desired)).to.have.members([...routesTo(2, "dcos-wg"), ...routesTo(3, "vtep1024"), ...ALLOCATED]);
   });
 
   it("has no VXLAN if encryption is required, regardless of the probes", () => {
@@ -67,7 +64,7 @@ describe("the overlay's desired state with encryption", () => {
 
   it("has no route and no VXLAN entry for a revoked node", () => {
     const { desired } = compute({ revoked: new Set(["n2"]) });
-    expect(listRoutes(desired)).to.have.members([...routesTo(3, "vtep1024"), "9.0.0.0/8 unreachable"]);
+    expect(listRoutes(desired)).to.have.members([...routesTo(3, "vtep1024"), ...ALLOCATED]);
     expect(desired.fdb.size).to.equal(1);
   });
 

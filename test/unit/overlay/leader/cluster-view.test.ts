@@ -25,7 +25,10 @@ function view(draft: Draft, addressesOf: (id: string) => NodeAddresses | undefin
 describe("the cluster from facts", () => {
   it("matches the equivalent nodes file", () => {
     const nodes = [1, 2, 3].map((number) => ({ name: `n${number}`, address: `10.0.0.${number}` }));
-    expect(view(registered())).to.deep.equal(parseNodesFile(JSON.stringify({ nodes })));
+    expect(view(registered())).to.deep.equal({
+      ...parseNodesFile(JSON.stringify({ nodes })),
+      isAllocatedInOrder: true,
+    });
   });
 
   it("is undefined until a leader publishes", () => {

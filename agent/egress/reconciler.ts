@@ -1,0 +1,61 @@
+import { MASQUERADE } from "../../firewall/masquerade.ts";
+import { readTableOutline } from "../../host/cleanup/tables.ts";
+import { removeTable } from "../../kernel/nft/protected-table.ts";
+import { createTableReader, hasTable } from "../../kernel/nft/table-reader.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { buildEgressCommands, EGRESS_TABLE } from "../../overlay/egress.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
+
+const DRIFT_CHECK_INTERVAL_MS = 2000;
+const OPERATION = "masquerade traffic to external addresses in the overlay ranges";
+
+type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "retries" | "state">;
+
+/** Keeps the table of overlay/egress.ts in sync. */
+export class EgressReconciler implements RunningFeature {
+  readonly stop: Cancel;
+  readonly #dependencies: Dependencies;
+  readonly #listTable: () => string | undefined;
+  /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
+  #commands: readonly string[] | undefined;
+  /** The table's listing after `#commands` were applied. */
+  #listing: string | undefined;
+
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies;
+    this.#listTable = createTableReader(dependencies.kernel, EGRESS_TABLE);
+    this.stop = every(dependencies.clock, DRIFT_CHECK_INTERVAL_MS, () => this.#reconcile());
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    const commands = buildEgressCommands(overlay);
+    if (!Bun.deepEquals(commands, this.#commands)) this.#listing = undefined;
+    this.#commands = commands;
+    this.#reconcile();
+  }
+
+  #reconcile(): void {
+    const { kernel, retries } = this.#dependencies;
+    if (this.#commands === undefined) return;
+    try {
+      if (this.#commands.length === 0 || !this.#usesNat()) {
+        if (hasTable(kernel, EGRESS_TABLE)) removeTable(kernel.nftables, EGRESS_TABLE);
+      } else if (this.#listing === undefined || this.#listing !== this.#listTable()) {
+        kernel.nftables.run(this.#commands);
+        this.#listing = this.#listTable();
+      }
+      retries.note(OPERATION, undefined);
+    } catch (error) {
+      retries.note(OPERATION, messageOf(error));
+    }
+  }
+
+  /** A masquerade rule enables connection tracking, which this table must not be the first to do. */
+  #usesNat(): boolean {
+    const { kernel, state } = this.#dependencies;
+    if (state.vips()?.current()?.dataplane.kind === "nftables") return true;
+    return Object.values(MASQUERADE).some(({ family, name }) => readTableOutline(kernel, family, name) !== undefined);
+  }
+}

@@ -1,0 +1,86 @@
+import type { BlockedObservation } from "../../diagnosis/rules/isolation.ts";
+import { formatVip } from "../../l4lb/label.ts";
+import { backendName } from "../../l4lb/service.ts";
+import { equalIp } from "../../lib/address.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { every } from "../../lib/every.ts";
+import { runSliced } from "../../lib/time-slice.ts";
+import { type BlockedService, readBlockedServices } from "../../overlay/blocked-services.ts";
+import type { Overlay } from "../../overlay/cluster.ts";
+import type { ServiceSets } from "../../overlay/service-sets.ts";
+import { findOverlayContaining } from "../../overlay/subnet.ts";
+import type { FeatureContext } from "../feature.ts";
+import { inspectContainers } from "./containers.ts";
+
+const POLL_INTERVAL_MS = 1000;
+const INSPECTION_INTERVAL_MS = 15_000;
+const MAX_REPORTED = 10;
+const READ = "read the connections that isolation refused";
+const INSPECT = "inspect the containers on isolated overlays";
+
+type Dependencies = Pick<FeatureContext, "kernel" | "files" | "clock" | "retries" | "state" | "notifyStateChanged"> & {
+  readonly sets: Pick<ServiceSets, "has">;
+};
+
+/** Finds the services that isolation blocks. Runs while `blocked_services` is `fail` and an overlay is isolated. */
+export class BlockedMonitor {
+  readonly #dependencies: Dependencies;
+  readonly #isolated: readonly Overlay[];
+  readonly #cancels: readonly Cancel[];
+  #recorded: readonly BlockedService[] = [];
+  #observation: BlockedObservation = { services: [], containers: [] };
+
+  constructor(dependencies: Dependencies, isolated: readonly Overlay[]) {
+    this.#dependencies = dependencies;
+    this.#isolated = isolated;
+    const { clock, retries } = dependencies;
+    const inspect = (): void => void retries.attempt(INSPECT, () => this.#inspect());
+    this.#cancels = [
+      every(clock, POLL_INTERVAL_MS, () => void retries.attempt(READ, () => this.#read())),
+      every(clock, INSPECTION_INTERVAL_MS, inspect),
+    ];
+    inspect();
+  }
+
+  get observation(): BlockedObservation {
+    return this.#observation;
+  }
+
+  stop(): void {
+    for (const cancel of this.#cancels) cancel();
+    for (const operation of [READ, INSPECT]) this.#dependencies.retries.cancel(operation);
+  }
+
+  #read(): void {
+    const { kernel, state, sets } = this.#dependencies;
+    const recorded = readBlockedServices(kernel.nftables)
+      .filter((service) => !sets.has({ kind: "shared", ...service }))
+      .slice(0, MAX_REPORTED);
+    if (Bun.deepEquals(recorded, this.#recorded)) return;
+    this.#recorded = recorded;
+    const rows = [...(state.vips()?.current()?.rows() ?? [])];
+    const services = recorded.map(({ ip, protocol, port }) => ({
+      server: `${protocol} ${backendName({ ip, port })}`,
+      overlay: findOverlayContaining(this.#isolated, ip)?.name ?? "",
+      vips: rows
+        .filter(
+          ({ service }) =>
+            service.protocol === protocol &&
+            service.backends.some((each) => each.port === port && equalIp(each.ip, ip)),
+        )
+        .map(({ vip }) => formatVip(vip)),
+    }));
+    this.#update({ services });
+  }
+
+  async #inspect(): Promise<void> {
+    const all = await runSliced(inspectContainers(this.#dependencies, this.#isolated), this.#dependencies.clock);
+    this.#update({ containers: all.filter(({ hasExtraAddress }) => hasExtraAddress).slice(0, MAX_REPORTED) });
+  }
+
+  #update(change: Partial<BlockedObservation>): void {
+    const previous = this.#observation;
+    this.#observation = { ...previous, ...change };
+    if (!Bun.deepEquals(previous, this.#observation)) this.#dependencies.notifyStateChanged();
+  }
+}

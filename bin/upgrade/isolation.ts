@@ -1,0 +1,76 @@
+import { type IsolatedContainer, inspectContainers } from "../../agent/isolation/containers.ts";
+import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
+import { isSharedPort, type Task } from "../../facts/task.ts";
+import { listDeclaredVips } from "../../l4lb/declare.ts";
+import { formatVip } from "../../l4lb/label.ts";
+import { parseIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { runSliced } from "../../lib/time-slice.ts";
+import type { Overlay } from "../../overlay/cluster.ts";
+import { findOverlayContaining } from "../../overlay/subnet.ts";
+import type { UpgradeCheck, UpgradeContext } from "./check.ts";
+
+/** The gaps in the isolation of 0.1.0. A check does not stop the upgrade unless it shows that a gap is in use. */
+export const ISOLATION_CHECKS: readonly UpgradeCheck[] = [
+  {
+    name: "virtual IPs of isolated overlays",
+    change: "clients on other networks are refused unless the service is shared",
+    since: "0.3.0",
+    // The old agent does not report L4LB_SHARED, so the operator could not clear a failure.
+    stopsService: false,
+    remedy: "if other networks use a virtual IP, label its tasks L4LB_SHARED=true and upgrade their nodes first",
+    async find(context) {
+      const [{ tasks }, isolated] = [await context.view(), await listIsolated(context)];
+      return [...new Set([...tasks.values()].flatMap(({ body }) => listUnshared(body, isolated)))].sort();
+    },
+  },
+  {
+    name: "isolated overlays",
+    change: "single-host networks such as docker0, and machines that route to a node, are refused",
+    since: "0.3.0",
+    stopsService: false,
+    remedy: "attach such clients to the overlay, share the service, or publish its port",
+    find: async (context) => [
+      ...(await listIsolated(context)).map(({ name }) => `overlay ${name}`),
+      ...(await describeContainers(context, () => true)),
+    ],
+  },
+  {
+    name: "additional addresses of isolated containers",
+    change: "a container can send only from its leased addresses",
+    since: "0.3.0",
+    stopsService: true,
+    remedy: "replace the address with a virtual IP, or move the container to a network that is not isolated",
+    find: (context) => describeContainers(context, ({ hasExtraAddress }) => hasExtraAddress),
+  },
+  {
+    name: "isolated containers that can route",
+    change: "forwarded packets are dropped unless the container masquerades them",
+    since: "0.3.0",
+    stopsService: false,
+    remedy: "if a container is a gateway, enable masquerading in it or move it to a network that is not isolated",
+    find: (context) => describeContainers(context, ({ canRoute }) => canRoute),
+  },
+];
+
+async function listIsolated({ view, node }: UpgradeContext): Promise<Overlay[]> {
+  return clusterFromFacts(await view(), node, undefined)?.overlays.filter(({ isolated }) => isolated) ?? [];
+}
+
+function listUnshared(task: Task, isolated: readonly Overlay[]): string[] {
+  if (task.state === "terminal") return [];
+  const vips = listDeclaredVips({ ...task, ports: task.ports.filter((port) => !isSharedPort(port)) });
+  return task.addresses
+    .flatMap(({ address }) => findOverlayContaining(isolated, parseIp(address)) ?? [])
+    .flatMap(({ name }) => vips.map((vip) => `${formatVip(vip)} of task ${task.name} on overlay ${name}`));
+}
+
+async function describeContainers(
+  context: UpgradeContext,
+  isAffected: (container: IsolatedContainer) => boolean,
+): Promise<string[]> {
+  const containers = await runSliced(inspectContainers(context, await listIsolated(context)), systemClock);
+  return containers
+    .filter(isAffected)
+    .map(({ name, overlay, addresses }) => `${name} on overlay ${overlay}: ${addresses.join(", ")}`);
+}

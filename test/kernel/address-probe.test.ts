@@ -1,0 +1,45 @@
+import { expect } from "chai";
+import { probeAddresses } from "../../agent/l4lb/address-probe.ts";
+import { FactView } from "../../facts/view.ts";
+import { parseIp } from "../../lib/address.ts";
+import { addAddresses, ClosedNetwork } from "../support/closed-network.ts";
+import { nodeFact } from "../support/facts.ts";
+import { needsRoot } from "../support/needs-root.ts";
+
+describe("the probe for unused addresses", () => {
+  let network: ClosedNetwork;
+  const view = new FactView();
+  const probe = (addresses: readonly string[], isServed = false) =>
+    probeAddresses(
+      { kernel: network.hosts.node(1).kernel, nodes: view.snapshot().nodes, isServed: () => isServed },
+      addresses.map(parseIp),
+    );
+
+  before(function () {
+    needsRoot(this);
+    network = new ClosedNetwork({ open: {} });
+  });
+  after(() => network?.hosts.close());
+
+  it("finds hosts on the LAN and on a bridge in both families, and leaves static entries alone", async () => {
+    const { kernel } = network.hosts.node(1);
+    const neighbor = { dev: "eth0", ip: parseIp("10.0.0.60"), mac: "02:00:00:00:00:60", permanent: true };
+    kernel.apply([{ do: "neighbor.add", neighbor }]);
+    const hosts = [network.addMachine(), network.addBridgeContainer()];
+    await network.waitFor(hosts);
+    const used = [...hosts.flatMap(({ addresses }) => addresses), "10.0.0.60"];
+    const unused = ["10.0.0.50", "fd00::50", "172.17.0.50", "fd17::50"];
+    const result = await probe([...used, ...unused, "192.0.2.1"]);
+    expect(result.used).to.have.members(used);
+    expect(result.unused).to.have.members(unused);
+    expect(kernel.neighbors("eth0")).to.deep.include(neighbor);
+  });
+
+  it("ignores another node's answer only for a virtual IP in service", async () => {
+    const fact = nodeFact("n2");
+    view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, addresses: ["10.0.0.2"] } } }]);
+    network.hosts.node(2).kernel.apply(addAddresses("lo", ["10.0.0.70/32"]));
+    expect((await probe(["10.0.0.2", "10.0.0.70"])).used).to.have.length(2);
+    expect((await probe(["10.0.0.70"], true)).unused).to.deep.equal(["10.0.0.70"]);
+  });
+});
