@@ -153,11 +153,15 @@ export class PolicyStore {
 
 /** Returns the names of the policies in `saved` that `current` has changed or removed. */
 export function listSupersededPolicies(saved: DefinitionReader, current: DefinitionReader): string[] {
-  const read = (definition: DefinitionReader) =>
-    mergeEntries([...definition.list(policyKind)].flatMap(([key, value]) => decodeRecord(key, value).entries));
-  const latest = read(current);
-  return [...read(saved).values()].flatMap(({ name, document }) =>
-    document === latest.get(name)?.document || document === undefined ? [] : name,
+  const latest = readPolicyDocuments(current);
+  return [...readPolicyDocuments(saved)].flatMap(([name, document]) => (document === latest.get(name) ? [] : name));
+}
+
+/** Returns the JSON text of each stored policy by name. */
+export function readPolicyDocuments(definition: DefinitionReader): Map<string, string> {
+  const entries = [...definition.list(policyKind)].flatMap(([key, value]) => decodeRecord(key, value).entries);
+  return new Map(
+    [...mergeEntries(entries)].flatMap(([name, { document }]) => (document === undefined ? [] : [[name, document]])),
   );
 }
 

@@ -1,6 +1,8 @@
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync } from "node:fs";
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
+import { describeShape } from "../released/output.ts";
+import { callFirstNode, type RpcCapture } from "../released/record-rpc.ts";
 import { setCurrentBootId } from "../released/recording.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
@@ -48,12 +50,16 @@ const KEPT = {
     networks.map(({ network, used, holders }) => ({ network, used, holders: holders.map(({ id }) => id) })),
   "drain ls": (drains: unknown) => drains,
   "pool list": (pools: unknown) => pools,
+  "policy show": (policies: unknown) => policies,
+  "binding ls": (bindings: unknown) => bindings,
+  "network ls": (networks: readonly Record<string, unknown>[]) => networks.map(({ containers: _, ...rest }) => rest),
 };
 
 for (const recorded of RECORDED) {
   describeLab(`nodes with the stored state of release ${recorded.split("/").at(-1)}`, function () {
     this.timeout(TEST_LIMIT_MS);
     const hasLayer7 = existsSync(join(recorded, "pool-list.json"));
+    const hasDefinition = existsSync(join(recorded, "rpc.json"));
     let lab: ClusterLab;
 
     const expectRecorded = async (number: number, words: keyof typeof KEPT, file: string) => {
@@ -84,6 +90,8 @@ for (const recorded of RECORDED) {
         if (hasLayer7) lab.configure(number, { ...lab.config(number), l7: "on" });
         setCurrentBootId(lab.path(number, "leases"));
       }
+      if (hasDefinition)
+        writeFileSync(lab.config(1)["cluster_secret_file"] ?? "", readFileSync(join(recorded, "secret")));
       for (const number of ALL) await lab.start(number);
     });
     printsLogsOfFailures(() => lab.labs.logs());
@@ -100,6 +108,21 @@ for (const recorded of RECORDED) {
       it("keep drains and pool definitions", async () => {
         await expectRecorded(1, "drain ls", "drain-ls.json");
         await expectRecorded(1, "pool list", "pool-list.json");
+      });
+    }
+
+    if (hasDefinition) {
+      it("keep policies, bindings and networks", async () => {
+        for (const words of ["policy show", "binding ls", "network ls"] as const)
+          await expectRecorded(1, words, `${words.replace(" ", "-")}.json`);
+      });
+
+      it("answer the recorded peer RPC requests with the same identity and fields", async () => {
+        for (const capture of JSON.parse(readFileSync(join(recorded, "rpc.json"), "utf8")) as RpcCapture[]) {
+          const { serverKey, reply } = await callFirstNode(lab, capture.request);
+          expect(serverKey).to.equal(capture.serverKey);
+          expect(describeShape(reply), capture.request.method).to.include.members(describeShape(capture.reply));
+        }
       });
     }
 

@@ -31,13 +31,43 @@ export function writePoolFile(labs: Labs): string {
   return path;
 }
 
+/** Writes a network policy named `web`, which audits the clients of the web server, and returns its path. */
+export function writePolicyFile(labs: Labs): string {
+  const path = join(labs.root, "lab/policy.json");
+  const ingress = [{ from: [{ framework: "lab", name: "shop" }], ports: ["tcp/80"] }];
+  writeFileSync(path, JSON.stringify({ name: "web", mode: "audit", tasks: { name: "web" }, ingress }));
+  return path;
+}
+
 /** Runs a dcos-net command on a lab node, with that node's configuration. */
 export function runOnNode(labs: Labs, node: number, command: string): Promise<Finished> {
   const config = join(labs.root, `lab/n${node}/config.json`);
   return labs.run("lab", "exec", "--node", String(node), "--", "dcos-net", "--config", config, ...command.split(" "));
 }
 
-/** Repeats a command until it succeeds and prints `expected`. Returns the output. */
+/** Runs a command that changes something and therefore cannot be repeated. Returns the output. */
+export async function runOnce(labs: Labs, node: number, command: string): Promise<string> {
+  const { status, stdout, stderr } = await runOnNode(labs, node, command);
+  if (status !== 0) throw new Error(`${command} exited with status ${status}: ${stdout}${stderr}`);
+  return stdout;
+}
+
+/**
+ * Creates the pool `edge`, waits until it serves requests, and returns the JSON output. If a node is slow to apply the
+ * definition, `pool create` stores it but exits with status 1, so the pool is deleted before the next attempt.
+ */
+export async function createPool(labs: Labs): Promise<string> {
+  const attempt = async (): Promise<Finished> => {
+    const result = await runOnNode(labs, 1, `pool create ${writePoolFile(labs)} --json`);
+    if (result.status !== 0) await runOnNode(labs, 1, "pool delete edge");
+    return result;
+  };
+  const { stdout } = await eventually(HANG_MS, attempt, ({ status }) => status === 0);
+  await awaitOutput(labs, 1, "lab fetch http://127.0.0.1:8088/");
+  return stdout;
+}
+
+/** Repeats an idempotent command until it succeeds and prints `expected`. Returns the output. */
 export async function awaitOutput(labs: Labs, node: number, command: string, expected = ""): Promise<string> {
   const isReady = ({ status, stdout }: Finished): boolean => status === 0 && stdout.includes(expected);
   return (await eventually(HANG_MS, () => runOnNode(labs, node, command), isReady)).stdout;

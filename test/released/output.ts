@@ -2,7 +2,8 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import type { BareHosts } from "../support/bare-hosts.ts";
 import type { Labs } from "../support/lab.ts";
-import { awaitOutput, runOnNode, WEB_SERVER, writePoolFile } from "./lab-node.ts";
+import { HANG_MS } from "../support/wait.ts";
+import { awaitOutput, createPool, runOnce, runOnNode, WEB_SERVER, writePolicyFile, writePoolFile } from "./lab-node.ts";
 
 /** The shape of each command's or route's output; see {@link describeShape}. */
 export type Shapes = Record<string, readonly string[]>;
@@ -38,6 +39,26 @@ const COMMANDS = [
   "version",
 ];
 
+/** The commands and routes for the objects in the cluster definition. */
+const DEFINITION = {
+  additions: ["network create blue", "binding add web.example.com lab", "config set network_pool 10.200.0.0/14"],
+  queries: [
+    "network ls",
+    "network inspect dcos",
+    "binding ls",
+    "config get network_pool",
+    "config check",
+    "policy ls",
+    "policy show web",
+    "policy check idle web 80",
+    "secret ls",
+    "store show",
+    "encryption status",
+  ],
+  routes: ["/v1/networks", "/v1/bindings", "/v1/policies", "/v1/secrets", "/v1/store", "/v1/encryption"],
+  removals: ["network rm blue", "binding rm web.example.com", "config unset network_pool"],
+};
+
 /** Their exit status depends on the machine, or reports the damaged lease. */
 const CHECKS = ["dns resolvconf", "preflight", "ipam show", "ipam check", "ipam gc --network dcos --dry-run"];
 
@@ -50,6 +71,8 @@ const ROUTES = [
   "/v1/vips",
   "/v1/l7",
   "/v1/pools",
+  "/v1/pools/edge",
+  "/v2/pools",
   "/v1/tasks",
   "/v1/facts",
   "/v1/version",
@@ -69,27 +92,37 @@ export async function collectLabShapes(labs: Labs): Promise<Shapes> {
   };
   const addCommand = async (command: string, ...paths: string[]): Promise<void> =>
     add(command, await awaitOutput(labs, 1, [command, ...paths, "--json"].join(" ")));
+  const addChange = async (command: string, ...words: string[]): Promise<void> =>
+    add(command, await runOnce(labs, 1, [command, ...words, "--json"].join(" ")));
   const get = (path: string): Promise<string> =>
     Bun.$`nsenter --net=${join(labs.root, "lab/n1/netns")} curl -sS --noproxy '*' ${`http://127.0.0.1:62080${path}`}`.text();
 
   await labs.ok("lab", "up", "--nodes", "2", "--l7");
   add("lab run", await labs.ok("lab", "run", "--json", "--node", "2", ...WEB_SERVER));
   await labs.ok("lab", "run", "--node", "1", "--name", "idle", "--", "sleep", "1h");
-  for (const verb of ["create", "diff", "update"]) await addCommand(`pool ${verb}`, writePoolFile(labs));
-  await awaitOutput(labs, 1, "lab fetch http://127.0.0.1:8088/");
+  add("pool create", await createPool(labs));
+  for (const verb of ["diff", "update"]) await addCommand(`pool ${verb}`, writePoolFile(labs));
   // These fields appear only after the first path probe, and after the pool has registered its own task.
   await awaitOutput(labs, 1, "node ls --json", '"delayMs"');
   await awaitOutput(labs, 1, "task ls --json", '"mode": "host"');
   for (const command of COMMANDS) await addCommand(command);
-  await addCommand("overlay backup", join(labs.root, "lab/backup.json"));
+  await addChange("overlay backup", join(labs.root, "lab/backup.json"));
   for (const path of ROUTES) add(`GET ${path}`, await get(path));
   shapes["GET /metrics"] = describeMetrics(await get("/metrics"));
   for (const verb of ["status", "list"]) add(`lab ${verb}`, await labs.ok("lab", verb, "--json"));
   add("lab fetch", await awaitOutput(labs, 1, "lab fetch --json http://127.0.0.1:8088/"));
 
-  for (const command of ["drain task web", "drain ls", "facts"]) await addCommand(command);
+  await addChange("drain task web");
+  for (const command of ["drain ls", "facts"]) await addCommand(command);
   add("GET /v1/drains", await get("/v1/drains"));
-  for (const command of ["drain task web --off", "pool delete edge"]) await addCommand(command);
+  for (const command of ["drain task web --off", "pool delete edge"]) await addChange(command);
+
+  await addChange("policy apply", writePolicyFile(labs), `--wait ${HANG_MS / 1000}`);
+  for (const command of DEFINITION.additions) await addChange(command);
+  for (const command of DEFINITION.queries) await addCommand(command);
+  for (const path of DEFINITION.routes) add(`GET ${path}`, await get(path));
+  await addChange("policy rm web", `--wait ${HANG_MS / 1000}`);
+  for (const command of DEFINITION.removals) await addChange(command);
 
   writeFileSync(join(labs.root, "lab/n1/tasks/invalid.json"), "{");
   // Findings are cached briefly, so the file appears among the warnings before its finding does.
@@ -125,7 +158,7 @@ const CONDITIONAL = /\.(?:problem|remedy|reason|lastFailure|failures\.\w+|said) 
 const ENUMERATED = /\.(?:code|did|hop|kind|liveness|mode|protocol|role|rtype|severity|state|status|target|unit)$/;
 
 /** Lists each path in a JSON value with its type (`[].name string`) and any enumerated value (`[].role = agent`). */
-function describeShape(root: unknown): string[] {
+export function describeShape(root: unknown): string[] {
   const found = new Set<string>();
   const visit = (value: unknown, path: string): void => {
     if (Array.isArray(value)) {

@@ -1,33 +1,58 @@
-import { writeFileSync } from "node:fs";
+import { mkdirSync, writeFileSync } from "node:fs";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { withImage } from "../../scripts/demo-docker.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { DcosCluster } from "../support/dcos-host.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
-import { awaitOutput, WEB_SERVER, writePoolFile } from "./lab-node.ts";
+import { awaitOutput, createPool, runOnce, WEB_SERVER, writePolicyFile } from "./lab-node.ts";
+import { captureRpc } from "./record-rpc.ts";
 import { captureJoin } from "./record-wire.ts";
 import type { Recording } from "./recording.ts";
 
 const NODES = [1, 2, 3];
 
+const DEFINITION_CHANGES = [
+  "secret rotate",
+  "encryption set preferred",
+  "network create blue --internal",
+  "network create red --isolated",
+  "binding add web.example.com lab",
+  "config set network_pool 10.200.0.0/14",
+];
+
+const COMPOSE_FILE = `services:
+  cart:
+    image: busybox
+    command: httpd -f
+`;
+
 /** Records the files of a three-node cluster that uses every feature, and the commands that report on them. */
 export async function recordState(recording: Recording): Promise<void> {
   const lab = new ClusterLab();
   const run = (command: string, expected = ""): Promise<string> => awaitOutput(lab.labs, 1, command, expected);
+  const change = (command: string): Promise<string> => runOnce(lab.labs, 1, command);
   try {
     await lab.up("--nodes", "3", "--l7", "--docker");
     await enableAcme(lab);
     await startContainers(lab);
-    await run(`pool create ${writePoolFile(lab.labs)}`);
-    await run("drain task idle3");
+    await createPool(lab.labs);
+    await change("drain task idle3");
     await run("facts --kind certificate --json", "fingerprint");
 
-    await run("token create");
-    await run("token revoke --all");
-    const { token } = JSON.parse(await run("token create --uses 2 --json"));
+    for (const command of DEFINITION_CHANGES) await change(command);
+    await change(`policy apply ${writePolicyFile(lab.labs)}`);
+    await lab.inContainer("idle1", "dcos-net", "lab", "fetch", `http://${await lab.addressOf("web")}/`);
+    await run("policy denied --json", "idle1");
+    await recordCompose(lab, recording);
+    recording.write("rpc.json", await captureRpc(lab));
+    recording.copy(lab.config(1)["cluster_secret_file"] ?? "", "secret");
+
+    await change("token create");
+    await change("token revoke --all");
+    const { token } = JSON.parse(await change("token create --uses 2 --json"));
     recording.write("join.json", await captureJoin(lab.path(1, "netns"), token));
 
-    for (const command of ["node ls", "vip ls", "drain ls", "pool list"]) {
+    for (const command of ["node ls", "vip ls", "drain ls", "pool list", "policy show", "binding ls", "network ls"]) {
       recording.write(`${command.replace(" ", "-")}.json`, await run(`${command} --json`));
     }
     recording.write("backup.json", await run("overlay backup -"));
@@ -70,6 +95,16 @@ async function startContainers(lab: ClusterLab): Promise<void> {
     1,
     ..."docker run --detach --name shop --network dcos --publish 8081:80 busybox httpd -f".split(" "),
   );
+}
+
+/** Prepares and starts a Compose project, which also gives the Docker driver a cluster network. */
+async function recordCompose(lab: ClusterLab, recording: Recording): Promise<void> {
+  const directory = lab.path(1, "store");
+  mkdirSync(directory);
+  writeFileSync(`${directory}/docker-compose.yml`, COMPOSE_FILE);
+  await lab.command(1, "compose", "prepare", directory);
+  await lab.onHost(1, "sh", "-c", 'cd "$0" && docker-compose up --detach', directory);
+  recording.copy(directory, "compose/store");
 }
 
 /** Migrates the masters and the first agent of a DC/OS cluster, and records a journal of each role. */

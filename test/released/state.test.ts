@@ -2,12 +2,25 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
+import { readDenialLog, writeDenialLog } from "../../agent/policy/audit/saved-log.ts";
+import { readOverrideHeader } from "../../bin/compose/override.ts";
 import { readMembership } from "../../bin/membership/settings-file.ts";
+import { parseClusterBackup } from "../../cluster/backup/format.ts";
+import { formatDefinitionFile, loadDefinitionFile, readDefinition } from "../../cluster/definition/file.ts";
+import { identityKind } from "../../cluster/definition/kinds/identity.ts";
+import type { RecordKind } from "../../cluster/definition/record.ts";
+import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
+import { loadTunnelKey, signTunnelKey } from "../../cluster/encryption/tunnel-key.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { JoinTokens } from "../../cluster/join/tokens.ts";
+import { LocalEdits } from "../../cluster/local-edits.ts";
+import { readPolicyDocuments } from "../../cluster/policy-store.ts";
+import { loadIdentityKey } from "../../cluster/trust/identity-key.ts";
+import { Keyring } from "../../cluster/trust/keyring.ts";
+import { AddressHistory } from "../../cnm-driver/address-history.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
-import { decodeFact } from "../../facts/codec.ts";
+import { decodeFact, encodeFact } from "../../facts/codec.ts";
 import { type Fact, factName } from "../../facts/fact.ts";
 import { decodeSnapshot } from "../../gossip/snapshot.ts";
 import { readConfig } from "../../host/config.ts";
@@ -17,16 +30,23 @@ import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { readDocument } from "../../l7lb/edge-lb/document.ts";
 import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { createJsonLog } from "../../lib/log.ts";
+import { Retries } from "../../lib/retries.ts";
 import { Journal } from "../../migrate/journal.ts";
-import { parseBackup, serializeBackup } from "../../overlay/leader/backup.ts";
+import { serializeBackup } from "../../overlay/leader/backup.ts";
 import { createFileStore } from "../../overlay/leader/file-store.ts";
 import { serializeNetwork, serializeRecord } from "../../overlay/leader/stored.ts";
+import { parsePolicy } from "../../policy/document.ts";
+import { toDocument } from "../../policy/format.ts";
 import { runCommand } from "../support/command-line.ts";
+import { fakeClock } from "../support/fake-clock.ts";
 import type { JoinCapture } from "./record-wire.ts";
 import { Recording, setCurrentBootId } from "./recording.ts";
 
 const readText = (path: string): string => readFileSync(path, "utf8");
 const readJson = (path: string) => JSON.parse(readText(path));
+const decodeJson = (bytes: Uint8Array): unknown => JSON.parse(new TextDecoder().decode(bytes));
+/** Readers report a damaged file in the log. */
+const log = createJsonLog("test", "warn", () => new Date(), expect.fail);
 
 /** Defines a test for each release that recorded files matching `pattern`, and calls `check` for each file. Readers may
  *  write, so they get a copy of the recording. */
@@ -49,10 +69,22 @@ function readFacts(path: string): Fact[] {
   const entries = decodeSnapshot(readFileSync(path), path).logs.flatMap((log) => log.entries);
   return entries.map(({ key, value = new Uint8Array() }) => {
     const fact = decodeFact(value);
-    expect(fact).to.deep.equal(JSON.parse(new TextDecoder().decode(value)));
+    expect(decodeJson(encodeFact(fact))).to.deep.equal(decodeJson(value));
     expect(factName(fact)).to.equal(key);
     return fact;
   });
+}
+
+/** Record kinds have no registry, because each feature reads only its own. */
+async function loadRecordKinds(): Promise<RecordKind<unknown>[]> {
+  const paths = new Bun.Glob("*.ts").scanSync({
+    cwd: join(import.meta.dir, "../../cluster/definition/kinds"),
+    absolute: true,
+  });
+  const modules: Record<string, RecordKind<unknown>>[] = await Promise.all([...paths].map((path) => import(path)));
+  return modules.flatMap((module) =>
+    Object.entries(module).flatMap(([name, kind]) => (name.endsWith("Kind") ? kind : [])),
+  );
 }
 
 describe("stored state of earlier releases", () => {
@@ -77,7 +109,9 @@ describe("stored state of earlier releases", () => {
   });
 
   itReads("the allocation backup", "backup.json", (path) => {
-    expect(serializeBackup(parseBackup(readFileSync(path), path))).to.equal(readText(path));
+    const { allocations, tunnel, definition } = parseClusterBackup(readFileSync(path), path);
+    const additions = { tunnel, ...(definition.length > 0 && { definition }) };
+    expect(serializeBackup(allocations, additions)).to.equal(readText(path));
   });
 
   itReads("the node IDs", "*/state/node-id", (path) => {
@@ -96,13 +130,9 @@ describe("stored state of earlier releases", () => {
     expect(networks.flatMap(({ holders }) => holders.map(({ id }) => id))).to.include(readText(path).split(/\s/)[0]);
   });
 
-  itReads("the Docker networks and endpoints", "*/docker/*.json", (path) => {
+  itReads("the Docker networks and endpoints", "*/docker/{network,endpoint}-*.json", (path) => {
     const { content } = readJson(path);
-    const store = new DockerStore(
-      files,
-      dirname(path),
-      createJsonLog("test", "warn", () => new Date(), expect.fail),
-    );
+    const store = new DockerStore(files, dirname(path), log);
     expect([...store.networks(), ...store.endpoints()]).to.deep.include(content);
   });
 
@@ -130,6 +160,86 @@ describe("stored state of earlier releases", () => {
     const { config } = readConfig({ text: readText(file), file, env: { DCOS_NET_STATE_DIR: dirname(path) } });
     expect(config).to.include(readJson(file));
     expect(readMembership(files, config)).to.deep.equal(readJson(path));
+  });
+
+  itReads("every record in the cluster definition", "*/state/definition", async (path) => {
+    const file = loadDefinitionFile(files, dirname(path));
+    expect(formatDefinitionFile(file).split("\n")).to.have.members(readText(path).split("\n"));
+    const kinds = await loadRecordKinds();
+    for (const { kind: name, key, value } of file.records.records()) {
+      const kind = kinds.find((each) => each.name === name);
+      expect(kind && file.records.get(kind, key), `${name} ${key}`).to.deep.equal(value);
+    }
+  });
+
+  itReads("the policies", "*/state/definition", (path, recording) => {
+    const documents = [...readPolicyDocuments(readDefinition(files, dirname(path))).values()];
+    expect(documents.map((text) => toDocument(parsePolicy(JSON.parse(text))))).to.deep.equal(
+      recording.json("policy-show.json"),
+    );
+  });
+
+  itReads("the audited traffic", "*/state/policy-denials.json", async (path) => {
+    const stored = readJson(path);
+    await writeDenialLog(files, path, await readDenialLog(files, path));
+    expect(readJson(path)).to.deep.equal(stored);
+  });
+
+  itReads("the keyrings", "*/state/keyring.json", (path, recording) => {
+    const secret = readText(recording.path("secret")).trimEnd();
+    const secretFiles = { read: () => ({ primary: btoa(secret) }), writePrimary: async () => {} };
+    const { rotation, newest, primary, isRotating } = new Keyring({
+      files,
+      stateDir: dirname(path),
+      secretFiles,
+      clusterIdentity: "",
+      log,
+    });
+    expect({ version: 1, rotation, newest, primary, previous: [] }).to.deep.equal(readJson(path));
+    expect([rotation.generation, isRotating]).to.deep.equal([1, false]);
+  });
+
+  itReads("the identity keys, WireGuard keys and their signatures", "*/state/wireguard.key", async (path) => {
+    const stateDir = dirname(path);
+    const node = readSavedId(files, stateDir) ?? "";
+    const identity = await loadIdentityKey(files, stateDir, node, log);
+    expect(readDefinition(files, stateDir).get(identityKind, node)).to.include({ publicKey: identity.publicKey });
+    const { publicKey } = await loadTunnelKey({ files, stateDir, node, log });
+    const nodes = readFacts(`${stateDir}/facts.snapshot`).filter((fact) => fact.kind === "node");
+    const signature = signTunnelKey(identity, node, publicKey);
+    expect(nodes.find(({ key }) => key === node)?.body.encryption).to.include({ publicKey, signature });
+  });
+
+  itReads("the encryption mode", "*/state/encryption.json", (path) => {
+    expect(readSavedEncryption(files, dirname(path))).to.deep.equal(readJson(path));
+  });
+
+  itReads("the histories of local edits", "*/state/local-*.json", async (path) => {
+    const stored = readJson(path);
+    const edits = new LocalEdits({
+      path,
+      files,
+      log,
+      retries: new Retries(fakeClock(), log),
+      definition: { flush: async () => {} },
+    });
+    // A change of the role rewrites the file.
+    const values = new Map<string, unknown>(
+      stored.entries.map(([key, { value }]: [string, { value: unknown }]) => [key, value]),
+    );
+    edits.observe(values, !stored.isMaster);
+    await edits.flush();
+    expect(readJson(path)).to.deep.equal({ ...stored, isMaster: !stored.isMaster });
+  });
+
+  itReads("the Docker address history", "*/docker/addresses-store_default.json", (path) => {
+    const history = new AddressHistory(files, dirname(path), log);
+    for (const [address, key] of readJson(path).entries)
+      expect([...history.addressesOf("store_default", key)]).to.include(address);
+  });
+
+  itReads("the Compose override", "compose/store/*.override.yml", (path) => {
+    expect(readOverrideHeader(readText(path))).to.deep.equal({ project: "store", isEdited: false });
   });
 
   itReads("the migration journals", "*/migration.json", async (path) => {

@@ -44,6 +44,7 @@ for (const recording of Recording.containing("surface.json")) {
       ["metrics", "metric with its type and labels"],
       ["findings", "finding kind"],
       ["logEvents", "log event name"],
+      ["rpcMethods", "peer RPC method"],
     ] as const) {
       const entries = released[list];
       if (entries !== undefined) it(`keeps every ${title}`, () => expectNoneMissing(current[list], entries));

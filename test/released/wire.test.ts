@@ -1,13 +1,24 @@
+import { readFileSync } from "node:fs";
 import { expect } from "chai";
+import * as v from "valibot";
 import { parseJoinEnvelope, parseJoinRequest, parseJoinResponse } from "../../cluster/join/protocol.ts";
 import { secretFingerprint } from "../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../cluster/join/token.ts";
+import {
+  clientHelloSchema,
+  createProofs,
+  replySchema,
+  requestSchema,
+  serverHelloSchema,
+  TLS_MARKER,
+} from "../../cluster/rpc/protocol.ts";
 import { decodePacket } from "../../gossip/codec.ts";
 import { deriveClusterKey, FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { DatagramOpener, MAGIC } from "../../gossip/seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC } from "../../gossip/transport.ts";
 import { MESSAGES, SENDER } from "../golden/gossip-packets.ts";
+import type { RpcCapture } from "./record-rpc.ts";
 import type { GossipCapture, JoinCapture } from "./record-wire.ts";
 import { Recording } from "./recording.ts";
 
@@ -57,6 +68,23 @@ for (const recording of Recording.containing("join.json")) {
       const response = parseJoinResponse(JSON.stringify(capture.response));
       expect(response).to.deep.equal(capture.response);
       expect(secretFingerprint(Uint8Array.fromBase64(response.secret), "")).to.equal(response.fingerprint);
+    });
+  });
+}
+
+for (const recording of Recording.containing("rpc.json")) {
+  describe(`peer RPC of release ${recording.release}`, () => {
+    it("reads every message and derives the same proofs", () => {
+      const key = deriveClusterKey(Buffer.from(readFileSync(recording.path("secret"), "utf8").trimEnd()), undefined);
+      for (const { preamble, binding, clientHello, serverHello, request, reply } of recording.json<RpcCapture[]>(
+        "rpc.json",
+      )) {
+        const prove = (side: "client" | "server") => createProofs([key], side, Uint8Array.fromHex(binding));
+        expect(RPC_MAGIC.toHex() + TLS_MARKER.toHex()).to.equal(preamble);
+        expect(v.parse(clientHelloSchema, clientHello)).to.deep.equal({ ...clientHello, proofs: prove("client") });
+        expect(v.parse(serverHelloSchema, serverHello)).to.deep.equal({ ...serverHello, proofs: prove("server") });
+        expect([v.parse(requestSchema, request), v.parse(replySchema, reply)]).to.deep.equal([request, reply]);
+      }
     });
   });
 }
