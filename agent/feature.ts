@@ -5,11 +5,13 @@ import type { DiagnosisRule } from "../diagnosis/rule.ts";
 import type { Host } from "../host/cleanup/host.ts";
 import type { ManagedResource } from "../host/cleanup/resource.ts";
 import type { Config } from "../host/config.ts";
+import type { RollbackContext, RollbackEffect } from "../host/rollback/effects.ts";
 import type { RunningSettings } from "../host/running-settings.ts";
 import type { LinkAddress, Route } from "../kernel/kernel.ts";
 import type { Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
+import type { Release } from "../lib/releases.ts";
 import type { Retries } from "../lib/retries.ts";
 import type { Cluster } from "../overlay/cluster.ts";
 import type { LocalNetwork } from "../overlay/cni-config.ts";
@@ -23,6 +25,8 @@ import type { EncryptionSetup } from "../overlay/encryption/routing.ts";
 export interface Feature<Running extends RunningFeature = RunningFeature> extends ApiExtension {
   /** The name in logs and findings. */
   readonly name: string;
+  /** The first release with this feature. */
+  readonly since: Release;
   /** If omitted, the feature is always enabled. */
   isEnabled?(config: Config): boolean;
   /** Returns one check for each precondition of `start`. A check throws if it fails, and has no side effects. */
@@ -39,6 +43,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   disable?(context: FeatureContext): Promise<void>;
   /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
+  /** Lists the effects of a rollback to a release before `since`, apart from removing `resources`. Changes nothing. */
+  rollback?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
   readonly findings?: FeatureFindings;
 }
 

@@ -32,6 +32,19 @@ export function findAgent(files: Files, runDir: string): number | undefined {
   return readText(`/proc/${pid}/cmdline`)?.split("\0").includes("agent") ? pid : undefined;
 }
 
+export function isRunDirLocked(files: Files, runDir: string): boolean {
+  return isLocked(files, `${runDir}/agent.lock`);
+}
+
+export function isLocked(files: Files, path: string): boolean {
+  try {
+    if (files.stat(path) !== undefined) files.lock(path, 0).release();
+    return false;
+  } catch (error) {
+    return error instanceof NetError && error.code === "busy";
+  }
+}
+
 function lockRunDir(files: Files, runDir: string, purpose: LockErrorContext): FileLock {
   try {
     return files.lock(`${runDir}/agent.lock`, 0);

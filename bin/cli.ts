@@ -30,6 +30,7 @@ import { addPolicyAudit } from "./commands/policy-audit.ts";
 import { addPool } from "./commands/pool.ts";
 import { addPreflight } from "./commands/preflight.ts";
 import { addReport } from "./commands/report.ts";
+import { addRollback } from "./commands/rollback.ts";
 import { addSecret } from "./commands/secret.ts";
 import { addStatus } from "./commands/status.ts";
 import { addStore } from "./commands/store.ts";
@@ -101,6 +102,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addMigrate(program, app);
   addMigrateCluster(program, app);
   addCleanup(program, app);
+  addRollback(program, app);
   addPreflight(program, app);
   addConfig(program, app);
   addLab(program, app);

@@ -138,6 +138,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "migrate finish": ["dcos-net migrate finish", "dcos-net migrate finish --undo"],
   "migrate undo": ["dcos-net migrate undo"],
   cleanup: ["dcos-net cleanup --dry-run", "dcos-net cleanup", "dcos-net cleanup --state --force"],
+  rollback: ["dcos-net rollback 0.3.0 --dry-run", "dcos-net rollback a5a9f4e --yes"],
   "cni config": [
     "dcos-net cni config podman --name web >/etc/cni/net.d/87-web.conflist",
     "dcos-net cni config mesos --name web --subnet 10.9.0.0/24 --subnet fd00:9::/64",

@@ -10,6 +10,7 @@ const TARGET = "@th,64,128";
 export const ADDRESS_BINDING: FirewallTable = {
   family: "bridge",
   name: "dcos_bind",
+  since: "0.3.0",
   sets: [
     { name: "bound_ports", kind: "set", type: "ifname" },
     { name: "macs", kind: "set", type: "ifname . ether_addr" },

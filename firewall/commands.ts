@@ -1,4 +1,5 @@
 import type { Nftables, NftElement } from "../kernel/nft/nftables.ts";
+import type { Release } from "../lib/releases.ts";
 import { networkComment, type Owner, ownerComment } from "./owner.ts";
 
 /**
@@ -7,6 +8,8 @@ import { networkComment, type Owner, ownerComment } from "./owner.ts";
  * deleted when its last element is removed.
  */
 export interface FirewallTable {
+  /** The first release with this table. */
+  readonly since: Release;
   readonly family: "ip" | "ip6" | "bridge";
   readonly name: string;
   readonly sets: readonly FirewallSet[];

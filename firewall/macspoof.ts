@@ -6,6 +6,7 @@ import type { Owner } from "./owner.ts";
 export const MAC_SPOOF: FirewallTable = {
   family: "bridge",
   name: "dcos_macspoof",
+  since: "eb7dac5",
   sets: [
     { name: "guarded", kind: "set", type: "ifname" },
     { name: "allowed", kind: "set", type: "ifname . ether_addr" },

@@ -14,6 +14,7 @@ function buildTable(family: "ip" | "ip6"): FirewallTable {
   return {
     family,
     name: "dcos_masquerade",
+    since: "eb7dac5",
     sets: [{ name: "containers", kind: "map", type: `${address} : verdict` }],
     chains: [
       {

@@ -44,6 +44,7 @@ function buildTable(family: "ip" | "ip6"): FirewallTable {
   return {
     family,
     name: "dcos_host_ports",
+    since: "eb7dac5",
     sets: [
       { name: "ports", kind: "map", type: `${PORT} : ${address} . inet_service` },
       { name: "bound", kind: "map", type: `${address} . ${PORT} : ${address} . inet_service` },

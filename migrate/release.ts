@@ -113,6 +113,7 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
     resources.push(
       ...vipResources(agentHost).filter(({ dataplane }) => dataplane !== "ipvs"),
       ...tables.map((name) => ({
+        since: "eb7dac5" as const,
         what: `table inet ${name}`,
         remove: () => kernel.nftables.run([`delete table inet ${name}`]),
       })),

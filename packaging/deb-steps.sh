@@ -30,3 +30,36 @@ disable_local_unit() {
 purge_unit() {
   if command -v deb-systemd-helper >/dev/null; then deb-systemd-helper purge "$unit" >/dev/null || true; fi
 }
+
+# A copy of the outgoing executable during a downgrade. The rollback runs after the earlier package is unpacked, so that
+# the agent is absent no longer than in a restart.
+rollback_program=/var/lib/dcos-net/rollback
+
+# Takes the version of the incoming package. This step cannot refuse a downgrade: if it fails, dpkg runs the incoming
+# package's script instead, and continues.
+before_replacement() {
+  rm -f "$rollback_program"
+  if runs_in_dcos_unit || [ ! -d "${rollback_program%/*}" ]; then return 0; fi
+  dpkg --compare-versions "${1%-*}" lt "$(dcos-net --version)" || return 0
+  ln /usr/bin/dcos-net "$rollback_program" 2>/dev/null || cp /usr/bin/dcos-net "$rollback_program"
+}
+
+after_replacement() {
+  [ -x "$rollback_program" ] || return 0
+  was_active=false
+  if with_systemd && systemctl --quiet is-active "$unit"; then
+    was_active=true
+    systemctl daemon-reload || true
+  elif running_agent >/dev/null; then
+    # The package could not start this agent again.
+    echo "before you restart the agent, run: $rollback_program rollback $1"
+    return 0
+  fi
+  if "$rollback_program" rollback "$1" --yes; then
+    rm "$rollback_program"
+  else
+    echo "this host is NOT prepared for version $1; reinstall the newer package, or run: $rollback_program rollback $1" >&2
+  fi
+  # policy-rc.d did not prevent the stop, so it must not prevent the start.
+  if "$was_active"; then systemctl --no-block start "$unit" || true; fi
+}

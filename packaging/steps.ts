@@ -1,15 +1,17 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 
-/** Maintainer scripts. dpkg passes the action as the first argument and the previous version, if any, as the second. */
+/** Maintainer scripts. dpkg passes the action as the first argument and the other version, if any, as the second. */
 export const DEB_SCRIPTS = buildScripts("deb-steps.sh", {
   preinst: 'case "$1" in install) before_first_install; [ -z "$2" ] || touch "$reinstall_marker" ;; esac',
   postinst: `case "$1" in
   configure) register_unit; after_install; resume_after_reinstall ;;
   abort-remove) start_if_enabled ;;
+  abort-upgrade) rm -f "$rollback_program" ;;
 esac`,
-  prerm: 'case "$1" in remove) disable_local_unit; before_removal ;; esac',
-  postrm: 'case "$1" in remove) after_removal ;; purge) purge_unit; after_purge ;; esac',
+  prerm: 'case "$1" in remove) disable_local_unit; before_removal ;; upgrade) before_replacement "$2" ;; esac',
+  postrm:
+    'case "$1" in remove) after_removal ;; purge) purge_unit; after_purge ;; upgrade) after_replacement "$2" ;; esac',
 });
 
 /** RPM scriptlets. The first argument is the number of package versions that remain installed after the transaction. */

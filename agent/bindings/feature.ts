@@ -32,6 +32,7 @@ function listBindings(records: ReadonlyMap<string, Omit<Binding, "target">>): Bi
 /** Provides the limits on what labels may claim: the operator's bindings, and the addresses that this node uses. */
 export const bindingsFeature: Feature<RunningBindings> = {
   name: "bindings",
+  since: "0.3.0",
   async start(context) {
     const { kernel, state, retries, log } = context;
     const { source } = context.get(clusterFeature);
@@ -78,4 +79,5 @@ export const bindingsFeature: Feature<RunningBindings> = {
     post("/v1/bindings", (body) => state.bindings().change(body)),
   ],
   findings,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -24,6 +24,7 @@ const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upst
 /** Verifies the paths of containers with real traffic. The setting is live, so the feature itself always runs. */
 export const canaryFeature: Feature = {
   name: "canary",
+  since: "0.3.0",
   start: async (context) => startSwitch(context),
   resources: async (host) => listCanaryResources(host),
   metrics: CANARY_METRICS,

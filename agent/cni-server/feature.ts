@@ -34,6 +34,7 @@ const FINDINGS: FeatureFindings<CniServerObservations> = {
  */
 export const cniServerFeature: Feature = {
   name: "cni_server",
+  since: "a5a9f4e",
   isEnabled: isCniServerEnabled,
   async start({ retries, clock, log }) {
     const supervisor = new CniServerSupervisor({ spawn: spawnCniServer, retries, clock, log });

@@ -4,6 +4,7 @@ import type { Feature } from "../feature.ts";
 /** Restores the host ports, masquerading and MAC spoofing protection of containers if another program removes them. */
 export const containerFirewallFeature: Feature = {
   name: "container_firewall",
+  since: "0.3.0",
   isEnabled: (config) => !isDcosMode(config),
   start: async (context) => new (await import("./reconciler.ts")).ContainerFirewallReconciler(context),
 };

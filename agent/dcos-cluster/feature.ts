@@ -10,6 +10,7 @@ const EXAMPLE = '{"publishers": "on" or "off"}';
 /** The cluster-wide state of a migration from DC/OS. */
 export const dcosClusterFeature: Feature = {
   name: "dcos-cluster",
+  since: "0.3.0",
   async start(context) {
     const { Migration } = await import("./start.ts");
     return new Migration({ ...context, source: context.get(clusterFeature).source });

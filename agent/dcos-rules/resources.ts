@@ -27,7 +27,11 @@ export async function dcosRuleResources({ config }: Host, iptables = new Iptable
   const resources: ManagedResource[] = [];
   for (const rule of candidates) {
     if (!(await mayHaveRule(iptables, rule))) continue;
-    resources.push({ what: describeRule(rule), remove: async () => void (await removeRule(iptables, rule)) });
+    resources.push({
+      since: "0.3.0",
+      what: describeRule(rule),
+      remove: async () => void (await removeRule(iptables, rule)),
+    });
   }
   return resources;
 }
@@ -50,7 +54,7 @@ function setResources({ kernel }: Host, iptables: Iptables, family: Family): Man
     using current = new Ipsets((action) => kernel.enter(action));
     current.destroy(name);
   };
-  return [{ what: `IP set ${name} and its iptables rules`, remove }];
+  return [{ since: "0.3.0", what: `IP set ${name} and its iptables rules`, remove }];
 }
 
 /** A host without the program or the table has no rule. After a timeout, the removal reports the error. */

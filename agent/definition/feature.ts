@@ -15,6 +15,7 @@ const FINDINGS: FeatureFindings<DefinitionObservations> = {
  */
 export const definitionFeature: Feature = {
   name: "definition",
+  since: "0.3.0",
   async start(context) {
     const { source } = context.get(clusterFeature);
     return {
@@ -29,4 +30,5 @@ export const definitionFeature: Feature = {
   routes: backupRoutes,
   metrics: DEFINITION_METRICS,
   findings: FINDINGS,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

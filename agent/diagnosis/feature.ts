@@ -13,6 +13,7 @@ import { RunningDiagnosis } from "./start.ts";
 /** Probes, findings and the history of recent changes. */
 export const diagnosisFeature: Feature = {
   name: "diagnosis",
+  since: "a5a9f4e",
   async start(context) {
     const { source } = context.get(clusterFeature);
     const diagnosis = new RunningDiagnosis({

@@ -8,6 +8,7 @@ import type { DirectRouter } from "./router.ts";
 /** Routes containers' traffic to peers without the tunnel. The setting is live, so the feature itself always runs. */
 export const directFeature: Feature = {
   name: "direct-routing",
+  since: "0.3.0",
   start: startSwitch,
   resources: async (host) => listDirectResources(host),
   metrics: DIRECT_METRICS,

@@ -9,10 +9,18 @@ import { removeLink } from "../canary/resources.ts";
 export function listDirectResources({ kernel }: Pick<Host, "kernel">): ManagedResource[] {
   // Routes disappear with their link, so the removal reads them again.
   const planRemoval = () => planDirectObjects(NO_OBJECTS, readDirectObjects(kernel));
-  const routes = { what: `direct routes in table ${DIRECT_TABLE}`, remove: () => kernel.apply(planRemoval()) };
+  const routes = {
+    since: "0.3.0" as const,
+    what: `direct routes in table ${DIRECT_TABLE}`,
+    remove: () => kernel.apply(planRemoval()),
+  };
   const links = kernel.links().filter(({ name, kind }) => kind === "veth" && name.startsWith(PROBE_LINK_PREFIX));
   return [
     ...(planRemoval().length === 0 ? [] : [routes]),
-    ...links.map(({ name }) => ({ what: `link ${name}`, remove: () => removeLink(kernel, name) })),
+    ...links.map(({ name }) => ({
+      since: "0.3.0" as const,
+      what: `link ${name}`,
+      remove: () => removeLink(kernel, name),
+    })),
   ];
 }

@@ -9,6 +9,7 @@ import type { RunningDns } from "./start.ts";
 /** The DNS server. */
 export const dnsFeature: Feature<RunningDns> = {
   name: "dns",
+  since: "eb7dac5",
   isEnabled: (config) => config.dns === "on",
   async checks({ config }) {
     const { loadEmbeddedMesosDnsConfig } = await import("./agent-mesos-dns.ts");

@@ -7,9 +7,10 @@ import { dnsBridgeLockPath } from "../../host/dcos/migration.ts";
 import { executable } from "../../host/self.ts";
 import { findStandby } from "../../host/standby.ts";
 import { findNotifySocket, moveToScope } from "../../host/systemd.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { isLocked } from "../run-dir.ts";
 import { failoverEnvironment } from "./failover.ts";
 
 /**
@@ -94,15 +95,6 @@ export async function waitForDnsBridge(files: Files, runDir: string, isStopped: 
   const deadline = performance.now() + MAX_BRIDGE_WAIT_MS;
   while (isLocked(files, dnsBridgeLockPath(runDir)) && !isStopped() && performance.now() < deadline)
     await Bun.sleep(BRIDGE_POLL_MS);
-}
-
-function isLocked(files: Files, path: string): boolean {
-  try {
-    if (files.stat(path) !== undefined) files.lock(path, 0).release();
-    return false;
-  } catch (error) {
-    return error instanceof NetError && error.code === "busy";
-  }
 }
 
 /** Writes a handover as JSON lines, in batches. */

@@ -24,7 +24,7 @@ export function dnsResources(host: Host): ManagedResource[] {
     ...standbyResources(host),
     ...(kernelResources.length === 0
       ? []
-      : [{ what: kernelResources.join(" and "), remove: () => void reconciler.remove() }]),
+      : [{ since: "eb7dac5" as const, what: kernelResources.join(" and "), remove: () => void reconciler.remove() }]),
   ];
 }
 
@@ -40,5 +40,5 @@ function standbyResources({ config: { run_dir: runDir }, files }: Host): Managed
     if (await terminateProcesses(running, GRACE_MS)) return;
     throw new NetError("busy", { tried: `stop ${what}`, said: "the process is still running", remedy: "try again" });
   };
-  return [{ what, remove }];
+  return [{ since: "eb7dac5" as const, what, remove }];
 }

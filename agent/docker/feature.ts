@@ -10,6 +10,7 @@ import type { DockerService } from "./start.ts";
 /** The Docker network and IPAM driver. */
 export const dockerFeature: Feature<DockerService> = {
   name: "docker",
+  since: "eb7dac5",
   isEnabled: (config) => config.docker === "on",
   async start(context) {
     const { startDocker } = await import("./start.ts");

@@ -39,6 +39,7 @@ export async function dockerResources(
     })),
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
+        since: "eb7dac5",
         what: `record of Docker network ${id.slice(0, 12)} of overlay ${overlay}`,
         ...(typeof listed === "string" ? { inUse: `start Docker, which may still have the network (${listed})` } : {}),
         ...(!isInstalled && hasContainers(kernel, driver, id) && { inUse: "containers are still attached" }),
@@ -54,6 +55,7 @@ export async function dockerResources(
 
 function bridgeResource(kernel: Kernel, { name, index }: Link): ManagedResource {
   return {
+    since: "eb7dac5",
     what: `link ${name}`,
     ...(kernel.links().some(({ master }) => master === index) && { inUse: "containers are still attached" }),
     remove: () => kernel.apply([{ do: "link.delete", dev: name }]),
@@ -79,6 +81,7 @@ function networkResource(
   socketPath: string,
 ): ManagedResource {
   return {
+    since: "eb7dac5",
     what: `Docker network ${name}`,
     ...(endpoints.length === 0
       ? {}

@@ -16,6 +16,7 @@ const findings: FeatureFindings<EncryptionObservations> = {
 /** The control plane of tunnel encryption: the cluster-wide mode, the keys and the state of each peer. */
 export const encryptionFeature: Feature<RunningEncryption> = {
   name: "encryption",
+  since: "0.3.0",
   start: (context) => RunningEncryption.start({ ...context, source: context.get(clusterFeature).source }),
   routes(state) {
     const encryption = () => {
@@ -37,4 +38,5 @@ export const encryptionFeature: Feature<RunningEncryption> = {
   },
   metrics: ENCRYPTION_METRICS,
   findings,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

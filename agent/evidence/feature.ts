@@ -11,6 +11,7 @@ import { listTraceTables } from "./tables.ts";
 /** Captures the kernel's verdicts on single flows, for `trace` and the canary. Does nothing between captures. */
 export const evidenceFeature: Feature<RunningEvidence> = {
   name: "evidence",
+  since: "0.3.0",
   async start(context) {
     const { log } = context;
     await removeUnused(listResources(context), log).catch((error: unknown) =>

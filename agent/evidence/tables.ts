@@ -18,6 +18,7 @@ export function listTraceTables({ nftables }: Kernel): ManagedResource[] {
     ["inet", "bridge", "netdev", "arp"]
       .filter((family) => exists(family, table))
       .map((family) => ({
+        since: "0.3.0",
         what: `table ${family} ${table}`,
         remove: () => nftables.run([`delete table ${family} ${table}`]),
       })),

@@ -10,6 +10,7 @@ const OFF: FlowCacheReport = { state: "off", connections: 0 };
 /** Forwards busy connections with eBPF. The feature always runs, so that `flow_cache` can change without a restart. */
 export const flowCacheFeature: Feature = {
   name: "flow-cache",
+  since: "0.3.0",
   start: startFeature,
   metrics: FLOW_CACHE_METRICS,
   resources: listFlowCacheResources,

@@ -17,12 +17,19 @@ const FINDINGS: FeatureFindings<TunnelFilterObservations> = {
  */
 export const guardFeature: Feature<RunningGuard> = {
   name: "guard",
+  since: "0.3.0",
   start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
   async resources({ config, kernel: { nftables } }) {
     if (isDcosMode(config) || !hasTableOrCopy(nftables, TUNNEL_TABLE)) return [];
     return [
-      { what: `table inet ${TUNNEL_TABLE}`, isProtection: true, remove: () => removeTable(nftables, TUNNEL_TABLE) },
+      {
+        since: "0.3.0",
+        what: `table inet ${TUNNEL_TABLE}`,
+        isProtection: true,
+        remove: () => removeTable(nftables, TUNNEL_TABLE),
+      },
     ];
   },
   findings: FINDINGS,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -10,6 +10,7 @@ import type { HostFirewall } from "./start.ts";
 /** Allows cluster and container traffic through firewalld, ufw and iptables. */
 export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen">> = {
   name: "host_firewall",
+  since: "a5a9f4e",
   isEnabled: (config) => config.host_firewall === "on",
   async start(context) {
     const { config, files } = context;
@@ -31,4 +32,5 @@ export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "w
     };
   },
   resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

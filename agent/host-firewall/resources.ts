@@ -11,7 +11,7 @@ import { openDBus } from "../../lib/dbus.ts";
 
 /**
  * Lists the host firewall rules that dcos-net added. Running containers need these rules, so remove the containers'
- * links before the rules.
+ * links before the rules. A rollback always keeps them, because the firewall would otherwise cut off the host.
  */
 export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
   const markerDirs = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
@@ -20,12 +20,17 @@ export function firewallResources({ config, kernel, files }: Host): ManagedResou
     ...(["ip", "ip6"] as const).flatMap((family) => {
       const commands = buildIptablesRemovals(kernel, family);
       if (commands.length === 0) return [];
-      return { what: `dcos-net chains in table ${family} filter`, remove: () => kernel.nftables.run(commands) };
+      return {
+        since: "eb7dac5" as const,
+        what: `dcos-net chains in table ${family} filter`,
+        remove: () => kernel.nftables.run(commands),
+      };
     }),
     ...(entries.length === 0
       ? []
       : [
           {
+            since: "eb7dac5" as const,
             what: `in firewalld: ${entries.join(", ")}`,
             async remove() {
               const bus = await openDBus();

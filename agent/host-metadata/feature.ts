@@ -6,6 +6,7 @@ import { clusterIdResources } from "./cluster-id-file.ts";
 /** The host's public addresses, the DC/OS cluster ID and the list of unmigrated hosts. */
 export const hostMetadataFeature: Feature = {
   name: "host-metadata",
+  since: "0.3.0",
   isEnabled: (config) =>
     config.migration_mode !== "none" ||
     [config.dns_public_addresses, config.dns_public_command, config.dns_cluster_id].some((value) => value !== ""),

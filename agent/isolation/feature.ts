@@ -17,6 +17,7 @@ interface RunningIsolation extends RunningFeature {
 /** Connects the tasks and the virtual IPs to the isolation table. The overlay feature owns the table. */
 export const isolationFeature: Feature<RunningIsolation> = {
   name: "isolation",
+  since: "0.3.0",
   async start(context) {
     const { config, kernel, get, state, isStatic } = context;
     const { source } = get(clusterFeature);
@@ -69,4 +70,5 @@ export const isolationFeature: Feature<RunningIsolation> = {
     };
   },
   findings: { rules: ISOLATION_RULES, observe: (state) => ({ isolation: state.isolation?.() }) },
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

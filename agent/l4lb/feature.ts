@@ -12,6 +12,7 @@ import type { RunningVips } from "./start.ts";
 /** The layer 4 load balancer (virtual IPs). */
 export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalService">> = {
   name: "l4lb",
+  since: "eb7dac5",
   isEnabled: (config) => config.l4lb !== "off",
   async start(context) {
     const dns = context.find(dnsFeature);

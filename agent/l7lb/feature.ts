@@ -12,6 +12,7 @@ import { TLS_METRICS } from "./tls-metrics.ts";
 /** The layer 7 load balancers: one HAProxy for task labels, one per pool definition, and one for the Admin Router. */
 export const l7lbFeature: Feature = {
   name: "l7",
+  since: "a5a9f4e",
   isEnabled: (config) => config.l7 === "on" || config.l7_admin_router === "on",
   checks: async (context) => (await import("./checks.ts")).listL7Checks(context),
   async start(context) {
@@ -41,4 +42,5 @@ export const l7lbFeature: Feature = {
   routes: l7Routes,
   metrics: [...TLS_METRICS, ...L7_METRICS],
   findings: L7_FINDINGS,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

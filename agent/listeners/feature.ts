@@ -32,6 +32,7 @@ const FINDINGS: FeatureFindings<ListenerObservations> = {
 /** Reports on the connection limits of all listeners. */
 export const listenersFeature: Feature = {
   name: "listeners",
+  since: "0.3.0",
   start: async ({ clock }) => ({ state: { listeners: () => reportListeners(clock.monotonic()) }, stop() {} }),
   metrics: METRICS,
   findings: FINDINGS,

@@ -5,6 +5,7 @@ import { releaseAfterLoads } from "./release.ts";
 /** Returns the garbage and the compiled code of a large load to the operating system. */
 export const memoryFeature: Feature = {
   name: "memory",
+  since: "0.3.0",
   async start(context) {
     const { view } = context.get(clusterFeature).source.facts;
     // Despite its deprecation, only this function also discards compiled code. `Bun.gc` frees a tenth as much.

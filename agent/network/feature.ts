@@ -17,6 +17,7 @@ const findings: FeatureFindings<NetworkObservations> = {
 /** Manages the overlay definitions, which operators change with the `network` commands or in overlay_network_file. */
 export const networkFeature: Feature = {
   name: "network",
+  since: "0.3.0",
   async start(context) {
     const { startNetworks } = await import("./start.ts");
     return startNetworks({
@@ -40,4 +41,5 @@ export const networkFeature: Feature = {
     }),
   ],
   findings,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -12,6 +12,7 @@ import { RunningOverlay } from "./start.ts";
 /** The tunnel, bridges, routes and CNI configuration files. */
 export const overlayFeature: Feature<RunningOverlay> = {
   name: "overlay",
+  since: "eb7dac5",
   async start(context) {
     const { config, files, retries } = context;
     if (!isDcosMode(config)) {

@@ -16,14 +16,16 @@ import { listPreviousCniFiles } from "./cni-dir.ts";
  * the other resources are being removed.
  */
 export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
-  if (isDcosMode(config)) return [{ what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
+  if (isDcosMode(config))
+    return [{ since: "eb7dac5", what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
   const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
   const paths = [...current, ...listPreviousCniFiles(config, files)];
   return [
-    ...paths.map((path): ManagedResource => ({ what: path, remove: () => void files.remove(path) })),
+    ...paths.map((path): ManagedResource => ({ since: "eb7dac5", what: path, remove: () => void files.remove(path) })),
     ...listRecordResources(files, recordDirectory(config.run_dir), inUse.length > 0),
     ...inUse.map(
       (dev): ManagedResource => ({
+        since: "eb7dac5",
         what: `link ${dev}`,
         inUse: "containers are still attached",
         remove: () => kernel.apply([{ do: "link.delete", dev }]),
@@ -31,6 +33,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
     ),
     ...operations.map(
       (operation): ManagedResource => ({
+        since: operation.do === "route.delete" && operation.route.dev === undefined ? "0.3.0" : "eb7dac5",
         what: describeOperation(operation).replace(/^delete /, ""),
         isProtection: isBarrier(operation, operations),
         remove: () => kernel.apply([operation]),
@@ -39,6 +42,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
     ...(isolation
       ? [
           {
+            since: "eb7dac5" as const,
             what: `table inet ${ISOLATION_TABLE}`,
             isProtection: true,
             remove: () => removeTable(kernel.nftables, ISOLATION_TABLE),
@@ -64,5 +68,5 @@ function listRecordResources(files: Host["files"], directory: string, hasContain
   if (files.stat(directory) === undefined) return [];
   const isInUse = hasContainers && files.list(directory).some((name) => name.endsWith(".json"));
   const remove = () => rmSync(directory, { recursive: true, force: true });
-  return [{ what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
+  return [{ since: "eb7dac5", what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
 }

@@ -48,6 +48,7 @@ const COUNT_FLOWS = defineMethod({
  */
 export const peerProbeFeature: Feature = {
   name: "peer-probe",
+  since: "0.3.0",
   async start(context) {
     const { rpc } = context.get(clusterFeature).source;
     const slots = { free: MAX_CONCURRENT_PROBES };

@@ -27,11 +27,13 @@ const findings: FeatureFindings<PolicyObservations & PolicyLabelObservations> = 
 /** Network policies. The implementation is loaded when the cluster stores its first policy, or for a command. */
 export const policyFeature: Feature<PolicyLoader> = {
   name: "policy",
+  since: "0.3.0",
   start: startOnDemand,
   routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
   metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
   resources: async (host) => listResources(host),
   findings,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };
 
 async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {

@@ -8,6 +8,7 @@ export function listPolicyResources({ kernel }: Pick<Host, "kernel">): ManagedRe
   if (!hasTable(kernel, POLICY_TABLE)) return [];
   return [
     {
+      since: "0.3.0",
       what: `table inet ${POLICY_TABLE}`,
       isProtection: true,
       remove: () => removeTable(kernel.nftables, POLICY_TABLE),

@@ -17,6 +17,7 @@ const findings: FeatureFindings<SettingsObservations> = {
 /** Cluster-wide settings, and the findings about this node's settings. */
 export const settingsFeature: Feature = {
   name: "settings",
+  since: "0.3.0",
   // Validate the virtual IP pools even if this node's load balancer is disabled, because the leader shares its pools
   // with the cluster.
   checks: async ({ config }) => [() => parseVipSettings(config)],

@@ -6,6 +6,7 @@ import type { Feature } from "../feature.ts";
 /** Short names: the resolver inside Docker containers, and the DNS server's answers to other containers. */
 export const shortNamesFeature: Feature = {
   name: "short-names",
+  since: "0.3.0",
   isEnabled: (config) => config.short_names === "on" && config.dns === "on",
   async start(context) {
     const { RunningShortNames } = await import("./start.ts");
@@ -17,4 +18,5 @@ export const shortNamesFeature: Feature = {
     });
   },
   resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -6,6 +6,7 @@ import { StatusWriter } from "./writer.ts";
 /** The status file, which lets `dcos-net status` work without the API. */
 export const statusFeature: Feature = {
   name: "status",
+  since: "eb7dac5",
   start: async (context) =>
     new StatusWriter({ ...context, source: context.get(clusterFeature).source, overlay: context.get(overlayFeature) }),
 };

@@ -9,6 +9,7 @@ import { SystemdNotifier } from "./notifier.ts";
 /** Readiness and watchdog notifications for a unit with `Type=notify`. */
 export const systemdFeature: Feature = {
   name: "systemd",
+  since: "0.3.0",
   async start(context) {
     const socket = findNotifySocket();
     if (socket === undefined) return { stop() {} };

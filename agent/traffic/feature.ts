@@ -22,6 +22,7 @@ export interface RunningTraffic extends RunningFeature {
 /** The kernel's traffic counters. The feature always runs, so that `traffic_counters` can change without a restart. */
 export const trafficFeature: Feature<RunningTraffic> = {
   name: "traffic",
+  since: "0.3.0",
   start: startTraffic,
   metrics: TRAFFIC_METRICS,
   resources: async (host) => listTrafficResources(host),

@@ -6,6 +6,7 @@ import { trafficRoutes } from "./routes.ts";
 /** The last hour of traffic between services. It exists only in memory. */
 export const serviceMapFeature: Feature = {
   name: "service-map",
+  since: "0.3.0",
   routes: trafficRoutes,
   async start(context) {
     const { ServiceMap } = await import("./service-map.ts");

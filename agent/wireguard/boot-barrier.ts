@@ -13,6 +13,7 @@ interface RunningBootBarrier extends RunningFeature {
  */
 export const bootBarrierFeature: Feature<RunningBootBarrier> = {
   name: "boot-barrier",
+  since: "0.3.0",
   async start(context) {
     const { source } = context.get(clusterFeature);
     const control = context.get(encryptionFeature);

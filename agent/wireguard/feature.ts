@@ -22,6 +22,7 @@ export interface RunningWireguard extends RunningFeature {
 /** The WireGuard device, its peers, and the choice of the tunnel for each peer. */
 export const wireguardFeature: Feature<RunningWireguard> = {
   name: "wireguard",
+  since: "0.3.0",
   async start(context) {
     const { config, kernel, files } = context;
     const control = context.get(encryptionFeature);

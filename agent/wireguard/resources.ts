@@ -10,10 +10,12 @@ export function wireguardResources({ config, kernel, files }: Host): ManagedReso
   const device = new WireguardDevice(kernel, files);
   const marker = markerPath(config.run_dir);
   return [
-    ...(device.exists() ? [{ what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }] : []),
-    ...listBarrierResources(kernel).map((barrier) => ({ ...barrier, isProtection: true })),
+    ...(device.exists()
+      ? [{ since: "0.3.0" as const, what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }]
+      : []),
+    ...listBarrierResources(kernel).map((barrier) => ({ ...barrier, since: "0.3.0" as const, isProtection: true })),
     ...(files.stat(marker) === undefined
       ? []
-      : [{ what: marker, isProtection: true, remove: () => void files.remove(marker) }]),
+      : [{ since: "0.3.0" as const, what: marker, isProtection: true, remove: () => void files.remove(marker) }]),
   ];
 }

@@ -1,5 +1,6 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import { undoRollback } from "../../agent/rollback/undo.ts";
 import { type Key, requireValid, type Settings } from "../../host/config.ts";
 import { readClusterValues } from "../../host/effective-settings.ts";
 import { RunningSettings } from "../../host/running-settings.ts";
@@ -67,6 +68,8 @@ async function handleFailure(app: App, error: unknown): Promise<void> {
 
 async function run(app: App, options: Options): Promise<void> {
   requireRoot("start the agent");
+  const stored = withOptions(app.inspectSettings(), options).config;
+  await undoRollback(app.files, stored, createDaemonLog(stored, "agent"));
   const settings = new RunningSettings(
     () => requireValid(app.inspectSettings((loaded) => withOptions(loaded, options))),
     (local) => (options.nodes === undefined ? readClusterValues(app.files, local) : new Map()),

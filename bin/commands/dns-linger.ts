@@ -10,7 +10,7 @@ import { Zones } from "../../dns/zones.ts";
 import { readConfigFromEnv } from "../../host/config.ts";
 import { identifyProcess } from "../../host/process.ts";
 import { findOwnSockets } from "../../host/socket-guard.ts";
-import { crashRecordsPath, findStandby, standbyPath } from "../../host/standby.ts";
+import { crashRecordsPath, findStandby, rollbackMarkerPath, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
@@ -22,6 +22,8 @@ import { failOverHost } from "./dns-failover.ts";
 const LINGER_MS = 30_000;
 /** The additional time to serve while an agent is starting. It may be waiting for other nodes. */
 const MAX_START_MS = 60_000;
+/** The additional time to serve while the operator installs an earlier release. */
+const MAX_ROLLBACK_MS = 15 * 60_000;
 const START_POLL_MS = 200;
 /**
  * How long to wait for all listen addresses to be bound. After that, the responder starts with the addresses it has.
@@ -83,13 +85,16 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   // A hung agent still redirects the containers' queries to itself, so they would go unanswered.
   while (!isStopped && findAgent(app.files, runDir) === parent) await waitAtMost(START_POLL_MS, shutdown);
   await waitAtMost(LINGER_MS, shutdown);
+  const isRollingBack = app.files.remove(rollbackMarkerPath(runDir));
+  if (isRollingBack) await waitAtMost(MAX_ROLLBACK_MS, shutdown);
   const startDeadline = performance.now() + MAX_START_MS;
   while (!isStopped && findAgent(app.files, runDir) !== undefined && performance.now() < startDeadline)
     await waitAtMost(START_POLL_MS, shutdown);
   // Remove the file only if it still names this process, because a newer standby responder may have replaced it.
   if (findStandby(app.files, runDir)?.pid === process.pid) app.files.remove(path);
   if (findAgent(app.files, runDir) === undefined) app.files.remove(crashRecordsPath(runDir));
-  await failOverHost(app, config);
+  // An agent before 0.3.0 does not claim the resolver, so a failover would overwrite its resolv.conf.
+  if (!isRollingBack || findAgent(app.files, runDir) === undefined) await failOverHost(app, config);
   await resolver?.stop();
   await server.stop();
   forwarder.stop();

@@ -1,9 +1,12 @@
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
 import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { DCOS_UNIT } from "../../host/dcos/migration.ts";
+import { runSystemProgram } from "../../host/dcos/program.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../../host/process.ts";
 import { runProgram } from "../../host/run-program.ts";
 import { executable } from "../../host/self.ts";
+import { isSystemdHost } from "../../host/systemd.ts";
 import { NetError } from "../../lib/error.ts";
 
 const UNIT = "dcos-net-agent";
@@ -77,6 +80,28 @@ export async function stopService(agent: ProcessId | undefined): Promise<void> {
   if (agent !== undefined && isAlive(agent)) process.kill(agent.pid, "SIGUSR1");
   // Stop the unit without waiting for the agent to exit, or systemd would restart it.
   if (isUnit) await systemctl("stop", UNIT);
+  await waitForExit(agent);
+}
+
+/** Stops the agent as for a restart: the node stays in the cluster, and its unit stays enabled. */
+export async function pauseService(configFile: string, agent: ProcessId | undefined): Promise<void> {
+  const unit = isSystemdHost() ? await findUnit(configFile, agent) : undefined;
+  if (unit !== undefined) await systemctl("stop", unit);
+  else if (agent !== undefined && isAlive(agent)) process.kill(agent.pid, "SIGTERM");
+  await waitForExit(agent);
+}
+
+/** Returns the unit that runs the agent, or that may be about to restart a crashed agent. */
+async function findUnit(configFile: string, agent: ProcessId | undefined): Promise<string | undefined> {
+  if (agent === undefined) return configFile === DEFAULT_CONFIG_FILE && (await hasUnit()) ? UNIT : undefined;
+  for (const unit of [UNIT, DCOS_UNIT]) {
+    const { stdout } = await runSystemProgram("systemctl", ["show", "--property=MainPID", unit]);
+    if (stdout.trim() === `MainPID=${agent.pid}`) return unit;
+  }
+  return undefined;
+}
+
+async function waitForExit(agent: ProcessId | undefined): Promise<void> {
   const start = performance.now();
   while (agent !== undefined && isAlive(agent)) {
     if (performance.now() - start > STOP_TIMEOUT_MS) {

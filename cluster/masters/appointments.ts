@@ -2,6 +2,7 @@ import * as v from "valibot";
 import { formatIp } from "../../lib/address.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
@@ -15,6 +16,7 @@ import {
   roleKind,
   storeSchema,
 } from "../definition/kinds/leadership.ts";
+import type { DefinitionReader } from "../definition/record-set.ts";
 import { claimedEpoch } from "../facts-cluster.ts";
 import { defineMethod } from "../rpc/rpc.ts";
 import { storePath } from "../store.ts";
@@ -73,9 +75,7 @@ export class Appointments {
     // A removed node gives up the master role. Otherwise, a removed leader would keep its ZooKeeper session, and no
     // remaining master could lead.
     if (this.isRemoved()) return "agent";
-    const appointment = this.current();
-    if (appointment?.store === "file") return appointment.master === member.id ? "master" : "agent";
-    return definition.get(roleKind, member.id)?.role ?? config.role;
+    return findRole(definition, member.id, config.role);
   }
 
   /** Stores this node's role only if it differs from the setting, so that a later edit of the setting takes effect. */
@@ -141,12 +141,7 @@ export class Appointments {
 
   /** Returns the store with its password, if this node knows it. */
   localStore(): string | undefined {
-    const { overlay_store: configured } = this.#context.config;
-    const appointment = this.current();
-    if (appointment === undefined) return configured;
-    const { store, epoch } = appointment;
-    if (!store.includes("@")) return store;
-    return this.#readUrls().find((saved) => saved.epoch === epoch && redactPasswords(saved.url) === store)?.url;
+    return findLocalStore(this.#context.files, this.#context.config, this.current());
   }
 
   /** Returns the store with its password, which is fetched from another master if necessary. */
@@ -178,22 +173,42 @@ export class Appointments {
     return redactPasswords(this.#context.config.overlay_store);
   }
 
-  #readUrls(): v.InferOutput<typeof urlFileSchema> {
-    const path = storeUrlPath(this.#context.config.state_dir);
-    const bytes = this.#context.files.read(path, MAX_URL_FILE_BYTES);
-    try {
-      return bytes === undefined
-        ? []
-        : validateJson(urlFileSchema, bytes, (reason) => unreadableDataError(path, reason));
-    } catch {
-      // Ignore a damaged file. The URL is then fetched from another master, and the file is rewritten.
-      return [];
-    }
-  }
-
   async #saveUrl(epoch: number, url: string): Promise<void> {
     const { files, config } = this.#context;
-    const current = this.#readUrls().filter((saved) => saved.epoch !== epoch && saved.epoch === this.current()?.epoch);
+    const current = readUrls(files, config.state_dir).filter(
+      (saved) => saved.epoch !== epoch && saved.epoch === this.current()?.epoch,
+    );
     await replaceDurably(files, storeUrlPath(config.state_dir), JSON.stringify([{ epoch, url }, ...current]), 0o600);
+  }
+}
+
+export function findRole(definition: DefinitionReader, node: string, configured: Role): Role {
+  const appointment = definition.get(appointmentKind, APPOINTMENT_KEY);
+  if (appointment?.store === "file") return appointment.master === node ? "master" : "agent";
+  return definition.get(roleKind, node)?.role ?? configured;
+}
+
+/** Returns the appointed or configured store with its password, or undefined if this node lacks the password. */
+export function findLocalStore(
+  files: Files,
+  config: Pick<MastersContext["config"], "state_dir" | "overlay_store">,
+  appointment: Appointment | undefined,
+): string | undefined {
+  if (appointment === undefined) return config.overlay_store;
+  const { store, epoch } = appointment;
+  if (!store.includes("@")) return store;
+  return readUrls(files, config.state_dir).find(
+    (saved) => saved.epoch === epoch && redactPasswords(saved.url) === store,
+  )?.url;
+}
+
+function readUrls(files: Files, stateDir: string): v.InferOutput<typeof urlFileSchema> {
+  const path = storeUrlPath(stateDir);
+  const bytes = files.read(path, MAX_URL_FILE_BYTES);
+  try {
+    return bytes === undefined ? [] : validateJson(urlFileSchema, bytes, (reason) => unreadableDataError(path, reason));
+  } catch {
+    // Ignore a damaged file. The URL is then fetched from another master, and the file is rewritten.
+    return [];
   }
 }

@@ -257,3 +257,7 @@ function formatLocation(name: string, problem: FileProblem): string {
 function sameFile(a: FileStat | undefined, b: FileStat): boolean {
   return a?.inode === b.inode && a.size === b.size && a.modifiedNs === b.modifiedNs && a.type === b.type;
 }
+
+export function isTaskFileName(name: string): boolean {
+  return DEFINITION.test(name);
+}

@@ -27,6 +27,7 @@ export function containerResources(host: Host): ManagedResource[] {
   if (links.length === 0) return [];
   return [
     {
+      since: "eb7dac5",
       what: formatCount(links.length, "container link"),
       inUse: "in use by running containers",
       remove: () => {
@@ -49,6 +50,7 @@ export function pluginResources(host: Host, dir: string): ManagedResource[] {
   const links = listContainerLinks(host).length;
   return [
     {
+      since: "eb7dac5",
       what: `CNI plugins in ${dir}`,
       ...(links === 0 ? {} : { inUse: `needed to disconnect ${formatCount(links, "container")}` }),
       // Another path may lead to the same directory.

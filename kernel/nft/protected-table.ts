@@ -80,6 +80,14 @@ export function removeTable(nftables: Nftables, name: string): void {
   nftables.run(buildRemoval(nftables, name));
 }
 
+/** Atomically turns a table that a dead process protected into a plain table with the same contents. */
+export function unprotectTable(nftables: Nftables, name: string): void {
+  // After an interrupted replacement, only the copy is complete.
+  const listing = nftables.table("inet", copyName(name)) ?? nftables.table("inet", name);
+  const plain = listing?.replace(/^table .*\n(?:\tflags\b.*\n)?/, `table inet ${name} {\n`);
+  if (plain !== undefined && plain !== listing) nftables.run([...buildRemoval(nftables, name), plain]);
+}
+
 /** Returns true if the table exists, or the temporary copy that an interrupted replacement has left behind. */
 export function hasTableOrCopy(nftables: Nftables, name: string): boolean {
   try {

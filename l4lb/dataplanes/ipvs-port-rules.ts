@@ -9,6 +9,7 @@ import { VIP_ROUTE_PROTOCOL } from "./vip-device.ts";
 export const PORT_RULES_SINCE = [4, 17] as const;
 
 const TABLE = 62_172;
+const LOCAL_TABLE = 255;
 /** Right after the local table, so that no other rule takes a service's packets. */
 const PRIORITY = 172;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
@@ -60,6 +61,28 @@ export class IpvsPortRules {
   /** Returns one error or undefined per service. The next `reconcile` removes an unused route. */
   delete(keys: readonly ServiceKey[]): (Error | undefined)[] {
     return this.#attempt(keys.map((key) => ({ do: "rule.delete", rule: buildRule(key) })));
+  }
+
+  hasRules(): boolean {
+    return this.#readRules().length > 0;
+  }
+
+  /** Replaces the rules with local routes for the whole addresses, which releases before 0.3.0 maintain. */
+  convertToRoutes(): void {
+    const defaults = this.kernel.routes({ table: TABLE, local: true });
+    this.kernel.apply(
+      this.#readRules().map(({ ip }): Operation => {
+        const source = defaults.find(({ dst }) => dst.ip.family === ip.family)?.source;
+        const route = {
+          ...this.#buildRoute(ip.family),
+          dst: hostPrefix(ip),
+          table: LOCAL_TABLE,
+          ...(source && { source }),
+        };
+        return { do: "route.replace", route };
+      }),
+    );
+    this.reconcile([]);
   }
 
   /** An object that is already in the requested state is not an error. */

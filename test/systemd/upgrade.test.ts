@@ -55,7 +55,12 @@ describePeer(`two systemd hosts with release ${SECOND_RELEASE}`, NEEDS, function
     await expectTraffic(pair());
     await expectHealthy(pair());
 
-    await master.must(`dpkg --install ${await master.upload(released)}`);
+    // The earlier release would reject this setting and leave its table behind.
+    await changeSettings(master, { traffic_counters: "on" });
+    await master.must(`systemctl reload ${AGENT_UNIT}`);
+    await master.retry("nft list table inet dcos_traffic");
+    const output = await master.must(`dpkg --install ${await master.upload(released)}`);
+    expect(output).to.include("the VXLAN filter").and.include("removed: table inet dcos_traffic");
     await expectTraffic(pair());
     await expectHealthy(pair());
     await master.retry("test ! -L /etc/resolv.conf; getent ahostsv4 ready.spartan");

@@ -26,6 +26,7 @@ describe("the feature lifecycle", () => {
     };
     return {
       name,
+      since: "0.3.0",
       async start() {
         record("start");
         return {
@@ -36,7 +37,7 @@ describe("the feature lifecycle", () => {
           stop: (reason) => record("stop", reason),
         };
       },
-      resources: async () => [{ what: `link ${name}`, remove: () => record("remove") }],
+      resources: async () => [{ since: "0.3.0", what: `link ${name}`, remove: () => record("remove") }],
     };
   }
 
@@ -82,7 +83,7 @@ describe("the feature lifecycle", () => {
   });
 
   it("stops the remaining features if one hangs", async () => {
-    const hung: Feature = { name: "b", start: async () => ({ stop: () => new Promise(() => {}) }) };
+    const hung: Feature = { name: "b", since: "0.3.0", start: async () => ({ stop: () => new Promise(() => {}) }) };
     const { lifecycle, clock } = setUp(feature("a"), hung);
     await lifecycle.start();
     await Promise.all([lifecycle.stop("restart"), clock.advance(30_000)]);
@@ -106,7 +107,9 @@ describe("the feature lifecycle", () => {
 
   it("reports a resource that is in use, and removes it once it is unused", async () => {
     let usage: { inUse?: string } = { inUse: "1 container" };
-    const resources = async () => [{ what: "link a", ...usage, remove: () => void calls.push("remove a") }];
+    const resources = async () => [
+      { since: "0.3.0" as const, what: "link a", ...usage, remove: () => void calls.push("remove a") },
+    ];
     const { lifecycle, clock, problems } = setUp({ ...disabled("a"), resources });
     await lifecycle.start();
     await clock.advance(5000);
@@ -123,7 +126,7 @@ describe("the feature lifecycle", () => {
       context.notifyOverlayApplied({ node: "n1" } as AppliedOverlay);
       return { stop: context.notifyStateChanged };
     };
-    const { lifecycle } = setUp(feature("a"), { name: "overlay", start }, feature("b"));
+    const { lifecycle } = setUp(feature("a"), { name: "overlay", since: "0.3.0", start }, feature("b"));
     await lifecycle.start();
     await lifecycle.stop("restart");
     const notifications = calls.filter((call) => /^(overlay|changed)/.test(call));

@@ -3,6 +3,7 @@ import { buildAddCommands, type FirewallTable, planRemoval, staleOwnerFilter } f
 
 const TABLE: FirewallTable = {
   family: "ip",
+  since: "0.3.0",
   name: "t",
   sets: [{ name: "m", kind: "map", type: "ipv4_addr : verdict" }],
   chains: [],

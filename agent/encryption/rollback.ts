@@ -1,0 +1,14 @@
+import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
+import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
+import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
+
+export function listRollbackEffects({ config, files, definition }: RollbackContext): RollbackEffect[] {
+  const { mode = "off" } =
+    definition.get(encryptionKind, ENCRYPTION_KEY) ?? readSavedEncryption(files, config.state_dir) ?? {};
+  if (mode === "off") return [];
+  const remedy = "run `dcos-net encryption set off` first";
+  const loss = "encryption: this node's traffic becomes plaintext";
+  return mode === "required"
+    ? [{ loss, blocker: `encryption is required, so the other nodes would reject this node's traffic; ${remedy}` }]
+    : [{ loss: `${loss}, and pauses until the earlier agent runs; to avoid the pause, ${remedy}` }];
+}

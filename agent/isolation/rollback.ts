@@ -1,0 +1,19 @@
+import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { hasTableOrCopy, unprotectTable } from "../../kernel/nft/protected-table.ts";
+import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
+
+export function listRollbackEffects({ config, kernel: { nftables }, overlays }: RollbackContext): RollbackEffect[] {
+  const effects: RollbackEffect[] = [];
+  const names = overlays.flatMap(({ name, isolated }) => (isolated ? name : []));
+  if (names.length > 0)
+    effects.push({
+      loss: `full isolation (${names.join(", ")}): virtual IPs, single-host networks and the underlay can reach isolated containers`,
+    });
+  // An earlier release cannot replace the table of a killed agent. Removing the table would suspend the isolation.
+  if (!isDcosMode(config) && hasTableOrCopy(nftables, ISOLATION_TABLE)) {
+    const what = `flush protection of table inet ${ISOLATION_TABLE}`;
+    effects.push({ resource: { what, since: "0.3.0", remove: () => unprotectTable(nftables, ISOLATION_TABLE) } });
+  }
+  return effects;
+}

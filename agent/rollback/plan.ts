@@ -1,0 +1,130 @@
+import { readSecret } from "../../cluster/secret.ts";
+import { isPassphrase } from "../../gossip/key.ts";
+import type { Host } from "../../host/cleanup/host.ts";
+import type { ManagedResource } from "../../host/cleanup/resource.ts";
+import { tableResources } from "../../host/cleanup/tables.ts";
+import { type Config, KEYS, SCHEMA, type Settings } from "../../host/config.ts";
+import { convertSettings, convertTaskFiles, type PlannedEdit } from "../../host/rollback/documents.ts";
+import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
+import { readJournal } from "../../host/rollback/journal.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../host/settings/inherited.ts";
+import { hasSetting } from "../../host/settings/releases.ts";
+import { withoutPassword } from "../../host/settings-status.ts";
+import type { Log } from "../../lib/log.ts";
+import { isBefore, type Release } from "../../lib/releases.ts";
+import { definitionFeature } from "../definition/feature.ts";
+import type { Feature } from "../feature.ts";
+import { FEATURES } from "../features.ts";
+import { overridesFile, readHostState, withAgentOverrides } from "./context.ts";
+
+export interface RollbackRequest extends Pick<Host, "kernel" | "files"> {
+  readonly release: Release;
+  readonly settings: Settings;
+  readonly configFile: string;
+  /** True if the earlier release already runs. Its own files are then more recent than the cluster definition. */
+  readonly isDowngraded: boolean;
+  readonly log: Log;
+}
+
+export interface RollbackPlan {
+  readonly losses: readonly string[];
+  readonly blockers: readonly string[];
+  readonly edits: readonly PlannedEdit[];
+  /** The resources that the release would neither maintain nor remove, in removal order. */
+  readonly resources: readonly ManagedResource[];
+  /** Lists these resources again, because a stopping agent removes some and creates others. */
+  listResourcesAgain(): Promise<readonly ManagedResource[]>;
+}
+
+/** Determines the changes that prepare this host for an earlier release. Changes nothing. */
+export async function planRollback(request: RollbackRequest, features = FEATURES): Promise<RollbackPlan> {
+  const { kernel, files, release, log, configFile, isDowngraded } = request;
+  const local = withAgentOverrides(files, request.settings);
+  const { problems, ...state } = readHostState(files, local);
+  const context: RollbackContext = { kernel, files, release, log, ...state };
+  const effects = [
+    ...problems,
+    ...checkEarlierRollback(context),
+    ...checkPassphrase(context),
+    ...compareSettings(context, local),
+  ];
+  for (const feature of features)
+    if (isBefore(release, feature.since)) effects.push(...((await feature.rollback?.(context)) ?? []));
+  const transfers = isDowngraded ? [] : effects;
+  const values: Partial<Config> = Object.assign({}, ...transfers.map(({ settings }) => settings));
+  const overridden = KEYS.filter((key) => key in values && overridesFile(local.origins[key])).map(
+    (key) =>
+      `${local.origins[key]} overrides ${key}, which must change; move the setting to ${configFile} and restart the agent`,
+  );
+  const taskEdits = convertTaskFiles(files, context.config.task_dir, release);
+  const parts = effects.flatMap(({ resource }) => resource ?? []);
+  const { resources, owners } = await listNewerResources(context, features);
+  return {
+    losses: [
+      ...effects.flatMap(({ loss }) => loss ?? []),
+      ...taskEdits.map(({ path, changes }) => `task definitions in ${path} (${changes.join(", ")})`),
+    ],
+    blockers: [...effects.flatMap(({ blocker }) => blocker ?? []), ...overridden],
+    // The settings can refer to the other files, so they change last.
+    edits: [
+      ...transfers.flatMap(({ edit }) => edit ?? []),
+      ...taskEdits,
+      ...convertSettings(files, configFile, release, values),
+    ],
+    resources: [...resources, ...parts],
+    listResourcesAgain: async () => [...(await listNewerResources(context, owners)).resources, ...parts],
+  };
+}
+
+/** `owners` omits the features with nothing to remove, so that a slow Docker engine cannot prolong the agent's absence. */
+async function listNewerResources(
+  context: RollbackContext,
+  features: readonly Feature[],
+): Promise<{ resources: ManagedResource[]; owners: Feature[] }> {
+  const isNewer = ({ since }: { readonly since: Release }): boolean => isBefore(context.release, since);
+  const resources: ManagedResource[] = [];
+  const owners: Feature[] = [];
+  for (const feature of features.toReversed()) {
+    const found = (await feature.resources?.(context, context.log))?.filter(isNewer) ?? [];
+    if (found.length > 0 || isNewer(feature)) owners.unshift(feature);
+    resources.push(...found);
+  }
+  if (!isDcosMode(context.config)) resources.push(...tableResources(context).filter(isNewer));
+  return { resources, owners };
+}
+
+function compareSettings({ config, release }: RollbackContext, local: Settings): RollbackEffect[] {
+  return KEYS.flatMap((key): RollbackEffect[] => {
+    const value = withoutPassword(config[key]);
+    const label = `${key} = ${JSON.stringify(value)}`;
+    const isInherited = INHERITED_SETTINGS.some((each) => each.key === key && each.value === value);
+    if (!hasSetting(release, key)) {
+      // An inherited value selects the behavior of 0.1.0, so those releases need no setting for it.
+      const isHarmless = value === SCHEMA[key].fallback || (isInherited && isBefore(release, "0.3.0"));
+      return isHarmless ? [] : [{ loss: `the setting ${label}` }];
+    }
+    // Release 0.3.0 inherits nothing, and would apply its own default.
+    if (isInherited && local.origins[key] === INHERITED_ORIGIN && release === "0.3.0")
+      return [{ settings: { [key]: value } }];
+    if (value === withoutPassword(local.config[key]) || !isBefore(release, definitionFeature.since)) return [];
+    const loss = `cluster-wide control of ${label}: the value becomes a local setting`;
+    return [{ loss, settings: { [key]: config[key] } }];
+  });
+}
+
+function checkEarlierRollback({ files, config, release }: RollbackContext): RollbackEffect[] {
+  const prepared = readJournal(files, config.state_dir)?.release;
+  if (prepared === undefined || !isBefore(prepared, release)) return [];
+  return [
+    { blocker: `the files were already converted for ${prepared}; start the current agent, which restores them` },
+  ];
+}
+
+/** Release 0.3.0 always stretches a passphrase, and earlier releases never do. */
+function checkPassphrase({ files, config, release }: RollbackContext): RollbackEffect[] {
+  if (config.cluster_secret_file === "" || hasSetting(release, "secret_passphrase")) return [];
+  const isSameKey = isBefore(release, "0.3.0") === (config.secret_passphrase === "off");
+  if (isSameKey || !isPassphrase(readSecret(files, config.cluster_secret_file))) return [];
+  return [{ blocker: "the release derives another key from a `scrypt:` secret; run `dcos-net secret rotate` first" }];
+}

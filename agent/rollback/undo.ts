@@ -1,0 +1,21 @@
+import type { Config } from "../../host/config.ts";
+import { restoreFiles, rollbackJournalPath } from "../../host/rollback/journal.ts";
+import { rollbackMarkerPath } from "../../host/standby.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { isRunDirLocked } from "../run-dir.ts";
+
+/** Restores the files that `dcos-net rollback` changed. Call this before the agent loads its settings. */
+export async function undoRollback(files: Files, config: Config, log: Log): Promise<void> {
+  // The holder of the lock is the command itself or the earlier agent, and this agent will fail to start.
+  if (isRunDirLocked(files, config.run_dir)) return;
+  try {
+    if (files.stat(rollbackMarkerPath(config.run_dir)) !== undefined) files.remove(rollbackMarkerPath(config.run_dir));
+    if (files.stat(rollbackJournalPath(config.state_dir)) !== undefined)
+      await restoreFiles(files, config.state_dir, log);
+  } catch (error) {
+    // The converted files are valid, so the node can run with them. The next start tries again.
+    log.error("files not restored after a rollback", { problem: messageOf(error) });
+  }
+}

@@ -1,0 +1,131 @@
+import { accessSync, chmodSync, chownSync, constants, existsSync, realpathSync, statSync } from "node:fs";
+import { dirname } from "node:path";
+import * as v from "valibot";
+import { parseFileContent } from "../../lib/document.ts";
+import { replaceDurably } from "../../lib/durable.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { isObject } from "../../lib/object.ts";
+import { RELEASE_NAMES, type Release } from "../../lib/releases.ts";
+import { validateJson } from "../../lib/schema.ts";
+
+// The journal holds the original content of each file that `dcos-net rollback` rewrote for an earlier release. Earlier
+// releases ignore the journal, and the next current agent restores the files.
+
+const MAX_BYTES = 256 * 1024 * 1024;
+
+const editSchema = v.object({ path: v.string(), before: v.optional(v.string()), after: v.string() });
+const journalSchema = v.object({
+  version: v.literal(1),
+  release: v.picklist(RELEASE_NAMES),
+  edits: v.array(editSchema),
+});
+
+/** `before` is undefined for a new file. */
+export type FileEdit = v.InferOutput<typeof editSchema>;
+type Journal = v.InferOutput<typeof journalSchema>;
+
+export function rollbackJournalPath(stateDir: string): string {
+  return `${stateDir}/rollback.json`;
+}
+
+/** Throws a NetError `invalid` if the journal is damaged. */
+export function readJournal(files: Files, stateDir: string): Journal | undefined {
+  const path = rollbackJournalPath(stateDir);
+  const bytes = files.read(path, MAX_BYTES);
+  const remedy = "compare your settings and task files with the copies in this file, then remove it";
+  const toError = (said: string) => new NetError("invalid", { tried: `read ${path}`, said, remedy });
+  return bytes && validateJson(journalSchema, bytes, toError);
+}
+
+/** Saves the originals, and checks that each file can be replaced. Call this before {@link applyEdit}. */
+export async function recordEdits(
+  files: Files,
+  stateDir: string,
+  release: Release,
+  edits: readonly FileEdit[],
+): Promise<void> {
+  if (edits.length === 0) return;
+  for (const { path } of edits.filter(({ before }) => before !== undefined)) {
+    try {
+      accessSync(dirname(realpathSync(path)), constants.W_OK);
+    } catch (cause) {
+      throw new NetError("permission", { tried: `change ${path}`, said: messageOf(cause), cause });
+    }
+  }
+  const earlier = readJournal(files, stateDir)?.edits ?? [];
+  const all = [...earlier, ...edits.map(({ path, before, after }) => ({ path, before, after }))];
+  await replaceDurably(files, rollbackJournalPath(stateDir), formatJson({ version: 1, release, edits: all }));
+}
+
+export async function applyEdit(files: Files, { path, before, after }: FileEdit): Promise<void> {
+  if (readContent(files, path) === before) return writeContent(files, path, after);
+  const remedy = "run the command again";
+  throw new NetError("conflict", { tried: `change ${path}`, said: "another program changed the file", remedy });
+}
+
+/** Undoes the recorded edits and removes the journal. Later changes by the operator take precedence. */
+export async function restoreFiles(files: Files, stateDir: string, log: Log): Promise<void> {
+  for (const { path, before, after } of readJournal(files, stateDir)?.edits.toReversed() ?? []) {
+    const current = readContent(files, path);
+    if (current === undefined || current === before) continue;
+    if (current === after) {
+      if (before === undefined) files.remove(path);
+      else await writeContent(files, path, before);
+      log.info("file restored after a rollback", { path });
+    } else if (before !== undefined) {
+      const original = `${path}.before-rollback`;
+      await replaceDurably(files, original, before);
+      const merged = mergeKeys(path, before, after, current);
+      if (merged !== undefined) await writeContent(files, path, merged);
+      log.warn("file changed since the rollback", { path, remedy: `compare the file with ${original}` });
+    }
+  }
+  files.remove(rollbackJournalPath(stateDir));
+}
+
+/** Restores each top-level key that is still as the rollback left it. Returns undefined if there is none. */
+function mergeKeys(path: string, ...versions: [before: string, after: string, current: string]): string | undefined {
+  const [before, after, current] = versions.map((text) => tryParseObject(text, path));
+  if (before === undefined || after === undefined || current === undefined) return undefined;
+  const untouched = Object.keys({ ...before, ...after }).filter((key) => Bun.deepEquals(current[key], after[key]));
+  const merged = { ...current, ...Object.fromEntries(untouched.map((key) => [key, before[key]])) };
+  return Bun.deepEquals(merged, current) ? undefined : formatJson(merged);
+}
+
+/** Returns undefined unless the text is a JSON or YAML object. */
+export function tryParseObject(text: string, path: string): Record<string, unknown> | undefined {
+  for (const syntax of ["json", "yaml"] as const) {
+    try {
+      const value = parseFileContent(Buffer.from(text), path, syntax);
+      return isObject(value) ? value : undefined;
+    } catch (error) {
+      if (!(error instanceof NetError)) throw error;
+    }
+  }
+  return undefined;
+}
+
+export function readContent(files: Files, path: string): string | undefined {
+  const bytes = files.read(path, MAX_BYTES);
+  return bytes && Buffer.from(bytes).toString();
+}
+
+export function formatJson(value: object): string {
+  return `${JSON.stringify(value, null, 2)}\n`;
+}
+
+/** Follows a symbolic link, and keeps the file's mode and, if possible, its owner. */
+async function writeContent(files: Files, path: string, content: string): Promise<void> {
+  if (!existsSync(path)) return replaceDurably(files, path, content);
+  const target = realpathSync(path);
+  const { mode, uid, gid } = statSync(target);
+  await replaceDurably(files, target, content, mode & 0o777);
+  chmodSync(target, mode & 0o777);
+  try {
+    chownSync(target, uid, gid);
+  } catch {
+    // The agent's unit does not grant CAP_CHOWN.
+  }
+}

@@ -1,0 +1,299 @@
+import { expect } from "chai";
+import type { NodeEntry } from "../../api/nodes.ts";
+import type { RollbackReport } from "../../bin/rollback.ts";
+import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, EXECUTABLE } from "../support/lab.ts";
+import {
+  FIRST_RELEASE,
+  RELEASES,
+  RELEASES_BEFORE_0_3,
+  releasedExecutable,
+  requireRelease,
+  SECOND_RELEASE,
+} from "../support/released.ts";
+import { CONFIG_FILE, type Container, ECHO_PORT, UpgradeHost } from "../support/upgrade-host.ts";
+import { expectServed } from "../support/vip-load-assertions.ts";
+import type { LoadReport } from "../support/vip-load-protocol.ts";
+import type { LookupReport } from "../support/vip-lookups-protocol.ts";
+import { startProgram } from "../support/vip-program.ts";
+import { HANG_MS, REPLY_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const DNS = "198.51.100.1";
+const VIP = "11.9.0.1";
+const VIP_SUFFIX = "file.l4lb.thisdcos.directory";
+const TASKS = "/etc/dcos-net/tasks";
+const INTERVAL_MS = 50;
+const POLICY = "name: db\ntasks: { name: db }\ningress:\n  - from: [{ name: web }]\n";
+const APPLY_POLICY = `dcos-net policy apply - --wait ${HANG_MS / 1000}`;
+const POOL = {
+  apiVersion: "V2",
+  name: "edge",
+  count: 2,
+  haproxy: {
+    stats: { bindPort: 9099 },
+    frontends: [{ bindPort: 8088, protocol: "HTTP", linkBackend: { defaultBackend: "web" } }],
+    backends: [{ name: "web", protocol: "HTTP", services: [{ mesos: { taskName: "web" }, endpoint: { port: 80 } }] }],
+  },
+};
+
+/** Two hosts on which no release has run. `a` is the master. */
+function useHosts(release: string) {
+  let bare: BareHosts | undefined;
+  const pair = {} as { a: UpgradeHost; b: UpgradeHost; released: string };
+  before(async function () {
+    requireRelease(this, release);
+    pair.released = await releasedExecutable(release);
+    bare = await bareHosts();
+    [pair.a, pair.b] = [new UpgradeHost(bare.a), new UpgradeHost(bare.b)];
+    for (const host of [pair.a, pair.b]) {
+      await host.shell.must(`mkdir -p ${TASKS}; touch /run/agent.log`);
+      host.write("/etc/dcos-net/secret", "the cluster secret of the rollback test");
+      host.write(CONFIG_FILE, {
+        cluster_secret_file: "/etc/dcos-net/secret",
+        role: host === pair.a ? "master" : "agent",
+        join: bare.a.address,
+        advertise_address: host.shell.address,
+        overlay_subnets: "yes",
+        task_dir: TASKS,
+        l4lb: "nftables",
+      });
+    }
+  });
+  printsLogsOfFailures(() => ({ a: pair.a.log(), b: pair.b.log() }));
+  after(async () => {
+    if (bare === undefined) return;
+    for (const host of [pair.a, pair.b]) await host.close();
+    await bare.stop();
+  });
+  return pair;
+}
+
+async function reaches(from: Container, { address }: Container): Promise<boolean> {
+  return (await from.peer.greeting({ address, port: ECHO_PORT })).startsWith(address);
+}
+
+function awaitAccess(from: Container, to: Container, wanted: boolean): Promise<unknown> {
+  return retry(async () => expect(await reaches(from, to), `access to ${to.address}`).to.equal(wanted));
+}
+
+async function awaitName(hosts: readonly UpgradeHost[], label: string, wanted: boolean): Promise<void> {
+  for (const { shell } of hosts)
+    await retry(async () =>
+      expect((await shell.must(`dig +short @${DNS} ${label}.${VIP_SUFFIX}`)).startsWith("11.")).to.equal(wanted),
+    );
+}
+
+/** Waits until a task of `host` appears on all hosts and disappears again, and all hosts are healthy. */
+async function expectReplication(hosts: readonly UpgradeHost[], host: UpgradeHost): Promise<void> {
+  host.write(`${TASKS}/brief.json`, { tasks: [{ name: "brief", ports: [{ host: 62_501, vips: ["/brief:80"] }] }] });
+  await awaitName(hosts, "brief", true);
+  host.write(`${TASKS}/brief.json`, undefined);
+  await awaitName(hosts, "brief", false);
+  for (const each of hosts) await retry(() => each.get("/health"));
+}
+
+async function startBackend(host: UpgradeHost, hasLayer7: boolean): Promise<Container> {
+  const backend = await host.attach("web");
+  await host.shell.must("mkdir /run/www; echo web >/run/www/index.html; ip netns exec web busybox httpd -h /run/www");
+  const ports = [
+    { container: 80 },
+    { container: ECHO_PORT, vips: [`${VIP}:${ECHO_PORT}`, "/web:80"] },
+    { container: ECHO_PORT, protocol: "udp", vips: [`${VIP}:${ECHO_PORT}`] },
+  ];
+  const labels = hasLayer7 ? { HAPROXY_GROUP: "external", HAPROXY_0_VHOST: "web.test" } : undefined;
+  host.write(`${TASKS}/web.json`, { tasks: [{ name: "web", addresses: [backend.address], ports, labels }] });
+  return backend;
+}
+
+/** Starts traffic by address, virtual IP and name. Returns a function that ends it, checks it and returns the counts. */
+async function startTraffic({ kernel, peer }: Container, remote: Container, undo: (() => unknown)[]) {
+  const connection = await peer.open("tcp", { address: remote.address, port: ECHO_PORT });
+  const loads = [remote.address, VIP].map((address, index) => {
+    const tcp = { address, port: ECHO_PORT };
+    const order = { tcp, udp: { ...tcp, localPort: 5300 + index }, everyMs: INTERVAL_MS, timeoutMs: REPLY_MS };
+    return startProgram<LoadReport>("vip-load.ts", kernel, order);
+  });
+  const query = { server: DNS, name: `web.${VIP_SUFFIX}`, port: 80, pauseMs: INTERVAL_MS };
+  const lookUps = startProgram<LookupReport>("vip-lookups.ts", kernel, query);
+  undo.push(...[...loads, lookUps].map(({ abandon }) => abandon));
+  return async (): Promise<object> => {
+    expect(await connection.exchange("still-open")).to.include("still-open");
+    const reports = await Promise.all(loads.map((load) => load.end()));
+    for (const report of reports) expectServed(report, []);
+    const { served, ...failed } = await lookUps.end();
+    expect(failed).to.deep.equal({ absent: 0, lies: [] });
+    expect(served).to.be.greaterThan(0);
+    const [byAddress, byVip] = reports.map(({ connects, datagrams }) => connects.length + datagrams.length);
+    return { byAddress, byVip, byName: served };
+  };
+}
+
+/** Like {@link startTraffic}, for requests to the balancer's label pool and to a pool definition. */
+async function startHttpTraffic({ shell }: UpgradeHost, balancer: UpgradeHost) {
+  await shell.must("dcos-net pool create -", { stdin: JSON.stringify(POOL) });
+  const request = `curl -s --noproxy '*' -m ${REPLY_SECONDS} -o /dev/null -w '%{http_code}\\n' -H 'Host: web.test' 'http://${balancer.shell.address}:{80,8088}/'`;
+  await retry(async () => expect(await shell.must(request)).to.equal("200\n200\n"));
+  await shell.must(
+    `(flock 1; until [ -e /run/stop ]; do ${request}; sleep 0.2; done) >/run/statuses 2>&1 </dev/null &`,
+  );
+  return async (): Promise<object> => {
+    const statuses = (await shell.must("touch /run/stop; flock /run/statuses cat /run/statuses")).trim().split("\n");
+    expect(statuses.filter((status) => status !== "200")).to.deep.equal([]);
+    return { layer7: statuses.length };
+  };
+}
+
+async function readStoredData(host: UpgradeHost, hasLayer7: boolean): Promise<object> {
+  return {
+    nodes: (await host.get<NodeEntry[]>("/v1/nodes")).map(({ id, vtep, subnets }) => ({ id, vtep, subnets })),
+    leases: await host.shell.must("grep . /var/lib/cni/networks/dcos/9.*"),
+    drains: await host.get("/v1/drains"),
+    pool: hasLayer7 && (await host.shell.must("dcos-net pool show edge --json")),
+  };
+}
+
+for (const release of RELEASES) {
+  describeLab(`an upgrade from release ${release} and a rollback`, function () {
+    this.timeout(2 * TEST_LIMIT_MS);
+    const undo: (() => unknown)[] = [];
+    afterEach(() => Promise.all(undo.map((step) => step())));
+    const pair = useHosts(release);
+    const hasLayer7 = release !== FIRST_RELEASE;
+    const hasPolicies = !RELEASES_BEFORE_0_3.includes(release);
+
+    it("lose no request and no stored data, and leave nothing behind", async () => {
+      const { a, b, released } = pair;
+      const hosts = [a, b];
+      if (hasLayer7) b.configure({ l7: "on" });
+      await Promise.all(hosts.map((host) => host.switchTo(released, "true")));
+      const [remote, , db, client] = await Promise.all([
+        startBackend(a, hasLayer7),
+        startBackend(b, hasLayer7),
+        a.attach("db"),
+        b.attach("client"),
+      ]);
+      const dbTask = { id: "db", name: "db", addresses: [db.address] };
+      a.write(`${TASKS}/db.json`, { tasks: [dbTask] });
+      await retry(async () =>
+        expect(Object.keys(await client.peer.probe({ address: VIP, port: ECHO_PORT }, 20)))
+          .to.include(remote.address)
+          .and.have.length(2),
+      );
+      await awaitName(hosts, "web", true);
+      await retry(() => a.shell.must("dcos-net drain task db"));
+      if (hasPolicies) await a.shell.must(APPLY_POLICY, { stdin: POLICY });
+      const endHttp = hasLayer7 ? await startHttpTraffic(a, b) : undefined;
+      const endTraffic = await startTraffic(client, remote, undo);
+      await retry(async () => expect(await b.get("/v1/drains")).to.have.length(1));
+      const readData = () => Promise.all(hosts.map((host) => readStoredData(host, hasLayer7)));
+      // Some releases keep the route of a removed virtual IP for a minute.
+      const readKernels = async () =>
+        (await Promise.all(hosts.map((host) => host.listKernelObjects()))).map((all) =>
+          all.filter((line) => !line.includes("dev minuteman")),
+        );
+      const [data, kernels] = [await readData(), await readKernels()];
+
+      // The master switches first in both directions, so each release leads the other once.
+      for (const host of hosts) {
+        host.configure({ traffic_counters: "on", flow_cache: "auto", canary: "on" });
+        await host.switchTo(EXECUTABLE);
+        await expectReplication(hosts, host);
+        // The rollback then also proves that the earlier release reads the rotated secret file.
+        const expected = host === b || hasPolicies ? /use the new secret/ : /older release: .*node-b/;
+        await retry(async () =>
+          expect(await host.shell.must("dcos-net secret rotate").catch(String)).to.match(expected),
+        );
+      }
+      a.write(`${TASKS}/db.json`, { tasks: [{ ...dbTask, groups: ["storage"] }] });
+      if (!hasPolicies) await a.shell.must(APPLY_POLICY, { stdin: POLICY });
+      await awaitAccess(client, db, false);
+      const readFiles = () => [CONFIG_FILE, `${TASKS}/db.json`].map((path) => a.read(path));
+      const files = readFiles();
+
+      for (const host of hosts) {
+        const output = await host.switchTo(released, `dcos-net rollback ${release} --yes`);
+        expect(output.includes("network policies (db)"), output).to.equal(!hasPolicies);
+        await expectReplication(hosts, host);
+      }
+      console.log(`      requests served: ${JSON.stringify({ ...(await endTraffic()), ...(await endHttp?.()) })}`);
+      expect(await readData()).to.deep.equal(data);
+      await retry(async () => expect(await readKernels()).to.deep.equal(kernels));
+      expect(await reaches(client, db)).to.equal(!hasPolicies);
+      const [first, second] = await Promise.all([a.attach("new"), b.attach("new")]);
+      await Promise.all([awaitAccess(first, second, true), awaitAccess(second, first, true)]);
+
+      await a.switchTo(EXECUTABLE);
+      expect(readFiles()).to.deep.equal(files);
+      await awaitAccess(client, db, false);
+    });
+  });
+}
+
+describeLab(`a rollback of a host that uses features which release ${SECOND_RELEASE} lacks`, function () {
+  this.timeout(TEST_LIMIT_MS);
+  const pair = useHosts(SECOND_RELEASE);
+  const readPid = (): string => pair.a.read("/run/dcos-net/agent.pid");
+  let [open, isolated] = [] as unknown as [Container, Container];
+
+  async function rollBack(flags: string, status: number): Promise<RollbackReport> {
+    const { code, stdout, stderr } = await pair.a.shell.type(`'${EXECUTABLE}' rollback 0.1.0 --json ${flags}`);
+    expect(code, stdout + stderr).to.equal(status);
+    return JSON.parse(stdout);
+  }
+
+  before(async () => {
+    const { a } = pair;
+    await a.switchTo(EXECUTABLE, "true");
+    await a.shell.must("dcos-net network create red --isolated && dcos-net config set vxlan_port 4789 --force");
+    await a.shell.must(APPLY_POLICY, { stdin: POLICY });
+    [open, isolated] = [await a.attach("open"), await a.attach("isolated", "red")];
+  });
+
+  it("changes nothing with a blocker, without confirmation, or in a dry run", async () => {
+    const { a } = pair;
+    const before = [readPid(), a.read(CONFIG_FILE)];
+    await a.shell.must("dcos-net network create blue");
+    await retry(() => rollBack("--dry-run", 1));
+    expect((await rollBack("--yes", 1)).blockers.join()).to.include("closed network blue");
+    await a.shell.must("dcos-net network rm blue");
+    await retry(() => rollBack("--dry-run", 0));
+    const { outcome, losses } = await rollBack("", 1);
+    expect(outcome).to.equal("unconfirmed");
+    for (const loss of ["policies (db)", "isolation (red)", "address binding", "VXLAN filter", "vxlan_port = 4789"])
+      expect(losses.join()).to.include(loss);
+    expect([readPid(), a.read(CONFIG_FILE)]).to.deep.equal(before);
+  });
+
+  it("keeps networks, isolation and cluster-wide settings after a crash, and can be repeated", async () => {
+    const { a, released } = pair;
+    await a.shell.must(UpgradeHost.stopCommand("KILL"));
+    expect((await rollBack("--yes", 0)).outcome).to.equal("prepared");
+    expect(await reaches(open, isolated)).to.equal(false);
+    expect((await rollBack("--yes", 0)).files).to.deep.equal([]);
+    await a.switchTo(released, "true");
+    await retry(() => a.shell.must("dcos-net status"));
+    expect(await a.shell.must("ip -d link show vtep1024")).to.include("dstport 4789");
+    expect((await a.listKernelObjects()).join()).not.to.match(
+      /dcos_(policy|bind|tunnel|traffic)|canary|unreachable|flow cache/,
+    );
+    await awaitAccess(await a.attach("neighbor", "red"), isolated, true);
+    expect(await reaches(open, isolated)).to.equal(false);
+  });
+
+  it("cleans up beside the earlier agent after an unprepared downgrade", async () => {
+    const { a, released } = pair;
+    const converted = [CONFIG_FILE, "/var/lib/dcos-net/overlay-network.json"].map(
+      (path) => [path, a.read(path)] as const,
+    );
+    await a.switchTo(EXECUTABLE);
+    await retry(() => a.shell.must("nft list table inet dcos_policy"));
+    for (const [path, content] of converted) a.write(path, content);
+    await a.switchTo(released);
+    const [late, pid] = [await a.attach("late"), readPid()];
+    const { outcome, resources } = await rollBack("--yes", 0);
+    expect(resources).to.deep.include({ what: "table inet dcos_policy", did: "removed" });
+    expect([outcome, readPid()]).to.deep.equal(["cleaned", pid]);
+    expect(await reaches(open, late)).to.equal(true);
+  });
+});
