@@ -69,9 +69,12 @@ export async function rollBack(app: App, release: Release, options: RollbackOpti
   if (early !== undefined) return finish(early, await cleanUp(plan.resources, { dryRun: true, force: true }));
 
   await recordEdits(files, settings.config.state_dir, release, plan.edits);
+  // The stopping agent starts the standby DNS responder from the installed executable. That can already be the earlier
+  // release, which needs the converted settings.
+  for (const edit of plan.edits) if (!edit.needsStoppedAgent) await applyEdit(files, edit);
   const lock = isDowngraded ? undefined : await stopAgent(app, settings.config, configFile, agent?.process);
   try {
-    for (const edit of plan.edits) await applyEdit(files, edit);
+    for (const edit of plan.edits) if (edit.needsStoppedAgent) await applyEdit(files, edit);
     const steps = await cleanUp(await plan.listResourcesAgain(), { dryRun: false, force: true });
     const success = isDowngraded ? "cleaned" : "prepared";
     finish(isClean(steps) ? success : "incomplete", steps);

@@ -13,6 +13,8 @@ import { type FileEdit, formatJson, readContent, tryParseObject } from "./journa
 export interface PlannedEdit extends FileEdit {
   /** Describes each change, without values, because a value can be a password. */
   readonly changes: readonly string[];
+  /** Set if a running agent would apply the edit at once, while it still enforces the policies. */
+  readonly needsStoppedAgent?: boolean;
 }
 
 type Content = Record<string, unknown>;
@@ -69,7 +71,8 @@ export function convertTaskFiles(files: Files, directory: string, release: Relea
     .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
     .flatMap((path) =>
       planEdit(files, path, ({ tasks }) => listObjects(tasks).flatMap((task) => convertTask(task, release))),
-    );
+    )
+    .map((edit) => ({ ...edit, needsStoppedAgent: true }));
 }
 
 function convertTask(task: Content, release: Release): string[] {

@@ -196,8 +196,9 @@ for (const release of RELEASES) {
 
       // The master switches first in both directions, so each release leads the other once.
       for (const host of hosts) {
-        host.configure({ traffic_counters: "on", flow_cache: "auto", canary: "on" });
         await host.switchTo(EXECUTABLE);
+        host.configure({ traffic_counters: "on", flow_cache: "auto", canary: "on", health_scope: "all" });
+        await host.shell.must("kill -HUP $(cat /run/dcos-net/agent.pid)");
         await expectReplication(hosts, host);
         // The rollback then also proves that the earlier release reads the rotated secret file.
         const expected = host === b || hasPolicies ? /use the new secret/ : /older release: .*node-b/;
