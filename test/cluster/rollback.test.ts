@@ -106,7 +106,7 @@ async function startBackend(host: UpgradeHost, hasLayer7: boolean): Promise<Cont
   return backend;
 }
 
-/** Starts traffic by address, virtual IP and name. Returns a function that ends it, checks it and returns the counts. */
+/** Starts traffic by address, virtual IP and name. The returned function ends, checks and counts the traffic. */
 async function startTraffic({ kernel, peer }: Container, remote: Container, undo: (() => unknown)[]) {
   const connection = await peer.open("tcp", { address: remote.address, port: ECHO_PORT });
   const loads = [remote.address, VIP].map((address, index) => {

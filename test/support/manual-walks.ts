@@ -303,6 +303,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/installation.md: install": "test/install/packages.test.ts",
   "docs/unattended.md: (umask": "test/cluster/unattended.test.ts",
   "docs/unattended.md: dcos-net": "test/cluster/unattended.test.ts",
+  "docs/rollback.md: dcos-net": "test/cluster/rollback.test.ts",
   "docs/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/upgrade.md: install": "test/install/packages.test.ts",
   "docs/configuration.md: (umask": "test/support/lab.ts",
