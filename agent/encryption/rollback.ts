@@ -10,5 +10,5 @@ export function listRollbackEffects({ config, files, definition }: RollbackConte
   const loss = "encryption: this node's traffic becomes plaintext";
   return mode === "required"
     ? [{ loss, blocker: `encryption is required, so the other nodes would reject this node's traffic; ${remedy}` }]
-    : [{ loss: `${loss}, and pauses until the earlier agent runs; to avoid the pause, ${remedy}` }];
+    : [{ loss: `${loss}, after a pause of several seconds; to avoid the pause, ${remedy}` }];
 }
