@@ -1,18 +1,12 @@
-import {
-  CONFIG_VARIABLE,
-  type ConfigSources,
-  DEFAULT_CONFIG_FILE,
-  inspectConfig,
-  readConfig,
-  type Settings,
-} from "../host/config.ts";
+import { inspectConfig, requireValid, type Settings } from "../host/config.ts";
+import { readConfigSources } from "../host/config-sources.ts";
 import type { Output } from "../host/output.ts";
+import { readReleaseHistory } from "../host/release-history.ts";
+import { withInheritedValues } from "../host/settings/inherited.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { openLinux } from "../kernel/linux.ts";
-import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { readTextFile } from "../lib/text-file.ts";
 
 /** Exit statuses, as documented in the help text. */
 export const EXIT = { good: 0, bad: 1, usage: 2 } as const;
@@ -30,8 +24,11 @@ export interface App {
   exitCode: number;
   /** Loads the settings on first use. Throws a NetError that lists every invalid setting. */
   settings(): Settings;
-  /** Returns the settings together with any validation errors. Throws only if the file cannot be read. */
-  inspectSettings(): Settings;
+  /**
+   * Returns the settings together with any validation errors. Throws only if the file cannot be read. `withOptions`
+   * applies command-line options, which can change the directories that reveal the host's previous release.
+   */
+  inspectSettings(withOptions?: (settings: Settings) => Settings): Settings;
 }
 
 export function createApp(out: Output, env: App["env"]): App {
@@ -48,26 +45,12 @@ export function createApp(out: Output, env: App["env"]): App {
       return kernel;
     },
     settings() {
-      settings ??= readConfig(readConfigSources(this.configFile, env));
+      settings ??= requireValid(this.inspectSettings());
       return settings;
     },
-    inspectSettings() {
-      return inspectConfig(readConfigSources(this.configFile, env));
+    inspectSettings(withOptions = (loaded) => loaded) {
+      const local = withOptions(inspectConfig(readConfigSources(this.configFile, env)));
+      return withInheritedValues(local, readReleaseHistory(this.files, local.config).defaults);
     },
   };
-}
-
-/** Uses `--config`, then DCOS_NET_CONFIG, then the default path. Only the default file may be missing. */
-function readConfigSources(option: string | undefined, env: App["env"]): ConfigSources {
-  const explicitFile = option ?? env[CONFIG_VARIABLE];
-  const file = explicitFile ?? DEFAULT_CONFIG_FILE;
-  const text = readTextFile(file);
-  if (text === undefined && explicitFile !== undefined) {
-    throw new NetError("not-found", {
-      tried: `read configuration file ${explicitFile}`,
-      said: "the file does not exist",
-      remedy: `create the file, or select another one with ${option === undefined ? CONFIG_VARIABLE : "--config"}`,
-    });
-  }
-  return { text, file, env };
 }

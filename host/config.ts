@@ -17,8 +17,6 @@ import { VIPS_SETTINGS } from "./settings/vips.ts";
 
 /** Used if `--config` is absent. The file is optional. */
 export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
-/** The environment variable that selects the configuration file if `--config` is absent. */
-export const CONFIG_VARIABLE = "DCOS_NET_CONFIG";
 const ENVIRONMENT_PREFIX = "DCOS_NET_";
 const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
 
@@ -38,7 +36,7 @@ export const SCHEMA = {
 export type Key = keyof typeof SCHEMA;
 /** A validated value for every key. */
 export type Config = { readonly [K in Key]: (typeof SCHEMA)[K]["fallback"] };
-/** The source of each value: `default`, `cluster`, the file path, an environment variable or a flag. */
+/** The source of each value: `default`, `cluster`, a release, the file path, an environment variable or a flag. */
 export type Origins = Readonly<Record<Key, string>>;
 
 export interface ConfigSources {

@@ -202,6 +202,10 @@ export class Vips implements VipReport {
     return this.#table.sharedClaims();
   }
 
+  get labels(): Pick<VipTable, "listDoubtfulClaims" | "listClaimedAddresses"> {
+    return this.#table;
+  }
+
   recheckLabels(): void {
     this.#queueChanges(this.#table.tick());
     if (this.#retired.tick()) this.request();
@@ -223,7 +227,7 @@ export class Vips implements VipReport {
   }
 
   refreshCounters(): Promise<void> {
-    return this.#counterCache.refresh();
+    return this.#counterCache.refresh(this.cachedCounters().length < this.serviceCount);
   }
 
   counters(): Promise<readonly ServiceCounters[]> {

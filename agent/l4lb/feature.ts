@@ -12,13 +12,21 @@ import type { RunningVips } from "./start.ts";
 /** The layer 4 load balancer (virtual IPs). */
 export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalService">> = {
   name: "l4lb",
+  since: "eb7dac5",
   isEnabled: (config) => config.l4lb !== "off",
   async start(context) {
     const dns = context.find(dnsFeature);
     const { RunningVips } = await import("./start.ts");
     const isolation = context.get(isolationFeature).services;
-    const { bindings } = context.get(bindingsFeature);
-    const vips = new RunningVips({ ...context, source: context.get(clusterFeature).source, isolation, dns, bindings });
+    const { bindings, publishProbed } = context.get(bindingsFeature);
+    const vips = new RunningVips({
+      ...context,
+      source: context.get(clusterFeature).source,
+      isolation,
+      dns,
+      bindings,
+      publishProbed,
+    });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
     return {

@@ -1,6 +1,7 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import { CONFIG_VARIABLE, DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
 import { clearRefreshFailure, recordRefresh } from "../../host/dcos/refresh-failure.ts";
 import { show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";

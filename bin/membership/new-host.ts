@@ -1,6 +1,7 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { CONFIG_VARIABLE, type Config, DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { type Config, DEFAULT_CONFIG_FILE } from "../../host/config.ts";
+import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { isAlive } from "../../host/process.ts";
 import { requireRoot } from "../../host/self.ts";

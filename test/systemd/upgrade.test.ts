@@ -3,7 +3,7 @@ import { changeSettings } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { LATEST_RELEASE, releasedDeb, requireRelease } from "../support/released.ts";
+import { releasedDeb, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import {
   AGENT_UNIT,
   expectContainerDns,
@@ -21,16 +21,16 @@ const NEEDS = {
 
 restAtFullLevel();
 
-describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function () {
+describePeer(`two systemd hosts with release ${SECOND_RELEASE}`, NEEDS, function () {
   this.timeout(MAX_UPTIME_MS);
   before(function () {
-    requireRelease(this, LATEST_RELEASE);
+    requireRelease(this, SECOND_RELEASE);
   });
   const pair = usePair();
 
   it("upgrade one at a time with running containers, work after a reboot, and roll back", async () => {
     const { lan, deb, master } = pair();
-    const released = await releasedDeb(LATEST_RELEASE);
+    const released = await releasedDeb(SECOND_RELEASE);
     for (const host of lan.hosts) await host.must(`dpkg --install ${await host.upload(released)}`);
     await formCluster(pair());
     await startContainers(pair());
@@ -56,7 +56,12 @@ describePeer(`two systemd hosts with release ${LATEST_RELEASE}`, NEEDS, function
     await expectTraffic(pair());
     await expectHealthy(pair());
 
-    await master.must(`dpkg --install ${await master.upload(released)}`);
+    // The earlier release would reject this setting and leave its table behind.
+    await changeSettings(master, { traffic_counters: "on" });
+    await master.must(`systemctl reload ${AGENT_UNIT}`);
+    await master.retry("nft list table inet dcos_traffic");
+    const output = await master.must(`dpkg --install ${await master.upload(released)}`);
+    expect(output).to.include("the VXLAN filter").and.include("removed: table inet dcos_traffic");
     await expectTraffic(pair());
     await expectHealthy(pair());
     await master.retry("test ! -L /etc/resolv.conf; getent ahostsv4 ready.spartan");

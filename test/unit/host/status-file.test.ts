@@ -7,6 +7,7 @@ import type { Finding } from "../../../diagnosis/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../host/process.ts";
 import { type AgentStatus, assessHealth, readStatus, statusPath, writeStatus } from "../../../host/status-file.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { VERSION } from "../../../lib/version.ts";
 
 function running(): ProcessId {
   const own = identifyProcess(process.pid);
@@ -58,7 +59,7 @@ describe("the agent status", () => {
     expect(readStatus(linuxFiles, directory)).to.equal(undefined);
     const written = status({ uptime: 7 });
     writeStatus(linuxFiles, directory, written);
-    expect(readStatus(linuxFiles, directory)).to.deep.equal(written);
+    expect(readStatus(linuxFiles, directory)).to.deep.equal({ ...written, release: VERSION });
     writeFileSync(statusPath(directory), '{"version": 1, "proc');
     expect(readStatus(linuxFiles, directory)).to.equal(undefined);
     writeFileSync(statusPath(directory), '{"version": 1}');
