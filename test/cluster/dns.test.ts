@@ -5,7 +5,7 @@ import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
-import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";
 const LOAD = fileURLToPath(new URL("../support/dns-load.ts", import.meta.url));
@@ -137,7 +137,10 @@ describeLab("DNS names in a three-host cluster", function () {
     for (const _ of [1, 2]) {
       await Bun.sleep(1000);
       await cluster.signal(2, "SIGTERM");
+      const offset = cluster.log(2).length;
       await cluster.start(2);
+      // An agent that stops before it serves DNS leaves the previous standby running, instead of starting another.
+      await until(() => cluster.log(2).includes('"component":"agent","event":"listening"', offset), "the DNS server");
     }
     expect(cluster.log(2).match(/"names are answered until the next agent does"/g)).to.have.length(2);
     const { stdout, stderr } = await load;

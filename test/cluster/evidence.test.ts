@@ -4,12 +4,14 @@ import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { itAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const API = "http://127.0.0.1:62080";
 const VIP = "1.2.3.4";
+
+restAtFullLevel();
 
 describeLab("captures between agents", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -86,7 +88,7 @@ describeLab("captures between agents", function () {
     expect(evidence.nodes.map(({ gap }) => gap?.state)).to.deep.equal([undefined, "unreachable"]);
   });
 
-  itAtFullLevel("reports a peer that runs an older release", async function () {
+  it("reports a peer that runs an older release", async function () {
     requireRelease(this, SECOND_RELEASE);
     await lab.start(2, `PATH=${dirname(await releasedExecutable(SECOND_RELEASE))}`);
     await retry(async () => {

@@ -4,13 +4,15 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { itAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const NAME = "web.lab.l4lb.thisdcos.directory";
 /** How long a state must last. The agent needs about 10 seconds to measure a path with pings and then with TCP. */
 const WATCH_MS = 20_000;
 const ESTABLISHED = "ct state established,related accept";
+
+restAtFullLevel();
 
 describeLab("firewalls of other programs", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -87,7 +89,7 @@ describeLab("firewalls of other programs", function () {
     await awaitHealthy();
   });
 
-  itAtFullLevel("names dns_notrack if a stateful output chain drops the responses", async () => {
+  it("names dns_notrack if a stateful output chain drops the responses", async () => {
     await filter(1, "output", "policy drop", "ct state new,established,related accept", "icmpv6 type 133-136 accept");
     expect(await succeeds("client", ...dig())).to.equal(false);
     await apply(1, await awaitFinding(1, /drops DNS responses to local containers, because dns_notrack/));
@@ -96,7 +98,7 @@ describeLab("firewalls of other programs", function () {
     await lab.onHost(1, ...dig());
   });
 
-  itAtFullLevel("does not report a failure for a rule that existing gossip traffic passes", async () => {
+  it("does not report a failure for a rule that existing gossip traffic passes", async () => {
     await filter(1, "input", ESTABLISHED, "udp dport 62501 drop");
     const found = await awaitFinding(1, /drops gossip/);
     expect(found).to.include({ kind: "drop-predicted", severity: "degraded" });
@@ -104,7 +106,7 @@ describeLab("firewalls of other programs", function () {
     await awaitHealthy();
   });
 
-  itAtFullLevel("does not report rules that block one address while the canary's traffic passes", async () => {
+  it("does not report rules that block one address while the canary's traffic passes", async () => {
     const address = await lab.addressOf("client");
     for (const hook of ["input", "forward"]) await filter(1, hook, `ip saddr ${address} drop`);
     // The evaluator simulates the first address of the bridge, which this container has.
@@ -112,14 +114,14 @@ describeLab("firewalls of other programs", function () {
     await watch(async () => expect(await allFindings()).to.deep.equal([]));
   });
 
-  itAtFullLevel("restores container traffic with the fix for a default-deny forward chain", async () => {
+  it("restores container traffic with the fix for a default-deny forward chain", async () => {
     await filter(1, "forward", "policy drop");
     expect(await works()).to.equal(false);
     await apply(1, await awaitFinding(1, /drops container traffic/));
     await awaitHealthy();
   });
 
-  itAtFullLevel("reports a rule that drops 30% of the packets until the rule is deleted", async () => {
+  it("reports a rule that drops 30% of the packets until the rule is deleted", async () => {
     await filter(2, "input", "udp dport 64000 numgen random mod 100 < 30 drop");
     const cause = /rule `.*numgen random/;
     const found = await awaitFinding(2, cause);
@@ -136,7 +138,7 @@ describeLab("firewalls of other programs", function () {
     "icmp type echo-request meta length > 1000 drop",
     "icmp type echo-request drop",
   ]) {
-    itAtFullLevel(`reports nothing and keeps the route MTU with \`${rule}\``, async () => {
+    it(`reports nothing and keeps the route MTU with \`${rule}\``, async () => {
       await filter(2, "input", rule);
       await watch(async () => {
         expect(await allFindings()).to.deep.equal([]);
@@ -146,7 +148,7 @@ describeLab("firewalls of other programs", function () {
     });
   }
 
-  itAtFullLevel("restores masquerading, host ports and hairpin mode", async () => {
+  it("restores masquerading, host ports and hairpin mode", async () => {
     const outside = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
     await lab.onHost(2, ...outside, "ip", "address", "add", "10.77.0.254/24", "dev", "underlay");
     const isIntact = async () =>

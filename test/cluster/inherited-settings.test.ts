@@ -5,11 +5,14 @@ import type { UpgradeResult } from "../../bin/upgrade/report.ts";
 import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../host/settings/inherited.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { FIRST_RELEASE, releasedExecutable, requireRelease } from "../support/released.ts";
 import { VipLab } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const RELEASE = "a5a9f4e";
+
+restAtFullLevel();
 
 describeLab(`a host that is upgraded from ${RELEASE}`, function () {
   this.timeout(TEST_LIMIT_MS);

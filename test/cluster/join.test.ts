@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeLab, eventually } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS } from "../support/wait.ts";
 
 const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
@@ -303,6 +304,8 @@ describeLab("init and join", () => {
       });
     });
   });
+
+  restAtFullLevel();
 
   describe("join", () => {
     it("reports a blocked UDP port 64000 after joining, and how to open it", async () => {

@@ -7,6 +7,7 @@ import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { samplePool } from "../support/l7-pool-documents.ts";
 import { buildApp } from "../support/l7-standalone.ts";
 import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -36,6 +37,8 @@ const POOL = samplePool({
   endpoint: { type: "ADDRESS", address: NODE, port: 8080, check: { customStr: "check port 1" } },
   backend: { rewriteHttp: { sticky: { customStr: "other insert" } } },
 });
+
+restAtFullLevel();
 
 describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE}`, function () {
   this.timeout(TEST_LIMIT_MS);

@@ -6,11 +6,13 @@ import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, sweepLabs } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { LATEST_RELEASE, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-for (const release of byLevel([], [SECOND_RELEASE])) {
+restAtFullLevel();
+
+for (const release of [SECOND_RELEASE]) {
   describeLab(`a layer 7 load balancer of release ${release}`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
     const lab = new ClusterLab();

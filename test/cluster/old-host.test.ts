@@ -27,6 +27,8 @@ const STATE = {
   agents: [],
 };
 
+restAtFullLevel();
+
 // Runs two agents as on CentOS 7. An ordinary lab first creates the bridges and containers, which Mesos creates on a
 // real host. test/ipvs/old-host.test.ts covers virtual IPs, because this kernel may lack IPVS.
 describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEEDS, function () {
@@ -131,8 +133,6 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
       expect(status, `${command.join(" ")}: ${stdout}${stderr}`).to.equal(0);
     }
   });
-
-  restAtFullLevel();
 
   it("answers names from a standby process during a restart", async () => {
     await lab.signal(1, "SIGTERM");

@@ -5,6 +5,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { ANYONE } from "../support/api-state.ts";
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { PageCluster } from "../support/page-cluster.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
@@ -21,6 +22,8 @@ const OBSERVE = `
     if (rows > 0 && rows !== seen.rows.at(-1)) seen.rows.push(rows);
   }).observe(document, { childList: true, subtree: true });
 `;
+
+restAtFullLevel();
 
 describe("a long list in the web UI", function () {
   this.timeout(TEST_LIMIT_MS);

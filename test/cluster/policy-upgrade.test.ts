@@ -3,9 +3,9 @@ import { expect } from "chai";
 import type { PolicyListBody } from "../../api/policies.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { PolicyCommandLab } from "../support/policy-command-lab.ts";
-import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
+import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const POLICY = `name: servers
@@ -14,7 +14,9 @@ ingress:
   - from: [{ framework: lab, name: web }]
 `;
 
-for (const release of byLevel([SECOND_RELEASE], RELEASES_BEFORE_0_3)) {
+restAtFullLevel();
+
+for (const release of RELEASES_BEFORE_0_3) {
   describeLab(`network policy during an upgrade from ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
     const lab = new PolicyCommandLab();

@@ -4,7 +4,7 @@ import type { NodeEntry } from "../../api/nodes.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { atFullLevel, byLevel } from "../support/level.ts";
+import { atFullLevel, casesByLevel } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { Remedies } from "../support/remedies.ts";
@@ -29,7 +29,7 @@ describeLab("promotion with a file store", function () {
   printsLogsOfFailures(() => lab.labs.logs());
   afterEach(() => lab.labs.clear());
 
-  for (const release of byLevel([SECOND_RELEASE], RELEASES_BEFORE_0_3)) {
+  for (const release of casesByLevel(RELEASES_BEFORE_0_3, (each) => each === SECOND_RELEASE)) {
     it(`replaces a master of release ${release} without losing a packet`, async function () {
       requireRelease(this, release);
       const releasedPath = `PATH=${dirname(await releasedExecutable(release))}`;

@@ -4,6 +4,7 @@ import type { RollbackReport } from "../../bin/rollback.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE } from "../support/lab.ts";
+import { casesByLevel, restAtFullLevel } from "../support/level.ts";
 import {
   FIRST_RELEASE,
   RELEASES,
@@ -153,7 +154,7 @@ async function readStoredData(host: UpgradeHost, hasLayer7: boolean): Promise<ob
   };
 }
 
-for (const release of RELEASES) {
+for (const release of casesByLevel(RELEASES, (each) => each === SECOND_RELEASE)) {
   describeLab(`an upgrade from release ${release} and a rollback`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
     const undo: (() => unknown)[] = [];
@@ -230,6 +231,8 @@ for (const release of RELEASES) {
     });
   });
 }
+
+restAtFullLevel();
 
 describeLab(`a rollback of a host that uses features which release ${SECOND_RELEASE} lacks`, function () {
   this.timeout(TEST_LIMIT_MS);

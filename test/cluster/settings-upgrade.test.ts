@@ -2,14 +2,16 @@ import { dirname } from "node:path";
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
 import { VipLab } from "../support/vip-lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const POOL = "12.0.0.0-12.0.255.255";
 
-for (const release of byLevel([], RELEASES_BEFORE_0_3)) {
+restAtFullLevel();
+
+for (const release of RELEASES_BEFORE_0_3) {
   describeLab(`cluster-wide settings during an upgrade from ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
     const lab = new VipLab();

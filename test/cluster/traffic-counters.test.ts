@@ -1,9 +1,11 @@
 import { expect } from "chai";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { atFullLevel, restAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { type VipContainer, VipLab } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+restAtFullLevel();
 
 describeLab("traffic counters in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -47,16 +49,12 @@ describeLab("traffic counters in a running cluster", function () {
     ]);
   });
 
-  atFullLevel(() => {
-    it("reports the traffic that passed while the agent was killed, and no earlier traffic", async () => {
-      await cluster.signal(1, "SIGKILL");
-      await client.peer.probe(target, 7);
-      await cluster.start(1);
-      await reaches("traffic_accepted_total", 7);
-    });
+  it("reports the traffic that passed while the agent was killed, and no earlier traffic", async () => {
+    await cluster.signal(1, "SIGKILL");
+    await client.peer.probe(target, 7);
+    await cluster.start(1);
+    await reaches("traffic_accepted_total", 7);
   });
-
-  restAtFullLevel();
 
   it("stops and resumes the sampling of bytes on reload, and reports the omission", async () => {
     const readTable = () => cluster.onHost(1, "nft", "list", "chain", "inet", "dcos_traffic", "forward");

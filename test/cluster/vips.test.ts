@@ -131,6 +131,8 @@ describeLab("virtual IPs on three hosts", function () {
     await isBackedBy(3);
   });
 
+  restAtFullLevel();
+
   it("keep working at the same address while agents are killed and restarted", async () => {
     const running = fetch("client", 600);
     for (const number of [1, 2, 3]) {
@@ -141,8 +143,6 @@ describeLab("virtual IPs on three hosts", function () {
     await isBackedBy(3);
     for (const number of ALL) expect((await vip(number)).addresses.map(({ ip }) => ip)).to.include(address);
   });
-
-  restAtFullLevel();
 
   it("are restored after deletion, and the status reports the repair", async () => {
     for (const command of [

@@ -13,7 +13,7 @@ import { waitForExpectation } from "./l7/verify.ts";
 import { listEntries, SERVER_COUNT, type World } from "./l7/world.ts";
 import { describeConvergence } from "./suite.ts";
 
-const SEQUENCES = Number(process.env["L7_SEQUENCES"] ?? byLevel(4, 200));
+const SEQUENCES = Number(process.env["L7_SEQUENCES"] ?? byLevel(1, 200));
 const ACTIONS = byLevel(5, 12);
 /** Sequences mostly wait for the product's timers, so many can run at once. */
 const CONCURRENCY = 20;

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { DOCKER, describeDocker } from "../support/docker-engines.ts";
 import { DockerNode, IMAGE } from "../support/docker-node.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { nameServer } from "../support/peer-image.ts";
 
 const service = (name: string, networks: object, more: object = {}) => ({
@@ -29,6 +30,8 @@ const PROJECT = {
     dcos: { external: true },
   },
 };
+
+restAtFullLevel();
 
 describeDocker("a Compose file with dcos-net networks", ["docker-compose", "curl"], () => {
   let node: DockerNode;

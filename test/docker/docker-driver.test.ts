@@ -114,6 +114,8 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     expect(await curl("http://127.0.0.1:8080")).to.equal("next");
   });
 
+  restAtFullLevel();
+
   it("assigns requested addresses only once and keeps them for the container", async () => {
     const addressOptions = ["--network", "dcos", "--ip", "9.0.0.200", "--ip6", "fd01:b::8000:0:99"];
     await node.run("web", ...addressOptions);
@@ -178,8 +180,6 @@ describeDockers("Docker with the dcos-net driver", ["curl", "ping", "iptables"],
     }
     await resolver.stop();
   });
-
-  restAtFullLevel();
 
   it("rejects unknown options by name, and suggests the correct subnet for a foreign one", async () => {
     const create = ["network", "create", "--driver", "dcos", "--ipam-driver", "dcos"];

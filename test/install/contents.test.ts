@@ -5,7 +5,7 @@ import { expect } from "chai";
 import manifest from "../../package.json" with { type: "json" };
 import { NOTICES } from "../../packaging/notices.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { atFullLevel, byLevel } from "../support/level.ts";
+import { atFullLevel, byLevel, itAtFullLevel } from "../support/level.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const TREE = join(import.meta.dir, "../..");
@@ -48,7 +48,7 @@ describe("release artifacts", function () {
     expect(files).to.include("licenses/dcos-net/THIRD-PARTY-NOTICES");
   });
 
-  it("include the notices in the archive", async () => {
+  itAtFullLevel("include the notices in the archive", async () => {
     await Bun.$`${process.execPath} packaging/archive.ts`.cwd(TREE).quiet();
     const name = `dcos-net-${manifest.version}-linux-${process.arch}`;
     const notices = await Bun.$`tar -xOf dist/${name}.tar.gz ${name}/THIRD-PARTY-NOTICES`.cwd(TREE).text();

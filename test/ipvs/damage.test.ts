@@ -2,6 +2,7 @@ import { release } from "node:os";
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { deviceAndRoutes, expectRepairs } from "../support/vip-damages.ts";
@@ -10,6 +11,8 @@ import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 const random = seededRandom(SEED);
+
+restAtFullLevel();
 
 describe("external deletion of IPVS objects", () => {
   let network: VipNetwork;

@@ -82,16 +82,6 @@ describe("policy in the kernel and in the evaluator", () => {
     );
   }
 
-  /** Returns the packets of each denial on both nodes. The kernel keeps the counts of earlier rounds. */
-  function countDenials(): Map<string, number> {
-    const counts = new Map<string, number>();
-    for (const denial of [1, 2].flatMap((number) => network.denials(number))) {
-      const key = formatDenial(denial);
-      counts.set(key, (counts.get(key) ?? 0) + denial.packets);
-    }
-    return counts;
-  }
-
   it("agree on random policies after each random change", async () => {
     const generator = new PolicyGenerator(seededRandom(SEED), ["open", "other"], BLOCKS);
     const workloads: Workload[] = tasks.map(({ workload }) => ({ ...workload, ...generator.identity() }));
@@ -113,11 +103,10 @@ describe("policy in the kernel and in the evaluator", () => {
       const judged = paths.flatMap((path) => judge(policies, path));
       const context = `round ${round}: ${JSON.stringify({ policies, workloads })}`;
       const attempts = judged.map(({ attempt }) => attempt);
-      const before = countDenials();
+      for (const number of [1, 2]) network.clearDenials(number);
       await network.traffic.expect(attempts, context);
-      const after = countDenials();
-      const isCounted = (denial: string) => (after.get(denial) ?? 0) > (before.get(denial) ?? 0);
-      const uncounted = judged.flatMap(({ denials }) => denials).filter((denial) => !isCounted(denial));
+      const counted = new Set([1, 2].flatMap((number) => network.denials(number)).map(formatDenial));
+      const uncounted = judged.flatMap(({ denials }) => denials).filter((denial) => !counted.has(denial));
       expect(uncounted, context).to.deep.equal([]);
       for (const { verdict } of judged) for (const each of DIRECTIONS) outcomes.add(`${each} ${verdict[each].outcome}`);
     }

@@ -26,6 +26,7 @@ import {
   withExclusiveProgram,
 } from "../support/bpf-sandbox.ts";
 import { eventuallyEquals } from "../support/lab.ts";
+import { itAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { SEED } from "../support/seed.ts";
 import { service, sorted } from "../support/vip-services.ts";
@@ -531,7 +532,7 @@ describe("socket-level load balancing", () => {
     }
   });
 
-  it("updates a large service in place and preserves backend counters", async () => {
+  itAtFullLevel("updates a large service in place and preserves backend counters", async () => {
     const port = await serveGreeting("any", "0.0.0.0");
     const weights = new Map(Array.from({ length: 260 }, (_, index) => [index, 1]));
     const large = (): Service => {

@@ -51,7 +51,7 @@ describePeer("identical calls to the reference plugins and the dcos-net plugins"
   const used = new Set<string>();
   let calls = 0;
 
-  for (const [index, scenario] of casesByLevel([...scenarios().entries()], ([index]) => index % 5 === 0)) {
+  for (const [index, scenario] of casesByLevel([...scenarios().entries()], ([index]) => index % 11 === 0)) {
     it(`have the same effect: ${scenario.name}`, async () => {
       const [reference, ...ways] = await Promise.all([
         runScenario(scenario, REFERENCE),

@@ -5,7 +5,7 @@ import type { Finding } from "../../diagnosis/finding.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
-import { restAtFullLevel } from "../support/level.ts";
+import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
 import { listCommands, Remedies } from "../support/remedies.ts";
@@ -141,7 +141,7 @@ describePeer("a host firewall", NEEDS, function () {
     await eventuallyEquals(HANG_MS, open, OPEN);
   });
 
-  it("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
+  itAtFullLevel("is checked by preflight, which reports dropped traffic and suggests rules to allow it", async () => {
     const preflight = async () => {
       const { stdout } = await machine.run(onHost(1, "dcos-net", "preflight", "--json"));
       const checks = JSON.parse(stdout) as { name: string; works: boolean; problem?: string; remedy: string }[];

@@ -4,9 +4,12 @@ import { expect } from "chai";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { type Issued, openssl, TestAuthority } from "../support/certificates.ts";
 import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { until } from "../support/wait.ts";
 
 const RSA = { algorithm: "rsa:2048" };
+
+restAtFullLevel();
 
 for (const program of eachHaproxy()) suite(program);
 

@@ -5,7 +5,7 @@ import { byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 
-const RELOADS = Number(process.env["RELOADS"] ?? byLevel(20, 200));
+const RELOADS = Number(process.env["RELOADS"] ?? byLevel(5, 200));
 /** The agent rate-limits reloads after this many. Restarting it resets the limit and leaves HAProxy running. */
 const BURST = 4;
 

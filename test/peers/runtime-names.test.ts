@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { SEARCH_DOMAIN } from "../../bin/netavark/names.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/container-records.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
-import { byLevel, casesByLevel, restAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { installSystemctl, prepareHost } from "../support/manual-hosts.ts";
 import { DOCKER, type NamedRuntime, NERDCTL_RUNTIME, PODMAN_4, PODMAN_5 } from "../support/named-runtimes.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -79,7 +79,9 @@ class Containers {
   }
 }
 
-for (const runtime of casesByLevel([PODMAN_4, PODMAN_5, NERDCTL_RUNTIME], (each) => each === PODMAN_4)) {
+restAtFullLevel();
+
+for (const runtime of [PODMAN_4, PODMAN_5, NERDCTL_RUNTIME]) {
   const programs = ["dig", "dnsmasq", "runc", "busybox", "dockerd", "podman", "jq", ...(runtime.needs.programs ?? [])];
   describePeer(`names of ${runtime.title} containers`, { ...runtime.needs, programs }, function () {
     this.bail(true);
@@ -130,11 +132,9 @@ for (const runtime of casesByLevel([PODMAN_4, PODMAN_5, NERDCTL_RUNTIME], (each)
     });
 
     it("resolve in a container's first query", async () => {
-      for (let run = 0; run < byLevel(1, 5); run++)
+      for (let run = 0; run < 5; run++)
         expect(await local.runOnce("--network blog", "busybox wget -qO- http://db")).to.equal("blog_db");
     });
-
-    restAtFullLevel();
 
     it("include virtual IPs", async () => {
       await local.expectAnswer("blog_web", "store.docker.l4lb.thisdcos.directory", "shop_db");

@@ -1,3 +1,4 @@
+import { readFileSync } from "node:fs";
 import { relative, resolve } from "node:path";
 import { ROOT } from "./root.ts";
 import { isSeeded } from "./seeded.ts";
@@ -33,7 +34,7 @@ export function planJobs(tiers: readonly Tier[], selection: Selection): Job[] {
   const jobs = selectTiers(tiers, selection).flatMap((tier) => {
     const files = listFiles(tier);
     if (files.length === 0) throw new Error(`tier ${tier.name} has no test files`);
-    return splitTier(tier, files.filter(isSelected));
+    return splitTier(tier, files.filter(isSelected), selection.level);
   });
   const selected = jobs.flatMap(({ files }) => files);
   const unmatched = paths.find((path) => !selected.some((file) => contains(path, file)));
@@ -54,9 +55,19 @@ function selectTiers(tiers: readonly Tier[], selection: Selection): readonly Tie
   return tiers.filter(({ level = "standard" }) => LEVELS.indexOf(level) <= LEVELS.indexOf(selection.level));
 }
 
-function splitTier(tier: Tier, files: readonly string[]): Job[] {
-  const { shards } = tier;
-  const jobName = (file: string, index: number): string =>
-    shards === undefined ? file.replaceAll(/^test\/|\.test\.ts$|\.bats$/g, "") : `${tier.name}/${(index % shards) + 1}`;
+function splitTier(tier: Tier, files: readonly string[], level: Level): Job[] {
+  const jobName = (file: string, index: number): string => {
+    if (tier.shards !== undefined) return `${tier.name}/${(index % tier.shards) + 1}`;
+    // One process is enough to report the tests of these files as skipped.
+    if (level !== "full" && isDeferred(file)) return `${tier.name}/deferred`;
+    return file.replaceAll(/^test\/|\.test\.ts$|\.bats$/g, "");
+  };
   return [...Map.groupBy(files, jobName)].map(([name, group]) => ({ name, tier, files: group }));
+}
+
+/** Recognizes a file that defers all of its tests. A wrong guess changes only the job in which the file runs. */
+function isDeferred(file: string): boolean {
+  const text = readFileSync(resolve(ROOT, file), "utf8");
+  const [start = ""] = text.split(/^restAtFullLevel\(/m);
+  return /^(?:restAt|at)FullLevel\(/m.test(text) && !/^(?:describe|for \()/m.test(start);
 }

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { DEFAULT_SETTINGS } from "../../gossip/settings.ts";
+import { byLevel, itAtFullLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { chaos, HEAL_LIMIT_MS } from "./chaos.ts";
 import { Invariants } from "./invariants.ts";
@@ -34,7 +35,7 @@ function agree({ world, invariants }: { world: World; invariants: Invariants }, 
 
 describe("a simulated cluster", () => {
   it("preserves all invariants under random faults and converges within 10 s of the last fault", () => {
-    for (let seed = SEED; seed < SEED + 25; seed++) {
+    for (let seed = SEED; seed < SEED + byLevel(5, 25); seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 24, seconds: 40, loss: 0.03, doubled: 0.02 });
       invariants.assertKept();
       expect(healedMs, `seed ${seed}`).to.be.at.most(HEAL_LIMIT_MS);
@@ -42,7 +43,7 @@ describe("a simulated cluster", () => {
   });
 
   it("preserves all invariants when every packet is encoded and decoded", () => {
-    for (let seed = SEED + 100; seed < SEED + 105; seed++) {
+    for (let seed = SEED + 100; seed < SEED + byLevel(102, 105); seed++) {
       const { invariants, healedMs } = chaos({ seed, nodes: 16, seconds: 30, loss: 0.03, codec: true });
       invariants.assertKept();
       expect(healedMs, `seed ${seed}`).to.be.at.most(HEAL_LIMIT_MS);
@@ -77,7 +78,7 @@ describe("a simulated cluster", () => {
     expect(trace(true)).to.equal(trace(false));
   });
 
-  it("declares no live node dead in ten minutes at 10% packet loss", () => {
+  itAtFullLevel("declares no live node dead in ten minutes at 10% packet loss", () => {
     const run = cluster(60, { seed: 3, loss: 0.1 });
     run.world.run(600_000);
     run.invariants.assertKept();

@@ -5,6 +5,7 @@ import { computePreferredAddress } from "../../l4lb/address.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import type { MesosSpec, MesosTask } from "./dcos-mesos.ts";
 import type { TrafficStats } from "./dcos-traffic.ts";
+import { byLevel } from "./level.ts";
 import { Machine } from "./peer-machine.ts";
 import { PLUGINS, REFERENCE } from "./peer-needs.ts";
 
@@ -153,7 +154,7 @@ export class DcosCluster {
   async startTraffic(): Promise<void> {
     const [master, , , first, second] = HOSTS as readonly [Host, Host, Host, Host, Host];
     const targets = (agent: Host) => [`${containerOf(agent)}:80`, `${agent.address}:${HOST_PORT}`, `${VIP_NAME}:80`];
-    const clientCommand = [BUN, file("dcos-traffic.ts"), "client", REPORT];
+    const clientCommand = ["env", `PAUSE_MS=${byLevel(200, 40)}`, BUN, file("dcos-traffic.ts"), "client", REPORT];
     await this.machine(first).start(["ip", "netns", "exec", "web", ...clientCommand, ...targets(second)]);
     await this.machine(master).start([...clientCommand, ...targets(first)]);
   }

@@ -15,7 +15,8 @@ export interface TrafficStats {
   readonly failures: string[];
 }
 
-const PAUSE_MS = 40;
+/** Each request by name starts a process, so the rate determines most of the CPU time of a migration test. */
+const PAUSE_MS = Number(process.env["PAUSE_MS"] ?? 40);
 /** The first few failures are enough to diagnose a problem. */
 const FAILURES_KEPT = 5;
 

@@ -126,7 +126,6 @@ export const FAULTS: readonly Fault[] = [
     breaks: "iptables -A FORWARD -j DROP",
     cause: /^firewall: rule `.*drop` of chain FORWARD .* drops container traffic between nodes/,
     after: "iptables -F FORWARD",
-    isQuick: true,
   },
   {
     name: "a firewall drops gossip",
@@ -169,7 +168,6 @@ export const FAULTS: readonly Fault[] = [
     cause:
       /^9\.0\.\d\.0\/24: packets .* are routed through tun0 instead of the tunnel, because of policy routing rule 5270/,
     after: "ip rule del priority 5269; ip rule del priority 5270; ip link del tun0",
-    isQuick: true,
   },
   {
     name: "a more specific route overrides the overlay route",
@@ -231,7 +229,6 @@ export const FAULTS: readonly Fault[] = [
     },
     traced: (lab) => lab.addressOf("one").then((address) => `${address}:80`),
     cause: /containers one and other both have this address/,
-    isQuick: true,
   },
   {
     name: "a task listens on 127.0.0.1 only",
@@ -240,7 +237,6 @@ export const FAULTS: readonly Fault[] = [
     traced: async () => "inner.lab",
     cause: /listens only on 127\.0\.0\.1:80/,
     fix: listensAsSuggested("inner"),
-    isQuick: true,
   },
   {
     name: "a task listens on another port",

@@ -1,9 +1,10 @@
+import { execFileSync } from "node:child_process";
 import { describeTopology, detectIpvs, type Topology } from "../../agent/policy/table-input.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type AppliedChange, PolicyTable } from "../../policy/apply.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";
-import { DENIAL_SETS, type DenialCount, readDenialSet } from "../../policy/table/denial-sets.ts";
+import { DENIAL_SETS, type DenialCount, defineDenialSets, readDenialSet } from "../../policy/table/denial-sets.ts";
 import type { Restrictions } from "./closed-network.ts";
 import type { Container } from "./overlay-network.ts";
 import { PolicyTraffic } from "./policy-traffic.ts";
@@ -86,6 +87,14 @@ export class PolicyNetwork extends TenantNetwork {
 
   denials(number: number): DenialCount[] {
     return DENIAL_SETS.flatMap((set) => readDenialSet(this.node(number).kernel.nftables, set));
+  }
+
+  clearDenials(number: number): void {
+    const commands = DENIAL_SETS.map(
+      ({ outcome, direction, family }) =>
+        `flush set inet dcos_policy ${defineDenialSets(outcome, direction)[family].name}`,
+    );
+    this.node(number).kernel.enter(() => execFileSync("nft", [commands.join("; ")]));
   }
 
   override close(): void {

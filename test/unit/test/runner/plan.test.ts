@@ -31,6 +31,12 @@ describe("test planning", () => {
     expect(plannedFiles({ paths: ["test/fresh/"] })).to.include("test/fresh/demo.bats");
   });
 
+  it("reports fully deferred files in one job, and runs them separately at full level", () => {
+    const paths = ["alerts", "masters", "vips"].map((name) => `test/cluster/${name}.test.ts`);
+    expect(plan({ paths }).map(({ name }) => name)).to.deep.equal(["cluster/deferred", "cluster/vips"]);
+    expect(plan({ paths, level: "full" })).to.have.length(3);
+  });
+
   it("selects several files by relative or absolute path", () => {
     const paths = ["./test/e2e/cli.bats", import.meta.path];
     expect(plannedFiles({ paths })).to.deep.equal(["test/e2e/cli.bats", "test/unit/test/runner/plan.test.ts"]);
