@@ -42,7 +42,8 @@ export function addCompose(program: Command, app: App): void {
     .action(async (directory: string | undefined, options: ComposeOptions) => {
       const { local = [], autoSubnet = false } = options;
       const project = { ...toProjectOptions(app, directory, options), local, autoSubnet };
-      print(app, options, await prepareProject(project, connect(app, options)));
+      const result = await prepareProject(project, connect(app, options));
+      print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
     });
   withProjectOptions(compose.command("remove"))
     .alias("rm")
@@ -54,6 +55,15 @@ export function addCompose(program: Command, app: App): void {
       const project = { ...toProjectOptions(app, directory, options), keepNetworks, force };
       print(app, options, await removeProject(project, connect(app, options)));
     });
+}
+
+/** A host that was upgraded from 0.1.0 has short names off without an entry in its configuration file. */
+function checkShortNames(app: App): string[] {
+  const { config, origins } = app.inspectSettings();
+  if (config.short_names === "on") return [];
+  return [
+    `services on other hosts will not resolve, because short_names is off (${origins.short_names}); set it to on and restart the agent`,
+  ];
 }
 
 function withProjectOptions(command: Command): Command {

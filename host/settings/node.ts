@@ -1,6 +1,6 @@
 import type { Level } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
-import { choice, integer, list, path, type Setting, text } from "./kinds.ts";
+import { choice, integer, list, listOf, path, type Setting, text } from "./kinds.ts";
 
 /** A master can become the leader and allocate subnets. An agent runs containers. */
 export type Role = "master" | "agent";
@@ -8,19 +8,6 @@ export const ROLES: readonly Role[] = ["master", "agent"];
 const LEVELS: readonly Level[] = ["debug", "info", "warn", "error"];
 
 const KEEPABLE_FEATURES: readonly string[] = ["dns", "docker", "host_firewall", "l7"];
-
-function featureList(doc: string): Setting<string> {
-  const setting = list("", doc, 100);
-  return {
-    ...setting,
-    article: "a",
-    type: `list with any of ${KEEPABLE_FEATURES.join(", ")}`,
-    accept(value) {
-      const accepted = setting.accept(value);
-      return splitWords(accepted ?? "").every((name) => KEEPABLE_FEATURES.includes(name)) ? accepted : undefined;
-    },
-  };
-}
 
 /** Returns true if the agent must leave a feature's resources in place while the feature is off. */
 export function keepsResources(config: { readonly keep_disabled: string }, feature: string): boolean {
@@ -58,7 +45,9 @@ export const NODE_SETTINGS = {
     "network",
     "Findings that count in /health and dcos_net_findings. all includes application findings.",
   ),
-  keep_disabled: featureList(
+  keep_disabled: listOf(
+    `entries from ${KEEPABLE_FEATURES.join(", ")}`,
+    new RegExp(`^(?:${KEEPABLE_FEATURES.join("|")})$`),
     "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
   ),
   host_firewall: choice(
