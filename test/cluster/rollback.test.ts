@@ -17,7 +17,7 @@ import { expectServed } from "../support/vip-load-assertions.ts";
 import type { LoadReport } from "../support/vip-load-protocol.ts";
 import type { LookupReport } from "../support/vip-lookups-protocol.ts";
 import { startProgram } from "../support/vip-program.ts";
-import { HANG_MS, REPLY_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_MS, REPLY_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const DNS = "198.51.100.1";
 const VIP = "11.9.0.1";
@@ -69,12 +69,12 @@ function useHosts(release: string) {
   return pair;
 }
 
-async function reaches(from: Container, { address }: Container): Promise<boolean> {
-  return (await from.peer.greeting({ address, port: ECHO_PORT })).startsWith(address);
+async function reaches(from: Container, { address }: Container, timeoutMs = REPLY_MS): Promise<boolean> {
+  return (await from.peer.greeting({ address, port: ECHO_PORT, timeoutMs })).startsWith(address);
 }
 
 function awaitAccess(from: Container, to: Container, wanted: boolean): Promise<unknown> {
-  return retry(async () => expect(await reaches(from, to), `access to ${to.address}`).to.equal(wanted));
+  return retry(async () => expect(await reaches(from, to, PROBE_MS), `access to ${to.address}`).to.equal(wanted));
 }
 
 async function awaitName(hosts: readonly UpgradeHost[], label: string, wanted: boolean): Promise<void> {

@@ -48,7 +48,11 @@ describePeer(`two systemd hosts with release ${SECOND_RELEASE}`, NEEDS, function
       await expectTraffic(pair());
     }
 
-    await master.must("test -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
+    // An upgraded host keeps its resolv.conf until the operator selects systemd-resolved.
+    await master.must("test ! -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
+    await changeSettings(master, { dns_resolved: "on" });
+    await master.must(`systemctl restart ${AGENT_UNIT}`);
+    await master.retry("test -L /etc/resolv.conf; getent ahostsv4 ready.spartan");
     await expectContainerDns(master, "docker");
 
     await Promise.all(lan.hosts.map((host) => host.reboot()));
