@@ -44,6 +44,8 @@ export type WriteState = PlanState & Pick<ApiState, "writePool" | "responseSetti
 
 /** Clients in other languages send these values for a flag that is not set. */
 const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
+/** Only for `force`. Earlier releases made a real change if `dryRun` had one of these values. */
+const SET: readonly unknown[] = [1, "1", "true", "True", "yes", "on"];
 const optionalFlag = v.optional(
   v.pipe(
     v.unknown(),
@@ -52,9 +54,17 @@ const optionalFlag = v.optional(
   ),
   false,
 );
+const force = v.optional(
+  v.pipe(
+    v.unknown(),
+    v.transform((value) => (SET.includes(value) ? true : value)),
+    optionalFlag,
+  ),
+  false,
+);
 const poolRequest = v.variant("action", [
-  strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: optionalFlag, force: optionalFlag }),
-  strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: optionalFlag, force: optionalFlag }),
+  strictObject({ action: v.literal("create"), pool: jsonObject, dryRun: optionalFlag, force }),
+  strictObject({ action: v.literal("update"), pool: jsonObject, dryRun: optionalFlag, force }),
   strictObject({ action: v.literal("delete"), name: v.string(), dryRun: optionalFlag }),
 ]);
 const EXAMPLE = '{"action": "create" or "update", "pool": {...}} or {"action": "delete", "name": "..."}';

@@ -1,5 +1,5 @@
 import { tryParseIp } from "../../lib/address.ts";
-import type { Clock } from "../../lib/clock.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { ProxyFallback } from "./proxy-fallback.ts";
@@ -42,7 +42,7 @@ export interface TlsOptions {
 }
 
 /** All clients share the routes, which depend only on the host and its environment. */
-const transport = new ProxyFallback();
+const transport = new ProxyFallback(systemClock);
 
 /** Creates an HTTP client that applies `tls` to HTTPS requests. */
 export function createHttpClient(tls: TlsOptions = {}): HttpSend {

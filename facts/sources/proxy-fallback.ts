@@ -1,4 +1,5 @@
 import { isLoopback, tryParseIp } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { readField } from "../../lib/shape.ts";
 
 // On some hosts, the proxy in `http_proxy` is the only path to Mesos. On others it leads only to the internet, and must
@@ -24,6 +25,11 @@ interface Route {
 export class ProxyFallback {
   /** Keyed by origin. A route is selected again after a failure. */
   readonly #routes = new Map<string, Route>();
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   async fetch(target: string, options: Options): Promise<Response> {
     const url = new URL(target);
@@ -43,7 +49,10 @@ export class ProxyFallback {
 
   #selectRoute(url: URL, options: Options): Route {
     if (this.#routes.size > MAX_SERVERS) this.#routes.clear();
-    const route = this.#routes.get(url.origin) ?? { usesProxy: needsProxy(url, options), checkedAt: performance.now() };
+    const route = this.#routes.get(url.origin) ?? {
+      usesProxy: needsProxy(url, options),
+      checkedAt: this.#clock.monotonic(),
+    };
     this.#routes.set(url.origin, route);
     return route;
   }
@@ -51,8 +60,8 @@ export class ProxyFallback {
   #reviewProxy(url: URL, response: Response): void {
     if (mayBeProxyError(response)) this.#routes.delete(url.origin);
     const route = this.#routes.get(url.origin);
-    if (route === undefined || performance.now() - route.checkedAt < RECHECK_MS) return;
-    route.checkedAt = performance.now();
+    if (route === undefined || this.#clock.monotonic() - route.checkedAt < RECHECK_MS) return;
+    route.checkedAt = this.#clock.monotonic();
     void canConnect(url, CONNECT_TIMEOUT_MS).then((isOpen) => isOpen && this.#routes.delete(url.origin));
   }
 }

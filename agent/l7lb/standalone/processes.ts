@@ -1,8 +1,8 @@
-import { readdirSync, readFileSync, statSync } from "node:fs";
+import { readdirSync, statSync } from "node:fs";
 import { type Config, DEFAULT_CONFIG_FILE, inspectConfig } from "../../../host/config.ts";
 import { readText } from "../../../lib/text-file.ts";
 
-const MAX_CONFIG_BYTES = 1 << 20;
+const MAX_FILE_BYTES = 4 << 20;
 
 /** Lists the settings of the `dcos-net l7 marathon-lb` processes that use this run directory. */
 export function listStandaloneProcesses(runDir: string): Config[] {
@@ -19,7 +19,7 @@ export function listStandaloneProcesses(runDir: string): Config[] {
 function inspectProcess(proc: string, runDir: string): Config | undefined {
   // The command requires root, and any user can imitate a command line.
   if (statSync(proc).uid !== process.getuid?.()) return undefined;
-  const words = readFileSync(`${proc}/cmdline`, "utf8").split("\0");
+  const words = readWords(`${proc}/cmdline`);
   if (!words.includes("l7") || !words.includes("marathon-lb") || words.includes("--dry")) return undefined;
   const config = { ...readSettings(proc, words), l7_groups: readOption(words, "--group").join(",") };
   // Compare inodes, because the same path is another directory in a container.
@@ -28,10 +28,10 @@ function inspectProcess(proc: string, runDir: string): Config | undefined {
 }
 
 function readSettings(proc: string, words: readonly string[]): Config {
-  const variables = readFileSync(`${proc}/environ`, "utf8").split("\0");
+  const variables = readWords(`${proc}/environ`);
   const env: Record<string, string> = Object.fromEntries(variables.map((each) => each.split(/=(.*)/s, 2)));
   const file = readOption(words, "--config")[0] ?? env["DCOS_NET_CONFIG"] ?? DEFAULT_CONFIG_FILE;
-  return inspectConfig({ text: readText(resolveIn(proc, file), MAX_CONFIG_BYTES), file, env }).config;
+  return inspectConfig({ text: readText(resolveIn(proc, file), MAX_FILE_BYTES), file, env }).config;
 }
 
 /** Returns the words between each occurrence of an option and the next option. */
@@ -46,4 +46,8 @@ function readOption(words: readonly string[], name: string): string[] {
 
 function resolveIn(proc: string, path: string): string {
   return path.startsWith("/") ? `${proc}/root${path}` : `${proc}/cwd/${path}`;
+}
+
+function readWords(path: string): string[] {
+  return readText(path, MAX_FILE_BYTES)?.split("\0") ?? [];
 }

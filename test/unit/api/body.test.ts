@@ -84,7 +84,7 @@ describe("API request bodies", () => {
 
   it("accepts one body format for all pool actions, and unset flags of other types", async () => {
     for (const dryRun of [null, 0, "", "false"]) {
-      const [{ state }, body] = [setUp(), { name: "web", pool: POOL, dryRun }];
+      const [{ state }, body] = [setUp(), { name: "web", pool: POOL, dryRun, force: "yes" }];
       expect(await writePool(state, { ...body, action: "update" })).to.include({ did: "updated" });
       expect(await writePool(state, { ...body, action: "delete" })).to.include({ did: "deleted" });
     }
