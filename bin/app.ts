@@ -1,3 +1,4 @@
+import { setProxyEnvironment } from "../facts/sources/proxy-fallback.ts";
 import { inspectConfig, requireValid, type Settings } from "../host/config.ts";
 import { readConfigSources } from "../host/config-sources.ts";
 import type { Output } from "../host/output.ts";
@@ -32,6 +33,7 @@ export interface App {
 }
 
 export function createApp(out: Output, env: App["env"]): App {
+  setProxyEnvironment(env);
   let kernel: Kernel | undefined;
   let settings: Settings | undefined;
   return {

@@ -21,6 +21,13 @@ interface Route {
   checkedAt: number;
 }
 
+let environment: Readonly<Record<string, string | undefined>> = {};
+
+/** Provides the proxy variables. They apply to the whole process, as they do for `fetch`. */
+export function setProxyEnvironment(env: typeof environment): void {
+  environment = env;
+}
+
 /** Sends requests directly if possible, and otherwise through the proxy that the environment specifies. */
 export class ProxyFallback {
   /** Keyed by origin. A route is selected again after a failure. */
@@ -69,7 +76,7 @@ export class ProxyFallback {
 /** `fetch` itself applies `no_proxy`. */
 function hasProxy(url: URL): boolean {
   const variable = url.protocol === "https:" ? "https_proxy" : "http_proxy";
-  const proxy = process.env[variable] || process.env[variable.toUpperCase()];
+  const proxy = environment[variable] || environment[variable.toUpperCase()];
   if (!proxy) return false;
   // A proxy on another host would connect to its own loopback address, and so to another Mesos agent.
   const proxyUrl = URL.parse(proxy.includes("://") ? proxy : `http://${proxy}`);

@@ -1,6 +1,5 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
-import { isTemplateLabel } from "../../facts/l7-labels.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../../lib/bindings.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -10,12 +9,13 @@ import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
 import { enforceBindings, findSharedHostnames } from "./hostname-claims.ts";
 import type { ApplicationProblem } from "./port.ts";
 import { type ApplicationState, buildServices, type Service, type ServiceOptions, type Services } from "./service.ts";
+import { DEFAULT_TEXT } from "./templates/catalog.ts";
 import { buildUnitState, resolveBalancedApplication, type UnitContext } from "./unit-state.ts";
 
 /** Labels that cannot restrict access, so that an application can keep their previous values. */
 const HARMLESS_LABEL = /^HAPROXY_(?:DEPLOYMENT_\w+|\d+_(?:BALANCE|STICKY|COMPRESS|HTTP2|BACKEND_WEIGHT))$/;
-/** The labels under which unreplicated labels and unusable default templates are reported. */
-const STAND_IN_LABEL = /^HAPROXY_(?:GROUP|\d+_VHOST)$/;
+/** Templates, and the labels under which unreplicated labels and unusable default templates are reported. */
+const RULE_LABEL = new RegExp(`^HAPROXY_(?:\\d+_)?(?:${Object.keys(DEFAULT_TEXT).join("|")}|GROUP|VHOST)$`);
 
 export interface LabelTableOptions extends ServiceOptions {
   /** This node's addresses in canonical form. */
@@ -145,7 +145,7 @@ export class LabelTable {
     for (const [name, { built }] of [...this.#units].sort(([a], [b]) => (a < b ? -1 : 1))) {
       for (const { closes, problem, ...rest } of built.problems) {
         const cause = closes ? `${problem}; the port is disabled to prevent unintended access` : problem;
-        const isBlocked = closes && (isTemplateLabel(rest.label) || STAND_IN_LABEL.test(rest.label));
+        const isBlocked = closes && RULE_LABEL.test(rest.label);
         yield {
           application: name.slice(name.indexOf("\n") + 1),
           problem: cause,
