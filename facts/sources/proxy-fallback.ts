@@ -1,4 +1,5 @@
 import { isLoopback, tryParseIp } from "../../lib/address.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { readField } from "../../lib/shape.ts";
 
 // On some hosts, the proxy in `http_proxy` is the only path to Mesos. On others it leads only to the internet, and must
@@ -20,10 +21,22 @@ interface Route {
   checkedAt: number;
 }
 
+let environment: Readonly<Record<string, string | undefined>> = {};
+
+/** Provides the proxy variables. They apply to the whole process, as they do for `fetch`. */
+export function setProxyEnvironment(env: typeof environment): void {
+  environment = env;
+}
+
 /** Sends requests directly if possible, and otherwise through the proxy that the environment specifies. */
 export class ProxyFallback {
   /** Keyed by origin. A route is selected again after a failure. */
   readonly #routes = new Map<string, Route>();
+  readonly #clock: Clock;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   async fetch(target: string, options: Options): Promise<Response> {
     const url = new URL(target);
@@ -43,7 +56,10 @@ export class ProxyFallback {
 
   #selectRoute(url: URL, options: Options): Route {
     if (this.#routes.size > MAX_SERVERS) this.#routes.clear();
-    const route = this.#routes.get(url.origin) ?? { usesProxy: needsProxy(url, options), checkedAt: performance.now() };
+    const route = this.#routes.get(url.origin) ?? {
+      usesProxy: needsProxy(url, options),
+      checkedAt: this.#clock.monotonic(),
+    };
     this.#routes.set(url.origin, route);
     return route;
   }
@@ -51,8 +67,8 @@ export class ProxyFallback {
   #reviewProxy(url: URL, response: Response): void {
     if (mayBeProxyError(response)) this.#routes.delete(url.origin);
     const route = this.#routes.get(url.origin);
-    if (route === undefined || performance.now() - route.checkedAt < RECHECK_MS) return;
-    route.checkedAt = performance.now();
+    if (route === undefined || this.#clock.monotonic() - route.checkedAt < RECHECK_MS) return;
+    route.checkedAt = this.#clock.monotonic();
     void canConnect(url, CONNECT_TIMEOUT_MS).then((isOpen) => isOpen && this.#routes.delete(url.origin));
   }
 }
@@ -60,7 +76,7 @@ export class ProxyFallback {
 /** `fetch` itself applies `no_proxy`. */
 function hasProxy(url: URL): boolean {
   const variable = url.protocol === "https:" ? "https_proxy" : "http_proxy";
-  const proxy = process.env[variable] || process.env[variable.toUpperCase()];
+  const proxy = environment[variable] || environment[variable.toUpperCase()];
   if (!proxy) return false;
   // A proxy on another host would connect to its own loopback address, and so to another Mesos agent.
   const proxyUrl = URL.parse(proxy.includes("://") ? proxy : `http://${proxy}`);
