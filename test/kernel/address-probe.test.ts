@@ -5,6 +5,7 @@ import { parseIp } from "../../lib/address.ts";
 import { addAddresses, ClosedNetwork } from "../support/closed-network.ts";
 import { nodeFact } from "../support/facts.ts";
 import { needsRoot } from "../support/needs-root.ts";
+import { retry } from "../support/wait.ts";
 
 describe("the probe for unused addresses", () => {
   let network: ClosedNetwork;
@@ -16,7 +17,7 @@ describe("the probe for unused addresses", () => {
     );
 
   before(function () {
-    needsRoot(this);
+    needsRoot.call(this);
     network = new ClosedNetwork({ open: {} });
   });
   after(() => network?.hosts.close());
@@ -26,9 +27,10 @@ describe("the probe for unused addresses", () => {
     const neighbor = { dev: "eth0", ip: parseIp("10.0.0.60"), mac: "02:00:00:00:00:60", permanent: true };
     kernel.apply([{ do: "neighbor.add", neighbor }]);
     const hosts = [network.addMachine(), network.addBridgeContainer()];
-    await network.waitFor(hosts);
     const used = [...hosts.flatMap(({ addresses }) => addresses), "10.0.0.60"];
     const unused = ["10.0.0.50", "fd00::50", "172.17.0.50", "fd17::50"];
+    // Neighbor discovery works only after a new link has verified its link-local address.
+    await retry(async () => expect((await probe(used)).used).to.have.members(used));
     const result = await probe([...used, ...unused, "192.0.2.1"]);
     expect(result.used).to.have.members(used);
     expect(result.unused).to.have.members(unused);
