@@ -81,7 +81,7 @@ describeLab("label claims in a running cluster", function () {
   it("follows a new gateway on another node, a binding and the setting", async () => {
     declare("blog", "blue", ["192.0.2.9:80"]);
     const bridge = "ip link add local0 up type bridge; ip address add 192.0.2.1/24 dev local0";
-    await lab.onHost(1, "sh", "-ec", `${bridge}; ip route add 198.18.0.0/24 via 192.0.2.9`);
+    await lab.onHost(1, "sh", "-ec", `${bridge}; ip route add 10.99.0.0/24 via 192.0.2.9`);
     await warns(2, "192.0.2.9 is a gateway of node n1");
     expect(await served(2)).to.equal("");
     expect(await cli(2, "binding add 192.0.2.9 blue")).to.include('192.0.2.9/32 is bound to framework "blue"');

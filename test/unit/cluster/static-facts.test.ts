@@ -16,7 +16,7 @@ describe("static cluster facts", () => {
     const [view, wanted] = [new FactView(), cluster("n1", "n2", "n3")];
     view.apply(diffStaticFacts([], buildStaticFacts(wanted, "", 7)));
     const derived = clusterFromFacts(view.snapshot(), "n2", undefined);
-    expect(derived).to.deep.equal(wanted);
+    expect(derived).to.deep.equal({ ...wanted, isAllocatedInOrder: true });
   });
 
   it("pass codec validation", () => {
