@@ -47,14 +47,17 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     step: Step,
     { status = 0, prints }: StepOptions,
   ): Promise<void> {
-    let command = step.command.replace(JOIN_TOKEN, token);
-    for (const [example, value] of Object.entries(walk.replace ?? {})) command = command.replaceAll(example, value);
+    const adapt = (text: string): string =>
+      Object.entries(walk.replace ?? {}).reduce((result, [example, value]) => result.replaceAll(example, value), text);
+    const command = adapt(step.command.replace(JOIN_TOKEN, token));
     const { code, stdout, stderr } = await host.type(`${STRICT}; cd ${walk.directory ?? WORK_DIR}\n${command}`);
     const transcript = `${host.name}# ${command}\n${stdout}${stderr}`;
     expect(code, `exit status of ${transcript}`).to.equal(status);
     if (prints !== undefined) expect(stdout + stderr, transcript).to.match(prints);
     else if (step.output !== "") {
-      expect(matchesOutput(step.output, stdout), `${transcript}\nThe manual shows:\n${step.output}`).to.equal(true);
+      expect(matchesOutput(adapt(step.output), stdout), `${transcript}\nThe manual shows:\n${step.output}`).to.equal(
+        true,
+      );
     }
     token = JOIN_TOKEN.exec(stdout)?.[0] ?? token;
   }
