@@ -44,11 +44,11 @@ import { wireguardFeature } from "./wireguard/feature.ts";
 export const FEATURES: readonly Feature[] = [
   // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
-  cniDnsOptOutFeature,
   clusterFeature,
   // Host processes can send plaintext until these two features have started.
   encryptionFeature,
   bootBarrierFeature,
+  cniDnsOptOutFeature,
   directFeature,
   settingsFeature,
   networkFeature,
