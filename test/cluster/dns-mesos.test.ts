@@ -4,13 +4,15 @@ import { expect } from "chai";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
-import { itAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", import.meta.url));
 /** Mesos masters run on the first two hosts. */
 const MASTERS = ["10.77.0.1", "10.77.0.2"] as const;
 const PORT = "5050";
+
+restAtFullLevel();
 
 describeLab("Mesos-DNS names in a three-host cluster", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -68,7 +70,7 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
       .and.to.match(/10\.77\.0\.1:61053 answered/);
   });
 
-  itAtFullLevel("point to the new leading master on every host within seconds of a failover", async () => {
+  it("point to the new leading master on every host within seconds of a failover", async () => {
     const request = (host: number) =>
       cluster.onHost(host, "dig", "+short", "+tries=1", "@198.51.100.1", "leader.mesos").catch(String);
     const leaders = async () => (await Promise.all([1, 2, 3].map(request))).join("");
@@ -87,7 +89,7 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
     expect(JSON.parse(answer)).to.include({ status: 200 });
   });
 
-  itAtFullLevel("resolve from the cache while the master is down, and fail with a reason if not cached", async () => {
+  it("resolve from the cache while the master is down, and fail with a reason if not cached", async () => {
     await cluster.signal(1, "SIGKILL");
     expect(await short("nginx.marathon.mesos")).to.equal("10.1.1.1\n");
     expect(await dig("other.marathon.mesos")).to.match(/status: SERVFAIL/);

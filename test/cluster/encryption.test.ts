@@ -4,7 +4,7 @@ import type { NodeEntry } from "../../api/nodes.ts";
 import { EncryptionCluster, pathWithout } from "../support/encryption-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
-import { atFullLevel, IS_FULL } from "../support/level.ts";
+import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -138,7 +138,7 @@ describeLab("tunnel encryption in a running cluster", function () {
     }
   });
 
-  it("revokes a removed node on every node, also on one that was away, and after a restart", async () => {
+  itAtFullLevel("revokes a removed node on every node, also on one that was away, and after a restart", async () => {
     const tunnelAddress = async (name: string): Promise<string> =>
       JSON.parse(await lab.run(1, `node show ${name} --json`))[0].vtep[0].split("/")[0];
     const targets = [await tunnelAddress("n1"), client.address];
@@ -156,7 +156,6 @@ describeLab("tunnel encryption in a running cluster", function () {
       expect(await Promise.all(targets.map((target) => lab.reaches(backend, target)))).to.deep.equal([false, false]);
     };
     await expectRevoked();
-    if (!IS_FULL) return;
     await cluster.signal(3, "SIGCONT");
     for (const host of [1, 2]) await lab.restart(host, {}, "SIGKILL");
     await expectRevoked();

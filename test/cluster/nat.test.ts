@@ -1,7 +1,10 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+
+restAtFullLevel();
 
 describeLab("a host behind NAT", function () {
   this.timeout(TEST_LIMIT_MS);

@@ -4,6 +4,7 @@ import { Recording } from "../released/recording.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, Labs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 function itKeepsShapes(file: string, current: () => Shapes): void {
@@ -16,6 +17,8 @@ function itKeepsShapes(file: string, current: () => Shapes): void {
     });
   }
 }
+
+restAtFullLevel();
 
 describeLab("JSON output of commands and routes", function () {
   this.timeout(2 * TEST_LIMIT_MS);

@@ -7,8 +7,7 @@ import { setCurrentBootId } from "../released/recording.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { casesByLevel } from "../support/level.ts";
-import { LATEST_RELEASE } from "../support/released.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 // Starts current agents on the directories that three lab nodes of an earlier release wrote, and compares their reports
@@ -57,7 +56,9 @@ const KEPT = {
   "network ls": (networks: readonly Record<string, unknown>[]) => networks.map(({ containers: _, ...rest }) => rest),
 };
 
-for (const recorded of casesByLevel(RECORDED, (path) => path.endsWith(LATEST_RELEASE))) {
+restAtFullLevel();
+
+for (const recorded of RECORDED) {
   describeLab(`nodes with the stored state of release ${recorded.split("/").at(-1)}`, function () {
     this.timeout(TEST_LIMIT_MS);
     const hasLayer7 = existsSync(join(recorded, "pool-list.json"));

@@ -1,3 +1,4 @@
+import { restAtFullLevel } from "../support/level.ts";
 import { NODES_FILE, SECRET_FILE, SELF, TASK_DIR } from "./host.ts";
 import type { Input, Model } from "./model.ts";
 import { dig, readFiles, readNetwork, readNftables } from "./observe.ts";
@@ -115,6 +116,8 @@ const model: Model = {
     ];
   },
 };
+
+restAtFullLevel();
 
 describeConvergence(model, {
   "releases the link, table and resolv.conf of previous settings": {

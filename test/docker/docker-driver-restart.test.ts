@@ -2,7 +2,7 @@ import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { DOCKER, describeDockers } from "../support/docker-engines.ts";
 import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
-import { casesByLevel, restAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
@@ -13,6 +13,8 @@ const PROGRAMS = ["curl", "ping", "iptables"];
 const HOST_PORT = ["curl", "--silent", "--max-time", String(REPLY_SECONDS), "http://127.0.0.1:8080"];
 /** Adds retries for a new container, whose server may not be listening yet. */
 const HOST_PORT_SOON = [...HOST_PORT, "--retry", String(REPLY_SECONDS), "--retry-delay", "1", "--retry-connrefused"];
+
+restAtFullLevel();
 
 describeDockers("Docker containers that outlive the engine and the agent", PROGRAMS, (engine) => {
   const random = seededRandom(SEED);
@@ -69,7 +71,7 @@ describeDockers("Docker containers that outlive the engine and the agent", PROGR
     await node.until("ping receives replies", async () => (await count()) >= before + 2);
   }
 
-  for (const [what, restart] of casesByLevel(Object.entries(RESTARTS), (_, index) => index === 0)) {
+  for (const [what, restart] of Object.entries(RESTARTS)) {
     it(`stay connected while ${what}, and can then be stopped, started and removed`, async () => {
       await node.run("web", "--network", "dcos", "-p", "8080:80");
       const web = await node.address("web");
@@ -92,8 +94,6 @@ describeDockers("Docker containers that outlive the engine and the agent", PROGR
       expect(await node.machine.must(HOST_PORT_SOON)).to.equal("web\n");
     });
   }
-
-  restAtFullLevel();
 
   it("can be recreated if Docker started without the agent and could not report their exit", async () => {
     await node.run("gone", "--network", "dcos");
@@ -143,8 +143,6 @@ describeDockers("Docker containers that outlive the engine and the agent", PROGR
     expect(await node.machine.must(HOST_PORT_SOON)).to.equal("stopped\n");
   });
 });
-
-restAtFullLevel();
 
 describeDockers("Docker containers that stop with their engine", PROGRAMS, (engine) => {
   let node: DockerNode;

@@ -8,7 +8,7 @@ import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, mountsWith, sweepLabs } from "../support/lab.ts";
-import { atFullLevel } from "../support/level.ts";
+import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -174,16 +174,19 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
   });
 
   // A lab's engine has its own mount namespace, so the agent cannot open the sandbox at the path that Docker reports.
-  it("keep a container's DNS and virtual IP routes if one of its two internal networks is disconnected", async () => {
-    for (const name of ["first", "second"]) await onHost(1, "dcos-net", "network", "create", name, "--internal");
-    await docker(1, "run", "--detach", "--name", "inner", "--network", "first", IMAGE, ...nameServer("inner"));
-    await docker(1, "network", "connect", "second", "inner");
-    await docker(1, "network", "disconnect", "first", "inner");
-    const routes = await docker(1, "exec", "inner", "busybox", "ip", "route");
-    await docker(1, "rm", "--force", "inner");
-    expect(routes).to.match(/^198\.51\.100\.\S+ via \S+ dev eth1/m);
-    expect(routes).to.match(/^11\.0\.0\.\S+ via \S+ dev eth1/m);
-  });
+  itAtFullLevel(
+    "keep a container's DNS and virtual IP routes if one of its two internal networks is disconnected",
+    async () => {
+      for (const name of ["first", "second"]) await onHost(1, "dcos-net", "network", "create", name, "--internal");
+      await docker(1, "run", "--detach", "--name", "inner", "--network", "first", IMAGE, ...nameServer("inner"));
+      await docker(1, "network", "connect", "second", "inner");
+      await docker(1, "network", "disconnect", "first", "inner");
+      const routes = await docker(1, "exec", "inner", "busybox", "ip", "route");
+      await docker(1, "rm", "--force", "inner");
+      expect(routes).to.match(/^198\.51\.100\.\S+ via \S+ dev eth1/m);
+      expect(routes).to.match(/^11\.0\.0\.\S+ via \S+ dev eth1/m);
+    },
+  );
 
   describe("short names", () => {
     const lookUp = (name: string) => docker(1, "exec", "docker1", "busybox", "nslookup", `${name}.`).catch(String);
@@ -207,18 +210,21 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       expect(output).to.equal("docker2");
     });
 
-    it("resolve through a restart of the agent, and fall back to Docker's resolver after a crash", async () => {
-      await lab.signal(1, "SIGTERM");
-      expect(await lookUp("docker2")).to.satisfy(includes(dockerAddress(2)));
-      await lab.start(1);
-      await eventually(HANG_MS, listTables, (tables) => tables.join() === "dcos_names");
-      await resolvesRemote();
-      await lab.signal(1, "SIGKILL");
-      await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
-      expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
-      await lab.start(1);
-      await resolvesRemote();
-    });
+    itAtFullLevel(
+      "resolve through a restart of the agent, and fall back to Docker's resolver after a crash",
+      async () => {
+        await lab.signal(1, "SIGTERM");
+        expect(await lookUp("docker2")).to.satisfy(includes(dockerAddress(2)));
+        await lab.start(1);
+        await eventually(HANG_MS, listTables, (tables) => tables.join() === "dcos_names");
+        await resolvesRemote();
+        await lab.signal(1, "SIGKILL");
+        await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
+        expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
+        await lab.start(1);
+        await resolvesRemote();
+      },
+    );
 
     atFullLevel(() => {
       for (const setting of ["DCOS_NET_SHORT_NAMES=off", "DCOS_NET_DNS=off"]) {

@@ -5,11 +5,13 @@ import { expect } from "chai";
 import manifest from "../../package.json" with { type: "json" };
 import { NOTICES } from "../../packaging/notices.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { atFullLevel, byLevel, itAtFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
 const TREE = join(import.meta.dir, "../..");
 const read = (path: string): string => readFileSync(join(TREE, path), "utf8");
+
+restAtFullLevel();
 
 describe("release artifacts", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -18,7 +20,7 @@ describe("release artifacts", function () {
   before(async () => {
     directory = mkdtempSync(join(tmpdir(), "artifacts-"));
     // lintian rejects uncompressed packages, and treats revision 1 as a first upload to Debian.
-    const options = ["--arch", process.arch, "--revision", "2", "--to", directory, ...byLevel(["--plain"], [])];
+    const options = ["--arch", process.arch, "--revision", "2", "--to", directory];
     await Bun.$`${process.execPath} packaging/packages.ts ${options}`.cwd(TREE).quiet();
   });
   after(() => rmSync(directory, { recursive: true }));
@@ -48,7 +50,7 @@ describe("release artifacts", function () {
     expect(files).to.include("licenses/dcos-net/THIRD-PARTY-NOTICES");
   });
 
-  itAtFullLevel("include the notices in the archive", async () => {
+  it("include the notices in the archive", async () => {
     await Bun.$`${process.execPath} packaging/archive.ts`.cwd(TREE).quiet();
     const name = `dcos-net-${manifest.version}-linux-${process.arch}`;
     const notices = await Bun.$`tar -xOf dist/${name}.tar.gz ${name}/THIRD-PARTY-NOTICES`.cwd(TREE).text();
@@ -60,13 +62,11 @@ describe("release artifacts", function () {
     expect(manifest.files).to.include(NOTICES);
   });
 
-  atFullLevel(() => {
-    it("pass lintian without errors or warnings", async () => {
-      const { exitCode, stdout, stderr } = await Bun.$`lintian --fail-on error,warning *.deb`
-        .cwd(directory)
-        .nothrow()
-        .quiet();
-      expect(exitCode, `${stdout}${stderr}`).to.equal(0);
-    });
+  it("pass lintian without errors or warnings", async () => {
+    const { exitCode, stdout, stderr } = await Bun.$`lintian --fail-on error,warning *.deb`
+      .cwd(directory)
+      .nothrow()
+      .quiet();
+    expect(exitCode, `${stdout}${stderr}`).to.equal(0);
   });
 });

@@ -11,6 +11,7 @@ import { buildHostPortEntries, HOST_PORTS, type HostPortsRequest } from "../../f
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { eventuallyEquals } from "../support/lab.ts";
+import { itAtFullLevel } from "../support/level.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { HANG_MS, PROBE_MS, REPLY_MS, retrySync } from "../support/wait.ts";
 import {
@@ -296,7 +297,7 @@ describe("firewall on the real kernel", () => {
     await eventuallyEquals(HANG_MS, () => requestTcp(net.web, "10.77.0.1", 7000, PROBE_MS), "host sees 10.77.0.5");
   });
 
-  it("handles concurrent changes from sixteen processes without errors or leaks", async () => {
+  itAtFullLevel("handles concurrent changes from sixteen processes without errors or leaks", async () => {
     const worker = join(import.meta.dirname, "firewall-worker.ts");
     const children = Array.from({ length: 16 }, (_, index) =>
       net.host.enter(() =>

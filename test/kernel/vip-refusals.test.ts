@@ -11,10 +11,13 @@ import { serviceName } from "../../l4lb/service.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { planeWith } from "../bench/vip-nft-plane.ts";
 import { type Failure, failingKernel } from "../support/failing-kernel.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { expectConvergence } from "../support/vip-refusals.ts";
 import { service } from "../support/vip-services.ts";
+
+restAtFullLevel();
 
 describe("virtual IP reconciler with failing calls to the real kernel", () => {
   const directory = mkdtempSync(join(tmpdir(), "dcos-net-refusals-"));

@@ -1,12 +1,12 @@
 import { expect } from "chai";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
-const CONTAINERS = byLevel(64, 500);
+const CONTAINERS = 500;
 const AT_ONCE = 32;
 
 const CONFIG = {
@@ -53,6 +53,8 @@ function addressOf({ stdout }: Answer): string {
   const result: { ips: { address: string }[] } = JSON.parse(stdout);
   return result.ips[0]?.address ?? "none";
 }
+
+restAtFullLevel();
 
 for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`${CONTAINERS} concurrent containers (${way})`, { programs: ["xargs", "seq"] }, () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
-import { byLevel, casesByLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers, ruleset } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
@@ -8,7 +8,7 @@ import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 
-const KILLS = byLevel(32, 200);
+const KILLS = 200;
 const PLUGIN = "dcos";
 
 const CONFIG = {
@@ -36,7 +36,9 @@ const MARKS = ["8080", "5353", ...Array.from({ length: 253 }, (_, host) => `10.7
 
 const NEEDS = { beyondReference: "keep what a kill leaves" };
 
-for (const { way, plugins } of casesByLevel(PLUGIN_MODES, (mode) => mode === PLUGIN_MODES.at(-1))) {
+restAtFullLevel();
+
+for (const { way, plugins } of PLUGIN_MODES) {
   describePeer(`a plugin killed at a random moment (${way})`, NEEDS, () => {
     const random = seededRandom(SEED);
     let machine: Machine;

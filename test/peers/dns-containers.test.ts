@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { describeDocker } from "../support/docker-engines.ts";
 import { DockerMachine } from "../support/docker-machine.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { Machine, NODE } from "../support/peer-machine.ts";
 import { describePeer, PLUGINS } from "../support/peer-needs.ts";
@@ -41,6 +42,8 @@ async function resolves(inside: (...command: string[]) => Promise<string>): Prom
 }
 
 const PODMAN = { programs: ["podman", "runc", "busybox", "dig"], unavailable: cniUnavailableReason() };
+
+restAtFullLevel();
 
 describePeer("DNS names in a Podman container", PODMAN, () => {
   let machine: Machine;

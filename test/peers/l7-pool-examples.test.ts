@@ -5,6 +5,7 @@ import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";
 import { eventuallyEquals } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { createPoolState } from "../support/pool-api.ts";
 import { HANG_MS } from "../support/wait.ts";
@@ -33,6 +34,8 @@ const REWRITES = [
   ["/old/", "/new", "/old/", "/new"],
   ["/old/", "/new/", "/old/b.html", "/new/b.html"],
 ] as const;
+
+restAtFullLevel();
 
 describePeer("layer 7: pool examples from the Edge-LB manual", { programs: ["haproxy", "curl"] }, () => {
   const balancer = new L7Balancer();

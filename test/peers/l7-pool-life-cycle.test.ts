@@ -8,9 +8,12 @@ import { type Clock, systemClock } from "../../lib/clock.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { freePort } from "../support/free-port.ts";
 import { endPrograms, L7Balancer } from "../support/l7-balancer.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { buildDefinition, createPoolState, type PoolApi, startPoolApi } from "../support/pool-api.ts";
 import { PROBE_MS, until } from "../support/wait.ts";
+
+restAtFullLevel();
 
 describePeer("layer 7: the life cycle of a pool", { programs: ["haproxy"] }, () => {
   const node = new L7Balancer();

@@ -7,6 +7,7 @@ import type { Backend, Check, Frontend } from "../../l7lb/pool.ts";
 import { freePort } from "../support/free-port.ts";
 import { eachHaproxy } from "../support/l7-balancer.ts";
 import { buildPool, EchoTask, httpBackend, Reconciler, serviceFrontend } from "../support/l7-reconciler.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 
@@ -32,6 +33,8 @@ async function getAll(port: number, count: number): Promise<string[]> {
   for (let index = 0; index < count; index++) answers.add(await get(port));
   return [...answers].sort();
 }
+
+restAtFullLevel();
 
 for (const program of eachHaproxy()) {
   describePeer(`layer 7: the reconciler (${program})`, { programs: ["haproxy"] }, function () {

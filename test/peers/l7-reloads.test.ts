@@ -1,13 +1,15 @@
 import { expect } from "chai";
 import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { byFacts, Deploys } from "../support/l7-deploys.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 
-const RELOADS = Number(process.env["RELOADS"] ?? byLevel(5, 200));
+const RELOADS = Number(process.env["RELOADS"] ?? 200);
 /** The agent rate-limits reloads after this many. Restarting it resets the limit and leaves HAProxy running. */
 const BURST = 4;
+
+restAtFullLevel();
 
 for (const program of eachHaproxy()) {
   describePeer(`layer 7: reloads under load (${program})`, { programs: ["haproxy"] }, function () {

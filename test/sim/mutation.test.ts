@@ -6,6 +6,7 @@ import type { Packet } from "../../gossip/message.ts";
 import { GossipNode } from "../../gossip/node.ts";
 import { Replica } from "../../gossip/replica.ts";
 import { Suspicion } from "../../gossip/suspicion.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { chaos } from "./chaos.ts";
 import { Invariants } from "./invariants.ts";
 import { World } from "./world.ts";
@@ -31,6 +32,8 @@ function broken<T extends object, K extends keyof T>(
 function violationsOf(seed: number, loss: number): string {
   return chaos({ seed, nodes: 16, seconds: 40, loss }).invariants.violations.join("\n");
 }
+
+restAtFullLevel();
 
 describe("simulator invariants", () => {
   it("report no violations for the unmodified protocol", () => {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { messageOf } from "../../lib/error.ts";
-import { byLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { SEED } from "../support/seed.ts";
 import { FIRST_SECRET } from "./operations/replica.ts";
 import { Scenario } from "./operations/scenario.ts";
@@ -31,6 +31,8 @@ async function runRandomStep(scenario: Scenario): Promise<void> {
   ];
   await steps[Math.floor(random() * steps.length)]?.();
 }
+
+restAtFullLevel();
 
 describe("promotions, partitions, secret rotations and long absences", () => {
   it("lose nothing, and report the subnet that both sides of a 30-day partition allocated", async () => {
@@ -63,7 +65,7 @@ describe("promotions, partitions, secret rotations and long absences", () => {
     expect([...scenario.agent("n2").masters.allocatedNodes().keys()]).to.have.members(["n2", "n3"]);
   });
 
-  for (let seed = SEED; seed < SEED + byLevel(4, 60); seed += 1) {
+  for (let seed = SEED; seed < SEED + 60; seed += 1) {
     it(`lose nothing and report every duplicate subnet in a random order (seed ${seed})`, async () => {
       const scenario = await startCluster(seed);
       for (let step = 0; step < STEPS; step += 1) await runRandomStep(scenario);

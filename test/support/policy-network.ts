@@ -1,4 +1,3 @@
-import { execFileSync } from "node:child_process";
 import { describeTopology, detectIpvs, type Topology } from "../../agent/policy/table-input.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type AppliedChange, PolicyTable } from "../../policy/apply.ts";
@@ -94,7 +93,7 @@ export class PolicyNetwork extends TenantNetwork {
       ({ outcome, direction, family }) =>
         `flush set inet dcos_policy ${defineDenialSets(outcome, direction)[family].name}`,
     );
-    this.node(number).kernel.enter(() => execFileSync("nft", [commands.join("; ")]));
+    this.node(number).kernel.nftables.run(commands);
   }
 
   override close(): void {
