@@ -33,8 +33,8 @@ describe("the DNS handover", () => {
   let previous: Socket;
 
   /** Starts a server that answers every query with one address. Like the DC/OS daemon, it sets SO_REUSEADDR. */
-  async function serve(port: number, address: string, listen = "127.0.0.1"): Promise<Socket> {
-    const socket = createSocket({ type: "udp4", reuseAddr: true });
+  async function serve(port: number, address: string, listen = "127.0.0.1", reuseAddr = true): Promise<Socket> {
+    const socket = createSocket({ type: "udp4", reuseAddr });
     sockets.push(socket);
     socket.on("close", () => sockets.splice(sockets.indexOf(socket), 1));
     // The reply to a probe is rejected if the temporary server has stopped in the meantime.
@@ -65,10 +65,12 @@ describe("the DNS handover", () => {
       fetch: ({ url }) => Response.json(url.endsWith("/v1/records") ? records : vips),
     });
     previous = await serve(0, "192.0.2.1");
+    // Two sockets with SO_REUSEADDR can get the same ephemeral port.
+    const upstream = await serve(0, "192.0.2.53", "127.0.0.1", false);
     const settings = {
       dns_addresses: "127.0.0.1",
       dns_port: previous.address().port,
-      dns_upstreams: `127.0.0.1:${(await serve(0, "192.0.2.53")).address().port}`,
+      dns_upstreams: `127.0.0.1:${upstream.address().port}`,
       api_port: api.port,
       run_dir: mkdtempSync(join(tmpdir(), "handover-")),
     };
