@@ -5,9 +5,12 @@ import type { L7Case, L7Result } from "../support/l7-case.ts";
 import { kindsOf, recordedKinds } from "../support/l7-compare.ts";
 import { INTENDED } from "../support/l7-intended.ts";
 import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { describePeer, recordingsAt } from "../support/peer-needs.ts";
 
 const RECORDINGS = recordingsAt("marathon-lb");
+
+restAtFullLevel();
 
 describePeer("layer 7: a replay of requests to marathon-lb", { ...HAPROXY, recordings: "marathon-lb" }, () => {
   const cases = casesIn(RECORDINGS);
