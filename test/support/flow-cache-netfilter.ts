@@ -8,7 +8,7 @@ import {
   LEASE_END_MS,
   NODES,
 } from "./flow-cache-lab.ts";
-import { byLevel, restAtFullLevel } from "./level.ts";
+import { casesByLevel, restAtFullLevel } from "./level.ts";
 import { runIn } from "./namespace-shell.ts";
 import { type End, MIB, type RawFlow } from "./raw-flow.ts";
 import { retry, until } from "./wait.ts";
@@ -110,12 +110,12 @@ export function describeCachedFiltering(getLab: () => FlowCacheLab): void {
       (await lab.cache("tcp", lab.newPath(4))).transfer(MIB);
     });
 
-    for (const [family, target, from] of byLevel<readonly (readonly [4 | 6, "newPath" | "vipPath", End])[]>(
-      [[4, "vipPath", "client"]],
+    for (const [family, target, from] of casesByLevel<readonly [4 | 6, "newPath" | "vipPath", End]>(
       [
         [4, "vipPath", "client"],
         [6, "newPath", "server"],
       ],
+      (_, index) => index === 0,
     )) {
       it(`passes the ${from}'s RST after 2.5 GiB over IPv${family}, and forgets the connection`, async () => {
         await lab.addRules(DROP_INVALID);
