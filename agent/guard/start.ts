@@ -55,6 +55,10 @@ export class RunningGuard implements RunningFeature {
     this.#tunnel?.request();
   }
 
+  beforeOverlayPass(): void {
+    this.#tunnel?.installIfMissing();
+  }
+
   /** A pass follows every change of the host's links and addresses, so this hook also sees new containers. */
   overlayApplied({ cluster, addresses }: AppliedOverlay): void {
     this.#tunnel?.announceSources(addresses);

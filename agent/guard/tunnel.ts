@@ -94,10 +94,19 @@ export class TunnelGuard {
   followChanges(): void {
     const [known, requests] = [this.#dependencies.source.current(), this.#requests()];
     if (this.#seen?.[0] === known && this.#seen?.[1] === requests) return;
-    // The first filter must exist before the overlay's first pass creates the tunnel.
-    if (this.#seen?.[0] === undefined) this.#loop.requestUrgently();
-    else this.request();
+    this.request();
     this.#seen = [known, requests];
+  }
+
+  /** Does not wait for the loop, whose next pass can come after the tunnel or an isolated network exists. */
+  installIfMissing(): void {
+    if (this.#applied !== undefined || this.#loop.status().failuresInARow > 0) return;
+    try {
+      this.#reconcile();
+    } catch {
+      // The pass reports the error.
+      this.request();
+    }
   }
 
   /** Publishes every address that the kernel can choose as the source of this node's tunnel packets. */

@@ -26,6 +26,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
       wireguard: context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),
+      beforePass: () => guard.beforeOverlayPass(),
       upstreams: () => context.state.dns()?.upstreams() ?? [],
     });
   },

@@ -67,6 +67,8 @@ export interface OverlayOptions
   readonly serviceSets?: ServiceSets;
   /** Returns the same object until a request changes. */
   readonly guards?: () => readonly GuardRequest[];
+  /** Installs the protections that must exist before the pass creates links. */
+  readonly beforePass?: () => void;
   readonly upstreams?: () => readonly string[];
 }
 
@@ -253,6 +255,7 @@ export class RunningOverlay implements RunningFeature {
     const known = source.current();
     if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
     const { cluster, isComplete } = known;
+    this.#dependencies.beforePass?.();
     const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);
     this.#containerMtus.raise(report.plan.links.length === 0 ? report.links : kernel.links());
     const objects = describeChanges(report);

@@ -117,11 +117,7 @@ await serve<Request, Reply>(async ({ changes, scrapes }) => {
   agent ??= await start();
   const delays: number[] = [];
   while (delays.length < changes) delays.push(await delay());
-  if (scrapes !== undefined) {
-    await trackFlows(scrapes.flows);
-    // The first scrape waits until the connections are counted.
-    await scrape();
-  }
+  if (scrapes !== undefined) await trackFlows(scrapes.flows);
   const scrapeTimes: number[] = [];
   while (scrapeTimes.length < (scrapes?.count ?? 0)) scrapeTimes.push(await scrape());
   return { delays, scrapeTimes, resident: memoryOf(agent.pid, "VmRSS"), peak: memoryOf(agent.pid, "VmHWM") };

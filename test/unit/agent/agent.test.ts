@@ -5,6 +5,7 @@ import { expect } from "chai";
 import { type Agent, startAgent } from "../../../agent/agent.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { encryptionFeature } from "../../../agent/encryption/feature.ts";
+import type { Feature } from "../../../agent/feature.ts";
 import { guardFeature } from "../../../agent/guard/feature.ts";
 import { isolationFeature } from "../../../agent/isolation/feature.ts";
 import { overlayFeature } from "../../../agent/overlay/feature.ts";
@@ -68,7 +69,7 @@ describe("the agent", () => {
     rmSync(directory, { recursive: true });
   });
 
-  function start(): Promise<Agent> {
+  function start(...extraFeatures: Feature[]): Promise<Agent> {
     const config = { ...configIn(directory), node: "n1" };
     const settings = new RunningSettings(() => ({ ...readConfig({ text: "{}", file: "", env: {} }), config }));
     const retries = new Retries(clock, QUIET);
@@ -98,6 +99,7 @@ describe("the agent", () => {
       wireguardFeature,
       overlayFeature,
       statusFeature,
+      ...extraFeatures,
     ]);
   }
 
@@ -123,6 +125,21 @@ describe("the agent", () => {
   it("applies the overlay at startup", () => {
     expect(kernel.link("vtep1024")).to.include({ up: true });
     expect(status().counts).to.include({ passes: 1, peers: 1, repairs: 0 });
+  });
+
+  it("installs the VXLAN filter before the overlay's first pass, although a notification reorders their timers", async () => {
+    await agent.stop("restart");
+    writeNodes(NODES, [{ ...OVERLAYS[0], isolated: true }]);
+    const tables = new Set<string | undefined>();
+    // The fake kernel cannot parse these tables.
+    kernel.nftables.run = (commands) => void tables.add(/^add table inet (\w+)/.exec(commands[0] ?? "")?.[1]);
+    agent = await start({
+      name: "notifier",
+      since: "0.4.0",
+      start: async ({ notifyStateChanged }) => ({ ready: notifyStateChanged, stop() {} }),
+    });
+    await clock.advance(0);
+    expect([...tables]).to.deep.equal(["dcos_tunnel", "dcos_overlay"]);
   });
 
   for (const networks of [1, 40]) {
