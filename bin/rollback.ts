@@ -1,20 +1,23 @@
-import { resolve } from "node:path";
 import { planRollback, type RollbackPlan } from "../agent/rollback/plan.ts";
 import { findRunningAgent } from "../agent/rollback/running-agent.ts";
 import { holdRunDir } from "../agent/run-dir.ts";
 import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../host/cleanup/resource.ts";
-import { type Config, DEFAULT_CONFIG_FILE } from "../host/config.ts";
-import { CONFIG_VARIABLE } from "../host/config-sources.ts";
+import type { Config } from "../host/config.ts";
 import { show } from "../host/output.ts";
-import type { ProcessId } from "../host/process.ts";
+import { isAlive, type ProcessId } from "../host/process.ts";
 import { applyEdit, recordEdits } from "../host/rollback/journal.ts";
+import { markRollback } from "../host/rollback/marker.ts";
 import { requireRoot } from "../host/self.ts";
-import { rollbackMarkerPath } from "../host/standby.ts";
+import { systemClock } from "../lib/clock.ts";
 import type { FileLock } from "../lib/files.ts";
+import { pollUntil } from "../lib/poll.ts";
 import { isBefore, type Release } from "../lib/releases.ts";
 import { type App, EXIT } from "./app.ts";
 import { createCleanupLog } from "./commands/cleanup.ts";
+import { findConfigFile } from "./membership/new-host.ts";
 import { pauseService } from "./membership/service.ts";
+
+const DRAIN_TIMEOUT_MS = 30_000;
 
 export interface RollbackOptions {
   readonly dryRun?: boolean;
@@ -46,7 +49,7 @@ export async function rollBack(app: App, release: Release, options: RollbackOpti
   requireRoot("roll back this host");
   const { kernel, files, out } = app;
   const settings = app.settings();
-  const configFile = resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE);
+  const configFile = findConfigFile(app);
   const agent = await findRunningAgent(files, settings.config.run_dir);
   const isDowngraded = agent?.release !== undefined && !isBefore(release, agent.release);
   const plan = await planRollback({
@@ -69,6 +72,8 @@ export async function rollBack(app: App, release: Release, options: RollbackOpti
   if (early !== undefined) return finish(early, await cleanUp(plan.resources, { dryRun: true, force: true }));
 
   await recordEdits(files, settings.config.state_dir, release, plan.edits);
+  if (!isDowngraded) markRollback(files, settings.config.run_dir, release);
+  if (agent !== undefined && agent.release === undefined) await drain(app, plan, agent.process);
   // The stopping agent starts the standby DNS responder from the installed executable. That can already be the earlier
   // release, which needs the converted settings.
   for (const edit of plan.edits) if (!edit.needsStoppedAgent) await applyEdit(files, edit);
@@ -90,6 +95,14 @@ function findReasonToStop({ blockers, losses }: RollbackPlan, options: RollbackO
   return process.stdin.isTTY && !options.json && confirm("Roll back anyway?") ? undefined : "unconfirmed";
 }
 
+async function drain({ out }: App, plan: RollbackPlan, agent: ProcessId): Promise<void> {
+  if (plan.isDrained() || plan.blockers.length > 0 || !isAlive(agent)) return;
+  out.note("moving traffic to paths that the earlier release supports");
+  process.kill(agent.pid, "SIGHUP");
+  if (!(await pollUntil(systemClock, DRAIN_TIMEOUT_MS, plan.isDrained)))
+    out.note("warning: some nodes did not follow, so their traffic with this node can pause for several seconds");
+}
+
 /** Stops the agent, and returns the lock that keeps another one from starting. */
 async function stopAgent(
   { files }: App,
@@ -97,8 +110,6 @@ async function stopAgent(
   configFile: string,
   agent: ProcessId | undefined,
 ): Promise<FileLock> {
-  files.makeDirectory(config.run_dir);
-  files.replace(rollbackMarkerPath(config.run_dir), "", 0o644);
   await pauseService(configFile, agent);
   const remedy = "stop the service that restarts the agent, then run the command again";
   return holdRunDir(files, config.run_dir, process.pid, { tried: "roll back this host", remedy });

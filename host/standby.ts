@@ -11,11 +11,6 @@ export function crashRecordsPath(runDir: string): string {
   return `${runDir}/dns-records.jsonl`;
 }
 
-/** Returns the path of the file that makes the standby responder wait for the installation of an earlier release. */
-export function rollbackMarkerPath(runDir: string): string {
-  return `${runDir}/rollback`;
-}
-
 /** Returns the standby responder, which answers DNS queries while the agent restarts, if it is running. */
 export function findStandby(files: Files, runDir: string): ProcessId | undefined {
   const bytes = files.read(standbyPath(runDir));

@@ -5,6 +5,6 @@ import type { FeatureContext } from "../feature.ts";
 
 export interface EncryptionContext
   extends Pick<FeatureContext, "files" | "log" | "clock" | "retries" | "notifyStateChanged"> {
-  readonly config: Pick<Config, "state_dir" | "migration_mode" | "vxlan_port" | "gossip_port">;
+  readonly config: Pick<Config, "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port">;
   readonly source: ChangeSource & Pick<ClusterSource, "current" | "tunnelKeys">;
 }

@@ -6,6 +6,7 @@ import { supportsEncryption } from "../../cluster/encryption/support.ts";
 import type { EncryptionStatus } from "../../diagnosis/encryption.ts";
 import type { NodeEncryption } from "../../facts/kinds/node.ts";
 import { LIMIT } from "../../facts/limit.ts";
+import type { Snapshot } from "../../facts/view.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { EncryptionInput, EncryptionProblem, EncryptionReport } from "../../overlay/encryption/model.ts";
@@ -22,6 +23,8 @@ const NO_KEYS: VerifiedKeys = { accepted: new Map(), refused: new Map() };
 export interface ControllerInputs {
   readonly setting: () => EncryptionSetting;
   readonly report: () => EncryptionReport | undefined;
+  /** Returns true if the host is returning to a release without encryption. */
+  readonly isRollingBack: () => boolean;
 }
 
 /** Supplies the data path with the mode and the verified keys, and publishes the result in the node fact. */
@@ -110,6 +113,11 @@ export class EncryptionController {
     return this.#inputs.setting().mode === "off" && this.#inputs.report() === undefined;
   }
 
+  /** The node then drains and removes its device as if encryption were off, while the other nodes keep theirs. */
+  #isWithdrawing(): boolean {
+    return this.#inputs.setting().mode === "preferred" && this.#inputs.isRollingBack();
+  }
+
   #findProblem(): EncryptionProblem | undefined {
     if (this.#isIdle()) return undefined;
     return findUnsupportedCluster(this.#context) ?? this.#ownKey?.problem ?? this.#inputs.report()?.problem;
@@ -131,7 +139,8 @@ export class EncryptionController {
     const pins = source.definition.list(identityKind);
     const rotation = nodes.get(source.self.id)?.fact.body.keys?.rotation.id;
     this.#keys = this.#isIdle() ? NO_KEYS : this.#verifyKeys(nodes, source.current(), pins, rotation);
-    const input = mode === "off" ? undefined : this.#buildInput(mode, port, ownKey.privateKey, this.#keys);
+    const isOff = mode === "off" || this.#isWithdrawing();
+    const input = isOff ? undefined : this.#buildInput(mode, port, ownKey.privateKey, this.#keys, nodes);
     if (input === this.#input || Bun.deepEquals(input, this.#input)) return false;
     this.#input = input;
     return true;
@@ -140,7 +149,7 @@ export class EncryptionController {
   /** Trust depends on the pins and on the latest secret rotation, so a change of either repeats the verification. */
   readonly #verifyKeys = memoLast(
     (
-      nodes: Parameters<PeerKeys["verify"]>[0],
+      nodes: Snapshot["nodes"],
       known: ReturnType<EncryptionContext["source"]["current"]>,
       _pins: object,
       _rotation: string | undefined,
@@ -148,7 +157,13 @@ export class EncryptionController {
   );
 
   readonly #buildInput = memoLast(
-    (mode: "preferred" | "required", port: number, privateKey: Uint8Array | undefined, keys: VerifiedKeys) => {
+    (
+      mode: "preferred" | "required",
+      port: number,
+      privateKey: Uint8Array | undefined,
+      keys: VerifiedKeys,
+      nodes: Snapshot["nodes"],
+    ) => {
       const isPeer = ([node]: readonly [string, string]) => node !== this.#context.source.self.id;
       const peers = [...keys.accepted].filter(isPeer).map(([node, key]) => [node, Uint8Array.fromBase64(key)] as const);
       const refused = [...keys.refused].filter(isPeer);
@@ -163,6 +178,7 @@ export class EncryptionController {
         peers: new Map(peers),
         revoked: new Set(revoked),
         distrusted: new Set(distrusted),
+        withdrawing: new Set(nodes.keys().filter((id) => nodes.get(id)?.fact.body.encryption?.mode === "standby")),
       };
     },
   );
@@ -182,7 +198,7 @@ export class EncryptionController {
     });
     return {
       ...ownKey.signed,
-      mode: report?.mode ?? "off",
+      mode: this.#isWithdrawing() ? "standby" : (report?.mode ?? "off"),
       ...(report?.implementation && { implementation: report.implementation }),
       ...(problem && { problem }),
       ...(unencrypted.length > 0 && { unencrypted: unencrypted.sort().slice(0, LIMIT.unencryptedPeers) }),

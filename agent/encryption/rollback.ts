@@ -1,8 +1,9 @@
 import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 
-export function listRollbackEffects({ config, files, definition }: RollbackContext): RollbackEffect[] {
+export function listRollbackEffects({ config, files, kernel, definition }: RollbackContext): RollbackEffect[] {
   const { mode = "off" } =
     definition.get(encryptionKind, ENCRYPTION_KEY) ?? readSavedEncryption(files, config.state_dir) ?? {};
   if (mode === "off") return [];
@@ -10,5 +11,5 @@ export function listRollbackEffects({ config, files, definition }: RollbackConte
   const loss = "encryption: this node's traffic becomes plaintext";
   return mode === "required"
     ? [{ loss, blocker: `encryption is required, so the other nodes would reject this node's traffic; ${remedy}` }]
-    : [{ loss: `${loss}, after a pause of several seconds; to avoid the pause, ${remedy}` }];
+    : [{ loss, isDrained: () => kernel.link(WIREGUARD_DEVICE) === undefined }];
 }

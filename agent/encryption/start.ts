@@ -7,8 +7,10 @@ import {
 } from "../../cluster/definition/kinds/encryption.ts";
 import { anonymousRecord } from "../../cluster/definition/record.ts";
 import { readSavedEncryption, saveEncryption } from "../../cluster/encryption/saved-mode.ts";
+import { readRollbackTarget } from "../../host/rollback/marker.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { isBefore } from "../../lib/releases.ts";
 import type { EncryptionInput, EncryptionReport } from "../../overlay/encryption/model.ts";
 import type { RunningFeature } from "../feature.ts";
 import type { EncryptionContext } from "./context.ts";
@@ -27,6 +29,7 @@ export class RunningEncryption implements RunningFeature {
   #loading: Promise<EncryptionController> | undefined;
   #controller: EncryptionController | undefined;
   #readReport = (): EncryptionReport | undefined => undefined;
+  #isRollingBack = false;
   #isStopped = false;
 
   /** Resolves once the input is known, so that the data path's first pass already has the saved mode. */
@@ -58,6 +61,11 @@ export class RunningEncryption implements RunningFeature {
 
   useReport(read: () => EncryptionReport | undefined): void {
     this.#readReport = read;
+  }
+
+  reload(): void {
+    const release = readRollbackTarget(this.#context.files, this.#context.config.run_dir);
+    this.#isRollingBack = release !== undefined && isBefore(release, "0.3.0");
   }
 
   stateChanged(): void {
@@ -120,6 +128,7 @@ export class RunningEncryption implements RunningFeature {
       this.#controller = new EncryptionController(this.#context, {
         setting: () => this.#setting(),
         report: () => this.#readReport(),
+        isRollingBack: () => this.#isRollingBack,
       });
       return this.#controller;
     });

@@ -33,6 +33,8 @@ export interface RollbackPlan {
   readonly edits: readonly PlannedEdit[];
   /** The resources that the release would neither maintain nor remove, in removal order. */
   readonly resources: readonly ManagedResource[];
+  /** Returns true if no traffic depends on these resources. */
+  isDrained(): boolean;
   /** Lists these resources again, because a stopping agent removes some and creates others. */
   listResourcesAgain(): Promise<readonly ManagedResource[]>;
 }
@@ -73,6 +75,7 @@ export async function planRollback(request: RollbackRequest, features = FEATURES
       ...convertSettings(files, configFile, release, values),
     ],
     resources: [...resources, ...parts],
+    isDrained: () => effects.every(({ isDrained }) => isDrained?.() ?? true),
     listResourcesAgain: async () => [...(await listNewerResources(context, owners)).resources, ...parts],
   };
 }

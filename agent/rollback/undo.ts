@@ -1,6 +1,6 @@
 import type { Config } from "../../host/config.ts";
 import { restoreFiles, rollbackJournalPath } from "../../host/rollback/journal.ts";
-import { rollbackMarkerPath } from "../../host/standby.ts";
+import { clearRollbackMarker } from "../../host/rollback/marker.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
@@ -11,7 +11,7 @@ export async function undoRollback(files: Files, config: Config, log: Log): Prom
   // The holder of the lock is the command itself or the earlier agent, and this agent will fail to start.
   if (isRunDirLocked(files, config.run_dir)) return;
   try {
-    if (files.stat(rollbackMarkerPath(config.run_dir)) !== undefined) files.remove(rollbackMarkerPath(config.run_dir));
+    clearRollbackMarker(files, config.run_dir);
     if (files.stat(rollbackJournalPath(config.state_dir)) !== undefined)
       await restoreFiles(files, config.state_dir, log);
   } catch (error) {

@@ -9,8 +9,9 @@ import { DnsServer } from "../../dns/server.ts";
 import { Zones } from "../../dns/zones.ts";
 import { readConfigFromEnv } from "../../host/config.ts";
 import { identifyProcess } from "../../host/process.ts";
+import { clearRollbackMarker } from "../../host/rollback/marker.ts";
 import { findOwnSockets } from "../../host/socket-guard.ts";
-import { crashRecordsPath, findStandby, rollbackMarkerPath, standbyPath } from "../../host/standby.ts";
+import { crashRecordsPath, findStandby, standbyPath } from "../../host/standby.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
@@ -85,7 +86,7 @@ async function runStandby(app: App, runDir: string): Promise<void> {
   // A hung agent still redirects the containers' queries to itself, so they would go unanswered.
   while (!isStopped && findAgent(app.files, runDir) === parent) await waitAtMost(START_POLL_MS, shutdown);
   await waitAtMost(LINGER_MS, shutdown);
-  const isRollingBack = app.files.remove(rollbackMarkerPath(runDir));
+  const isRollingBack = clearRollbackMarker(app.files, runDir);
   if (isRollingBack) await waitAtMost(MAX_ROLLBACK_MS, shutdown);
   const startDeadline = performance.now() + MAX_START_MS;
   while (!isStopped && findAgent(app.files, runDir) !== undefined && performance.now() < startDeadline)

@@ -31,4 +31,6 @@ export interface RollbackEffect {
   readonly edit?: PlannedEdit;
   /** A part of a resource that the earlier release cannot handle, although it needs the rest. */
   readonly resource?: ManagedResource;
+  /** Set if the running agent must move traffic first (see marker.ts). Returns true once it has done so. */
+  readonly isDrained?: () => boolean;
 }

@@ -29,6 +29,8 @@ export interface EncryptionInput {
   readonly revoked: ReadonlySet<string>;
   /** The IDs of nodes whose key contradicts their pinned identity, or whose pin is no longer trusted. */
   readonly distrusted: ReadonlySet<string>;
+  /** The IDs of nodes that are about to remove their device. */
+  readonly withdrawing?: ReadonlySet<string>;
 }
 
 export type TunnelKind = "wireguard" | "vxlan";

@@ -234,6 +234,31 @@ for (const release of casesByLevel(RELEASES, (each) => each === SECOND_RELEASE))
 
 restAtFullLevel();
 
+describeLab(`a rollback to release ${SECOND_RELEASE} while encryption is preferred`, function () {
+  this.timeout(TEST_LIMIT_MS);
+  const pair = useHosts(SECOND_RELEASE);
+
+  it("moves the traffic to VXLAN before the agent stops, and encrypts it again after an upgrade", async () => {
+    const { a, b, released } = pair;
+    await Promise.all([a, b].map((host) => host.switchTo(EXECUTABLE, "true")));
+    const [server, client] = await Promise.all([a.attach("server"), b.attach("client")]);
+    const awaitEncryption = () =>
+      retry(async () => expect(await a.shell.must("dcos-net encryption status")).to.include("1 encrypted"));
+    await retry(() => a.shell.must("dcos-net encryption set preferred"));
+    await awaitEncryption();
+    const connection = await client.peer.open("tcp", { address: server.address, port: ECHO_PORT });
+
+    expect(await b.shell.must("dcos-net rollback 0.1.0 --yes 2>&1")).not.to.include("did not follow");
+    expect(await a.shell.must(`ip route get ${client.address}`)).to.include("dev vtep1024");
+    expect(await b.shell.must(`ip route get ${server.address}`)).to.include("dev vtep1024");
+    expect(await connection.exchange("without-agent")).to.include("without-agent");
+    await b.switchTo(released, "true");
+    expect(await connection.exchange("earlier-release")).to.include("earlier-release");
+    await b.switchTo(EXECUTABLE);
+    await awaitEncryption();
+  });
+});
+
 describeLab(`a rollback of a host that uses features which release ${SECOND_RELEASE} lacks`, function () {
   this.timeout(TEST_LIMIT_MS);
   const pair = useHosts(SECOND_RELEASE);
