@@ -10,7 +10,7 @@ import type { Overlay } from "../../overlay/cluster.ts";
 import type { ServiceSets } from "../../overlay/service-sets.ts";
 import { findOverlayContaining } from "../../overlay/subnet.ts";
 import type { FeatureContext } from "../feature.ts";
-import { inspectContainers } from "./containers.ts";
+import { inspectContainers, listCustomBridges } from "./containers.ts";
 
 const POLL_INTERVAL_MS = 1000;
 const INSPECTION_INTERVAL_MS = 15_000;
@@ -28,7 +28,7 @@ export class BlockedMonitor {
   readonly #isolated: readonly Overlay[];
   readonly #cancels: readonly Cancel[];
   #recorded: readonly BlockedService[] = [];
-  #observation: BlockedObservation = { services: [], containers: [] };
+  #observation: BlockedObservation = { services: [], containers: [], gateways: [], bridges: [] };
 
   constructor(dependencies: Dependencies, isolated: readonly Overlay[]) {
     this.#dependencies = dependencies;
@@ -75,7 +75,11 @@ export class BlockedMonitor {
 
   async #inspect(): Promise<void> {
     const all = await runSliced(inspectContainers(this.#dependencies, this.#isolated), this.#dependencies.clock);
-    this.#update({ containers: all.filter(({ hasExtraAddress }) => hasExtraAddress).slice(0, MAX_REPORTED) });
+    this.#update({
+      containers: all.filter(({ hasExtraAddress }) => hasExtraAddress).slice(0, MAX_REPORTED),
+      gateways: all.filter(({ gatewayFor }) => gatewayFor.length > 0).slice(0, MAX_REPORTED),
+      bridges: listCustomBridges(this.#dependencies.kernel, this.#isolated),
+    });
   }
 
   #update(change: Partial<BlockedObservation>): void {

@@ -1,4 +1,4 @@
-import { type IsolatedContainer, inspectContainers } from "../../agent/isolation/containers.ts";
+import { type IsolatedContainer, inspectContainers, listCustomBridges } from "../../agent/isolation/containers.ts";
 import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
 import { isSharedPort, type Task } from "../../facts/task.ts";
 import { listDeclaredVips } from "../../l4lb/declare.ts";
@@ -44,12 +44,23 @@ export const ISOLATION_CHECKS: readonly UpgradeCheck[] = [
     find: (context) => describeContainers(context, ({ hasExtraAddress }) => hasExtraAddress),
   },
   {
-    name: "isolated containers that can route",
-    change: "forwarded packets are dropped unless the container masquerades them",
+    name: "gateways on isolated overlays",
+    change: "a container cannot forward packets from other addresses into the overlay",
     since: "0.3.0",
-    stopsService: false,
-    remedy: "if a container is a gateway, enable masquerading in it or move it to a network that is not isolated",
-    find: (context) => describeContainers(context, ({ canRoute }) => canRoute),
+    stopsService: true,
+    remedy: "move the gateway and its clients to a network that is not isolated",
+    find: (context) => describeContainers(context, ({ gatewayFor }) => gatewayFor.length > 0),
+  },
+  {
+    name: "custom bridges of isolated overlays",
+    change: "containers can use only the overlay's own bridge",
+    since: "0.3.0",
+    stopsService: true,
+    remedy: "recreate the Docker network without com.docker.network.bridge.name",
+    find: async (context) =>
+      listCustomBridges(context.kernel, await listIsolated(context)).map(
+        ({ name, overlay }) => `${name} on overlay ${overlay}`,
+      ),
   },
 ];
 

@@ -25,6 +25,14 @@ export interface BlockedObservation {
     readonly overlay: string;
     readonly addresses: readonly string[];
   }[];
+  /** The containers through which others route, although they cannot forward the replies. */
+  readonly gateways: readonly {
+    readonly name: string;
+    readonly overlay: string;
+    readonly gatewayFor: readonly string[];
+  }[];
+  /** The bridges that serve an isolated overlay under a custom name. */
+  readonly bridges: readonly { readonly name: string; readonly overlay: string }[];
 }
 
 export interface IsolationObservations {
@@ -62,8 +70,10 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
     severity: "failing",
     area: "application",
     *find({ isolation }) {
+      if (isolation?.blocked === undefined) return;
+      const { services, containers, gateways, bridges } = isolation.blocked;
       const accept = "if this is intended, set blocked_services to ignore";
-      for (const { server, overlay, vips } of isolation?.blocked?.services ?? []) {
+      for (const { server, overlay, vips } of services) {
         yield {
           object: vips.length === 0 ? server : `${server}, a backend of virtual IP ${formatNames(vips)}`,
           cause: `isolated overlay ${overlay} recently refused a client from another network`,
@@ -71,12 +81,28 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
           impact: `clients outside overlay ${overlay} cannot reach ${server}`,
         };
       }
-      for (const { name, overlay, addresses } of isolation?.blocked?.containers ?? []) {
+      for (const { name, overlay, addresses } of containers) {
         yield {
           object: name,
           cause: `the container has ${formatNames(addresses)}, but isolated overlay ${overlay} allows only leased addresses`,
           remedy: `replace the additional address with a virtual IP, or move the container to another network; ${accept}`,
           impact: "the container's additional addresses are unreachable",
+        };
+      }
+      for (const { name, overlay, gatewayFor } of gateways) {
+        yield {
+          object: `gateway ${name}`,
+          cause: `isolated overlay ${overlay} drops the packets that the container forwards`,
+          remedy: `move the gateway and its clients to a network that is not isolated; ${accept}`,
+          impact: `${formatNames(gatewayFor)} cannot be reached through the container`,
+        };
+      }
+      for (const { name, overlay } of bridges) {
+        yield {
+          object: `bridge ${name}`,
+          cause: `isolated overlay ${overlay} allows only its own bridges`,
+          remedy: `recreate the Docker network without com.docker.network.bridge.name; ${accept}`,
+          impact: "containers cannot start on this bridge",
         };
       }
     },

@@ -77,13 +77,18 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
 
   it("name the affected objects first, and lose no request to an unused LAN address", async () => {
     await run("red", "ip address add 9.128.0.99/32 dev eth0");
+    const route = `192.168.50.0/24 via ${addresses.get("red")}`;
+    const addBridge = "ip link add custom0 type bridge; ip address add 9.128.0.129/25 dev custom0";
+    expect(await run("host", `ip route add ${route}; ${addBridge}`)).to.equal("");
     const preflight = async () => {
       const { status, stdout } = await lab.tryCommand(1, "preflight");
       expect(stdout)
         .to.include(`${NEIGHBOR} is in use`)
         .and.include(`${GATEWAY} is a gateway`)
         .and.include(`${ISOLATED_VIP}:80 of task red-service on overlay red`)
-        .and.match(/STOPS +additional addresses.*\n.*9\.128\.0\.99/);
+        .and.match(/STOPS +additional addresses.*\n.*9\.128\.0\.99/)
+        .and.match(/STOPS +gateways.*\n.*on overlay red/)
+        .and.match(/STOPS +custom bridges.*\n.*custom0 on overlay red/);
       expect(stdout).to.not.include(UNUSED);
       expect(status).to.equal(1);
     };
@@ -99,6 +104,7 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
       await lab.start(1);
       await reaches("host", NEIGHBOR, "outside");
       await reports(1, `! ${NEIGHBOR}:80`, `! ${GATEWAY}:80`, "allows only leased addresses");
+      await reports(1, "! gateway container behind", "! bridge custom0");
     } finally {
       isDone = true;
       await traffic;
@@ -106,6 +112,7 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
     expect(replies.filter((reply) => !reply.includes("I-am-open"))).to.deep.equal([]);
     declare("open", [UNUSED]);
     await run("red", "ip address delete 9.128.0.99/32 dev eth0");
+    await run("host", `ip route delete ${route}; ip link delete custom0`);
     await lab.signal(1, "SIGHUP");
   });
 

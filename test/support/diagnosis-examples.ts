@@ -532,6 +532,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
         blocked: {
           services: [{ server: "tcp 10.64.0.2:5432", overlay: "payments", vips: ["tcp db.shop:5432"] }],
           containers: [],
+          gateways: [],
+          bridges: [],
         },
       },
     },
