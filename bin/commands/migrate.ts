@@ -1,7 +1,5 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
-import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
 import { clearRefreshFailure, recordRefresh } from "../../host/dcos/refresh-failure.ts";
 import { show } from "../../host/output.ts";
 import { executable, requireRoot } from "../../host/self.ts";
@@ -11,6 +9,7 @@ import { NetError } from "../../lib/error.ts";
 import type { UndoContext } from "../../migrate/step.ts";
 import type { MigrationHost, Survey } from "../../migrate/survey.ts";
 import { type App, EXIT } from "../app.ts";
+import { findConfigFile } from "../membership/new-host.ts";
 import type { CheckResult } from "../preflight.ts";
 
 interface Options {
@@ -237,7 +236,7 @@ async function createHost(app: App, { cniBinDir, state, mode = "auto" }: Options
     kernel: app.kernel,
     units: systemdUnits(),
     env: app.env,
-    configFile: resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE),
+    configFile: findConfigFile(app),
     plugins: resolve(cniBinDir),
     state: state === undefined ? undefined : resolve(state),
     mode,
