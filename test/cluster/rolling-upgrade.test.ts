@@ -1,0 +1,97 @@
+import { readlinkSync, realpathSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { expect } from "chai";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { RELEASES, RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
+import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
+import { expectServed } from "../support/vip-load-assertions.ts";
+import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const VIPS = { tcp: ["11.9.0.1:80", "/web:80"], udp: ["11.9.0.1:53"] };
+const LOAD = {
+  tcp: { address: "11.9.0.1", port: 80 },
+  udp: { address: "11.9.0.1", port: 53, localPort: 5300 },
+  everyMs: 20,
+  timeoutMs: REPLY_MS,
+};
+
+restAtFullLevel();
+
+for (const release of RELEASES) {
+  describeLab(`three hosts with agents of release ${release}`, function () {
+    this.timeout(2 * TEST_LIMIT_MS);
+    const lab = new VipLab();
+    let released = "";
+
+    /** Restarts a host's agent from the executable in `directory`. */
+    async function switchAgent(host: number, directory: string): Promise<void> {
+      await lab.cluster.signal(host, "SIGTERM");
+      await lab.cluster.start(host, `PATH=${directory}`);
+      expect(readlinkSync(`/proc/${(await lab.status(host)).process.pid}/exe`)).to.equal(
+        realpathSync(join(directory, "dcos-net")),
+      );
+    }
+
+    /** Waits until a virtual IP's name resolves on all hosts, or on none. */
+    async function awaitName(label: string, wanted: boolean): Promise<void> {
+      for (const host of lab.hosts) {
+        const request = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
+        await eventually(HANG_MS, request, (answer) => answer.startsWith("11.") === wanted);
+      }
+    }
+
+    /** A rotation must fail and name the last host while its release cannot rotate. */
+    async function expectRotation(host: number): Promise<void> {
+      const last = lab.hosts.at(-1);
+      const rotate = () => lab.cluster.onHost(host, "dcos-net", "secret", "rotate").catch(String);
+      const canRotate = host === last || !RELEASES_BEFORE_0_3.includes(release);
+      const expected = canRotate ? /use the new secret/ : new RegExp(`older release: .*n${last}`);
+      await retry(async () => expect(await rotate()).to.match(expected));
+    }
+
+    before(async function () {
+      requireRelease(this, release);
+      released = dirname(await releasedExecutable(release));
+      await sweepLabs();
+      await lab.up(3);
+    });
+    printsLogsOfFailures(() => lab.cluster.labs.logs());
+    after(() => lab.clear());
+
+    it("lose no request or DNS answer during a rolling upgrade and a downgrade without `rollback`", async () => {
+      const backends = [await lab.container("a", 1), await lab.container("b", 3)];
+      const client = await lab.container("client", 2);
+      for (const host of lab.hosts) await switchAgent(host, released);
+      for (const backend of backends) lab.declare(backend, { vips: VIPS });
+      await lab.has(2, "udp 11.9.0.1:53", Object.fromEntries(backends.map(({ address }) => [address, 1])));
+      await awaitName("web", true);
+      const load = lab.load(client.kernel, LOAD);
+      const lookUps = lab.lookUps(client.kernel, {
+        server: "198.51.100.1",
+        name: `web.${VIP_SUFFIX}`,
+        port: 80,
+        pauseMs: 10,
+      });
+      // The master switches first in both directions, so each release leads the other once.
+      for (const directory of [dirname(EXECUTABLE), released]) {
+        for (const host of lab.hosts) {
+          await switchAgent(host, directory);
+          // The rollback then also proves that the earlier release reads the rotated secret file.
+          if (directory !== released) await expectRotation(host);
+          const brief = { ...client, name: "brief", node: host };
+          lab.declare(brief, { vips: { tcp: ["/brief:80"] } });
+          await awaitName("brief", true);
+          lab.withdraw(brief);
+          await awaitName("brief", false);
+          await lab.agree();
+        }
+      }
+      expectServed(await load.end(), []);
+      const { served, ...failed } = await lookUps.end();
+      expect(failed).to.deep.equal({ absent: 0, lies: [] });
+      expect(served).to.be.greaterThan(0);
+    });
+  });
+}
