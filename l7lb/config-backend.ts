@@ -17,7 +17,7 @@ const MAX_CHECK_INTERVAL_S = 5;
 /** Renders a backend section without its servers. */
 export function renderBackend(
   backend: Backend,
-  { forwarding }: Pick<HaproxyEnvironment, "forwarding"> = {},
+  { forwarding, keepsCheckInterval = false }: Pick<HaproxyEnvironment, "forwarding" | "keepsCheckInterval"> = {},
 ): Directive[] {
   const { name, mode, balance, check, http, http2, sticky, serverTls, allowed = [], extra = [] } = backend;
   const lines = [
@@ -27,7 +27,7 @@ export function renderBackend(
     ...renderAllowList(allowed, mode),
     ...(http === undefined || mode === "tcp" ? [] : renderHttpOptions(http, name, forwarding)),
     ...(sticky === undefined || mode === "tcp" ? [] : renderStickyCookie(sticky)),
-    ...(check === undefined ? [] : renderHealthCheck(check)),
+    ...(check === undefined ? [] : renderHealthCheck(check, keepsCheckInterval)),
     ...(serverTls === undefined ? [] : [renderServerTls(serverTls)]),
     // HTTP/2 streams can be idle for a long time.
     ...(http2 === true ? [directive`  default-server proto h2`, directive`  timeout server 1h`] : []),
@@ -151,14 +151,20 @@ function renderStickyCookie(cookie: string): Directive[] {
   ];
 }
 
-function renderHealthCheck({ kind, path, intervalSeconds, timeoutSeconds, fall, port }: Check): Directive[] {
+/** Failed servers are checked frequently, so that they receive traffic as soon as they are ready. */
+function renderCheckTiming({ intervalSeconds, fall }: Check, keepsInterval: boolean): Directive {
+  if (keepsInterval) return directive`inter ${intervalSeconds}s fastinter 1s downinter 500ms fall ${fall} rise 1`;
   const interval = Math.min(intervalSeconds, MAX_CHECK_INTERVAL_S);
   // Scale the failure count with the interval, so that a server can fail for as long as its definition allows.
   const failures = 1 + Math.ceil(((fall - 1) * intervalSeconds) / interval);
-  // Check failed servers frequently, so that they receive traffic as soon as they are ready.
   const timing = directive`inter ${interval}s downinter 500ms fall ${failures} rise 1`;
   // If client connections fail too, the next failed check is enough.
-  const server = directive`  default-server check ${timing} observe layer4 error-limit 3 on-error sudden-death`;
+  return directive`${timing} observe layer4 error-limit 3 on-error sudden-death`;
+}
+
+function renderHealthCheck(check: Check, keepsInterval: boolean): Directive[] {
+  const { kind, path, timeoutSeconds, port } = check;
+  const server = directive`  default-server check ${renderCheckTiming(check, keepsInterval)}`;
   return [
     ...(kind === "http" ? [directive`  option httpchk GET ${word(path ?? "/")}`] : []),
     directive`  timeout check ${timeoutSeconds}s`,

@@ -16,6 +16,8 @@ export interface HaproxyEnvironment {
   readonly ipv6: boolean;
   /** Returns true if a frontend keeps its name although a backend has the same name. */
   readonly sharesProxyNames?: () => boolean;
+  /** Checks healthy servers at the declared interval, however long that is. */
+  readonly keepsCheckInterval?: boolean;
   readonly forwarding?: Forwarding;
   readonly oldWorkers?: OldWorkerLimits;
 }

@@ -24,10 +24,10 @@ export function l7Routes(state: ApiState): Route[] {
       withoutQuery(() => listDocumentEntries(state)),
     ),
     post("/v1/pools", async (body) => {
-      const advisory = state.responseSettings?.().l7_pool_errors === "warn";
-      const written = await writePool(state, body, advisory);
-      const results = written.did === "nothing" ? [] : await collectResults(state, written.name, systemClock);
-      return { ...written, results, ...(advisory && { advisory }) };
+      const onlyStores = state.responseSettings?.().l7_pool_errors === "warn";
+      const written = await writePool(state, body, onlyStores);
+      if (onlyStores || written.did === "nothing") return { ...written, results: [] };
+      return { ...written, results: await collectResults(state, written.name, systemClock) };
     }),
     get("/v1/pools/{name}", async ({ name, query }) => {
       readQuery(query, []);

@@ -103,6 +103,7 @@ export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironmen
     user: findWorkerUser(),
     ipv6: hasIpv6(),
     sharesProxyNames: () => config.l7_proxy_names === "plain" && acceptsSharedNames(config.l7_haproxy),
+    keepsCheckInterval: config.l7_check_timing === "declared",
     forwarding: {
       trustedProxies: parseTrustedProxies(config),
       keepsProto: keepsForwardedProto && config.l7_standalone_defaults === "marathon-lb",

@@ -19,11 +19,7 @@ interface WriteOptions extends ApiOptions {
 
 /** An agent of an older release returns only the required fields. */
 type WriteResult = Pick<WrittenPool, "name" | "did" | "live" | "reload"> &
-  Partial<WrittenPool> & {
-    readonly results?: readonly NodeResult[];
-    /** True if failures in `results` are only warnings. */
-    readonly advisory?: boolean;
-  };
+  Partial<WrittenPool> & { readonly results?: readonly NodeResult[] };
 
 const FILE_HELP = "pool definition in JSON or YAML, or - for standard input";
 
@@ -86,7 +82,7 @@ async function write(app: App, options: WriteOptions, requests: readonly object[
     const value = requests.length === 1 ? results[0] : results;
     if (results.length > 0) show(app.out, options.json === true, value, () => results.flatMap(formatResult));
   }
-  if (results.some((result) => !result.advisory && result.results?.some(isFailing))) app.exitCode = EXIT.bad;
+  if (results.some((result) => result.results?.some(isFailing))) app.exitCode = EXIT.bad;
 }
 
 function formatResult(result: WriteResult): string[] {

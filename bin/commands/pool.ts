@@ -8,6 +8,7 @@ import { endpointOf } from "../../l7lb/pool.ts";
 import { explainServer } from "../../l7lb/report.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
+import { readTolerantConfig } from "../tolerant-config.ts";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "./api-option.ts";
 import { formatPools, isServed } from "./l7.ts";
 import { formatNodeResults, isUnhealthy } from "./pool-results.ts";
@@ -78,8 +79,18 @@ async function showStatus(app: App, options: ApiOptions, name: string): Promise<
     ...(local.length === 0 ? [`pool ${name}: not served by this node`] : formatPools(shown)),
     ...(status === undefined ? [] : formatStatus(status)),
   ]);
-  const hasProblems = local.some((pool) => !isServed(pool) || pool.problems.some(({ isNote }) => !isNote));
-  if (hasProblems || (status !== undefined && !isHealthy(status))) app.exitCode = EXIT.bad;
+  const isWorking = onlyWarns(app)
+    ? local.length > 0
+    : local.every(isServed) && (status === undefined || isHealthy(status));
+  if (!isWorking || !local.every(isApplied)) app.exitCode = EXIT.bad;
+}
+
+function onlyWarns(app: App): boolean {
+  return readTolerantConfig(app).l7_pool_errors === "warn";
+}
+
+function isApplied({ failure, problems, blockedPorts = [] }: PoolEntry): boolean {
+  return failure === undefined && blockedPorts.length === 0 && problems.every(({ isNote }) => isNote);
 }
 
 /** A node's published ports can lag behind its result, so they count only if the result is unknown. */
@@ -107,12 +118,16 @@ async function showEndpoints(app: App, options: ApiOptions, name: string): Promi
   const filters = { framework: "dcos-net", name };
   const tasks = await queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
   const tried = `show the endpoints of pool ${name}`;
-  if (status === undefined && local.length + tasks.length === 0) throw poolNotFoundError(tried);
   const listeners = tasks.flatMap(({ agent, ports }) => ports.map(({ container: port = 0 }) => ({ port, agent })));
   for (const line of formatNodeResults(status?.results.filter(isUnhealthy) ?? [])) app.out.note(line);
   if (listeners.length === 0) {
     const remedy = `run \`dcos-net pool status ${name}\``;
-    throw new NetError("unavailable", { tried, said: "no node has opened a port of the pool", remedy });
+    const error =
+      status === undefined && local.length + tasks.length === 0
+        ? poolNotFoundError(tried)
+        : new NetError("unavailable", { tried, said: "no node has opened a port of the pool", remedy });
+    if (!onlyWarns(app)) throw error;
+    app.out.note(`warning: ${error.message}`);
   }
   const found = [...Map.groupBy(listeners, ({ port }) => port)].map(([port, entries]) => ({
     port,

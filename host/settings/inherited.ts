@@ -74,12 +74,17 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
     value: OPTIONAL_L7_INPUTS.join(","),
     keeps: "labels, pool fields and certificate files that had no effect still have none",
   },
+  { key: "l7_check_timing", value: "declared", keeps: "applications get no more health checks than they declare" },
   {
     key: "l7_proxy_names",
     value: "plain",
     keeps: "frontends and backends keep their names in statistics, logs and metrics",
   },
-  { key: "l7_pool_errors", value: "warn", keeps: "pool commands succeed once the definition is stored" },
+  {
+    key: "l7_pool_errors",
+    value: "warn",
+    keeps: "pool commands keep their exit statuses, and do not wait for other nodes",
+  },
   {
     key: "l7_standalone_defaults",
     value: "agent",

@@ -15,6 +15,6 @@ export const L7_POOL_SETTINGS = {
   l7_pool_errors: choice(
     ["fail", "warn"],
     "fail",
-    "Result of a pool change through this node if a port is in use or a node cannot apply the change.",
+    "Result of pool commands on this node if a port is in use, or if other nodes or backends fail.",
   ),
 } as const satisfies Readonly<Record<string, Setting>>;

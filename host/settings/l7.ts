@@ -20,6 +20,11 @@ export const L7_SETTINGS = {
     new RegExp(`^(?:${OPTIONAL_L7_INPUTS.join("|")})$`),
     "Kinds of labels, pool fields and files that the load balancer does not apply.",
   ),
+  l7_check_timing: choice(
+    ["frequent", "declared"],
+    "frequent",
+    "Timing of HAProxy's health checks. frequent checks at least every 5 seconds; declared follows the application's interval.",
+  ),
   l7_proxy_names: choice(
     ["qualified", "plain"],
     "qualified",

@@ -148,6 +148,7 @@ export const NEW_SETTINGS: Readonly<Record<Release, readonly Key[]>> = {
     "docker_address_order",
     "l4lb_cni_dns",
     "l7_ignore",
+    "l7_check_timing",
     "l7_proxy_names",
     "l7_standalone_defaults",
     "l7_pool_errors",

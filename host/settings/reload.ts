@@ -116,6 +116,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   l7_admin_router_master_name: "restart",
   l7_admin_router_master_port: "restart",
   l7_ignore: "restart",
+  l7_check_timing: "restart",
   l7_proxy_names: "restart",
   l7_standalone_defaults: "restart",
   l7_pool_errors: "live",

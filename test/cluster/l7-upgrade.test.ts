@@ -37,6 +37,11 @@ const POOL = samplePool({
   endpoint: { type: "ADDRESS", address: NODE, port: 8080, check: { customStr: "check port 1" } },
   backend: { rewriteHttp: { sticky: { customStr: "other insert" } } },
 });
+const POOL_WITH_DEAD_SERVER = samplePool({
+  pool: { name: "dead" },
+  frontend: { bindPort: 8002 },
+  endpoint: { type: "ADDRESS", address: NODE, port: 1 },
+});
 
 restAtFullLevel();
 
@@ -80,7 +85,9 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
   const post = (path: string, body: object) => curl(`${API}${path}`, "--json", JSON.stringify(body));
   const standalonePid = () => readFileSync(lab.path(1, "run/l7/beside/haproxy.pid"), "utf8");
 
-  async function expectReleasedBehavior(): Promise<void> {
+  async function expectReleasedBehavior(executable = EXECUTABLE): Promise<void> {
+    const cli = (...args: string[]) =>
+      Bun.$`nsenter --net=${lab.path(1, "netns")} ${executable} --config ${lab.path(1, "config.json")} ${args}`.quiet();
     for (const port of [10_001, 10_002, 10_010]) await responds("task http", `127.0.0.1:${port}`);
     await responds("task http", NODE, "-H", "Host: a.example");
     await responds("dcos-net-server=", `${NODE}:8000`);
@@ -89,6 +96,9 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
     expect(await curl(`https://${NODE}`, "-w", "%{certs}"))
       .to.include("Subject:")
       .and.not.include("stray.example");
+    expect(readFileSync(lab.path(1, "state/l7/web/haproxy.cfg"), "utf8")).to.match(/check inter \d+s fastinter 1s/);
+    await retry(() => cli("pool", "status", "dead"));
+    expect(await cli("pool", "endpoints", "later", "--json").json()).to.deep.equal([]);
     const update = { action: "update", name: "web", pool: POOL, dryRun: null };
     expect(await post("/v1/pools", update)).to.include('"did":"updated"');
     await retry(async () =>
@@ -112,9 +122,10 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
     await lab.start(1, `PATH=${dirname(released)}`);
     await responds("401", `${NODE}:10003`);
     await responds("task http", NODE);
-    expect(await post("/v1/pools", { action: "create", pool: POOL })).to.include("200 OK");
+    for (const pool of [POOL, POOL_WITH_DEAD_SERVER])
+      expect(await post("/v1/pools", { action: "create", pool })).to.include("200 OK");
     startStandalone(released, "beside");
-    await expectReleasedBehavior();
+    await expectReleasedBehavior(released);
   });
   printsLogsOfFailures(() => lab.labs.logs());
   after(async () => {
