@@ -1,9 +1,6 @@
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
-
-restAtFullLevel();
 
 describeLab("a path whose MTU is below the link MTU", function () {
   this.timeout(TEST_LIMIT_MS);

@@ -113,6 +113,19 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     );
   });
 
+  it("reach a static address in a flat network on the other host, also by its short name", async () => {
+    await onHost(1, ..."dcos-net network create flat --subnet 172.21.0.0/24 --static 172.21.0.2".split(" "));
+    const options = ["--detach", "--network", "flat"];
+    await docker(1, "run", ...options, "--name", "db", "--ip", "172.21.0.2", IMAGE, ...nameServer("static"));
+    await docker(2, "run", ...options, "--name", "docker-app", IMAGE, ...nameServer("app"));
+    for (const target of ["172.21.0.2", "db"]) {
+      const request = () => fetchFrom({ name: "docker-app", host: 2, addresses: [] }, target).catch(String);
+      await eventually(HANG_MS, request, (answer) => answer.includes("static"));
+    }
+    await Promise.all([docker(1, "rm", "--force", "db"), docker(2, "rm", "--force", "docker-app")]);
+    await onHost(1, "dcos-net", "network", "rm", "flat");
+  });
+
   atFullLevel(() => {
     it("follow the creation and removal of a cluster-wide network", async () => {
       await onHost(2, "dcos-net", "network", "create", "red");
