@@ -2,6 +2,7 @@ import type { UpgradeCheck } from "./check.ts";
 import { ISOLATION_CHECKS } from "./isolation.ts";
 import { l7PortCheck, l7TemplateCheck } from "./l7-ports.ts";
 import { savedRulesetCheck } from "./saved-rulesets.ts";
+import { taskFileCheck } from "./task-files.ts";
 import { vipLabelCheck } from "./vip-labels.ts";
 import { vipPoolCheck } from "./vip-pools.ts";
 
@@ -11,6 +12,7 @@ export const UPGRADE_CHECKS: readonly UpgradeCheck[] = [
   savedRulesetCheck,
   l7PortCheck,
   l7TemplateCheck,
+  taskFileCheck,
   vipLabelCheck,
   ...ISOLATION_CHECKS,
 ];

@@ -134,6 +134,13 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
     await lab.labs.clear();
   });
 
+  it("names a task file that only the new agent accepts", async () => {
+    const labels = { HAPROXY_GROUP: "external", HAPROXY_0_BACKEND_HTTP_OPTIONS: "option forwardfor\noption httpclose" };
+    lab.setTask(1, "dormant", { ports: [{ host: 8080 }], labels });
+    expect((await lab.tryCommand(1, "preflight")).stdout).to.match(/changes +task files.*\n.*dormant/);
+    lab.setTask(1, "dormant");
+  });
+
   it("names the applications whose ports will close, with the old agent running or stopped", async () => {
     const running = await lab.tryCommand(1, "preflight");
     await lab.signal(1, "SIGTERM");
