@@ -5,6 +5,7 @@ import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../host/
 import type { Config } from "../host/config.ts";
 import { show } from "../host/output.ts";
 import { isAlive, type ProcessId } from "../host/process.ts";
+import { pinDefaults } from "../host/release-history.ts";
 import { applyEdit, recordEdits } from "../host/rollback/journal.ts";
 import { markRollback } from "../host/rollback/marker.ts";
 import { requireRoot } from "../host/self.ts";
@@ -72,6 +73,7 @@ export async function rollBack(app: App, release: Release, options: RollbackOpti
   if (early !== undefined) return finish(early, await cleanUp(plan.resources, { dryRun: true, force: true }));
 
   await recordEdits(files, settings.config.state_dir, release, plan.edits);
+  await pinDefaults(files, settings.config.state_dir);
   if (!isDowngraded) markRollback(files, settings.config.run_dir, release);
   if (agent !== undefined && agent.release === undefined) await drain(app, plan, agent.process);
   // The stopping agent starts the standby DNS responder from the installed executable. That can already be the earlier

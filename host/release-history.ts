@@ -10,7 +10,7 @@ import { FIRST_VERSION, INHERITED_ORIGIN } from "./settings/inherited.ts";
 import { type AgentStatus, readStatus } from "./status-file.ts";
 
 const THIRD_RELEASE = "0.3.0";
-/** These releases neither read nor update the record, so it is outdated after a rollback to one of them. */
+/** These releases neither read nor update the record, so it is outdated after a downgrade to one of them. */
 const RELEASES_WITHOUT_RECORD: readonly string[] = [FIRST_VERSION, THIRD_RELEASE];
 /** An agent of 0.3.0 creates at least one of these state files. An agent of 0.1.0 creates neither. */
 const THIRD_RELEASE_FILES: readonly string[] = ["identity.pem", "cni_dir.paths"];
@@ -33,18 +33,25 @@ export function readReleaseHistory(files: Files, config: Paths): ReleaseHistory 
 
 /** The agent calls this before it writes any other state, which would erase the evidence of the previous release. */
 export async function recordDefaults(files: Files, stateDir: string, release: string): Promise<void> {
-  if (readRecord(files, stateDir) !== release) await replaceDurably(files, recordPath(stateDir), `${release}\n`, 0o644);
+  if (readRecord(files, stateDir).recorded !== release)
+    await replaceDurably(files, recordPath(stateDir), `${release}\n`, 0o644);
+}
+
+/** Makes the record outlast an earlier release, so that the next upgrade undoes a rollback completely. */
+export async function pinDefaults(files: Files, stateDir: string): Promise<void> {
+  const { recorded } = readRecord(files, stateDir);
+  if (recorded !== undefined) await replaceDurably(files, recordPath(stateDir), `${recorded} pinned\n`, 0o644);
 }
 
 function readFromState(files: Files, config: Paths, status: AgentStatus | undefined): ReleaseHistory {
   const { state_dir: dir } = config;
-  const recorded = readRecord(files, dir);
+  const { recorded, isPinned } = readRecord(files, dir);
   // The status file alone proves nothing, because `cleanup --state` of 0.1.0 left it behind.
   if (!hasAgentRun(files, config)) return { last: undefined, defaults: recorded ?? VERSION };
   const reported = readFromStatus(status);
   const last =
     reported.last ?? readSavedRelease(files, dir) ?? (recorded === undefined ? inferRelease(files, dir) : VERSION);
-  const isUpgrade = last !== VERSION && RELEASES_WITHOUT_RECORD.includes(last);
+  const isUpgrade = !isPinned && last !== VERSION && RELEASES_WITHOUT_RECORD.includes(last);
   return { last, defaults: isUpgrade ? last : (recorded ?? reported.defaults) };
 }
 
@@ -69,8 +76,10 @@ function inferRelease(files: Files, stateDir: string): string {
   return files.list(stateDir).some((name) => THIRD_RELEASE_FILES.includes(name)) ? THIRD_RELEASE : FIRST_VERSION;
 }
 
-function readRecord(files: Files, stateDir: string): string | undefined {
-  return /^\d+\.\d+\.\d+\S*/.exec(new TextDecoder().decode(files.read(recordPath(stateDir))))?.[0];
+function readRecord(files: Files, stateDir: string): { recorded: string | undefined; isPinned: boolean } {
+  const text = new TextDecoder().decode(files.read(recordPath(stateDir)));
+  const [, recorded, pin] = /^(\d+\.\d+\.\d+\S*)( pinned)?/.exec(text) ?? [];
+  return { recorded, isPinned: pin !== undefined };
 }
 
 /** The record is not in the configuration file, because earlier releases refuse to start with an unknown setting. */

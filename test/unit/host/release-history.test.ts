@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { type Config, readConfig, readConfigFromEnv, SCHEMA } from "../../../host/config.ts";
-import { readReleaseHistory, recordDefaults } from "../../../host/release-history.ts";
+import { pinDefaults, readReleaseHistory, recordDefaults } from "../../../host/release-history.ts";
 import { INHERITED_ORIGIN, INHERITED_SETTINGS, withInheritedValues } from "../../../host/settings/inherited.ts";
 import { isSetLocally } from "../../../host/settings/scope.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
@@ -33,12 +33,25 @@ describe("the release history of a host", () => {
   afterEach(() => rmSync(root, { recursive: true }));
 
   for (const release of ["eb7dac5", "a5a9f4e"]) {
-    it(`recognizes ${release} after a reboot, even if the host was rolled back to it`, async () => {
+    it(`recognizes ${release} after a reboot, even if the host was downgraded to it`, async () => {
       copyState(release);
       expect(history()).to.deep.equal(UPGRADED);
       writeState("identity.pem");
       await recordDefaults(linuxFiles, config.state_dir, VERSION);
       expect(history()).to.deep.equal(UPGRADED);
+    });
+  }
+
+  for (const [defaults, release, last] of [
+    [VERSION, "a5a9f4e", "0.1.0"],
+    ["0.1.0", "12614479", "0.3.0"],
+  ] as const) {
+    it(`returns to the defaults of ${defaults} after a rollback to ${last}`, async () => {
+      await recordDefaults(linuxFiles, config.state_dir, defaults);
+      await pinDefaults(linuxFiles, config.state_dir);
+      copyState(release);
+      await recordDefaults(linuxFiles, config.state_dir, history().defaults);
+      expect(history()).to.deep.equal({ last, defaults });
     });
   }
 
