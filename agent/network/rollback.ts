@@ -1,3 +1,4 @@
+import { dirname } from "node:path";
 import type { OverlaySpec } from "../../cluster/definition/kinds/overlay.ts";
 import { loadOverlayNetwork } from "../../cluster/prepare.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
@@ -64,7 +65,8 @@ function checkDockerNetworks({ config, files, log }: RollbackContext): RollbackE
 }
 
 /** An earlier master reads the overlays only from its file, and would undo the changes of the `network` commands. */
-function convertOverlayFile({ config, files, network: active, release, log }: RollbackContext): RollbackEffect[] {
+function convertOverlayFile(context: RollbackContext): RollbackEffect[] {
+  const { config, configFile, files, network: active, release, log } = context;
   const convert = (path: string): RollbackEffect[] =>
     planEdit(files, path, ({ overlays }, text) => [
       ...listSyntaxChanges(text, release),
@@ -75,7 +77,8 @@ function convertOverlayFile({ config, files, network: active, release, log }: Ro
   const configured = config.overlay_network_file;
   if (Bun.deepEquals(normalize(loadOverlayNetwork(config, log)), normalize(active)))
     return configured === "" ? [] : convert(configured);
-  const path = configured || `${config.state_dir}/overlay-network.json`;
+  // The file must last as long as the setting. An earlier `leave` keeps the setting, but empties the state directory.
+  const path = configured || `${dirname(configFile)}/rollback-networks.json`;
   const edits = planEdit(files, path, (content) => {
     for (const key of Object.keys(content)) delete content[key];
     Object.assign(content, serializeNetwork(active));

@@ -44,7 +44,7 @@ export async function planRollback(request: RollbackRequest, features = FEATURES
   const { kernel, files, release, log, configFile, isDowngraded } = request;
   const local = withAgentOverrides(files, request.settings);
   const { problems, ...state } = readHostState(files, local);
-  const context: RollbackContext = { kernel, files, release, log, ...state };
+  const context: RollbackContext = { kernel, files, release, configFile, log, ...state };
   const effects = [
     ...problems,
     ...checkEarlierRollback(context),

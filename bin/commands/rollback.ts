@@ -3,13 +3,13 @@ import { findEarlierRelease, RELEASE_NAMES, type Release } from "../../lib/relea
 import type { App } from "../app.ts";
 import type { RollbackOptions } from "../rollback.ts";
 
-const EARLIER = RELEASE_NAMES.slice(0, -1).join(", ");
+const EARLIER = `${RELEASE_NAMES.slice(0, -1).join(", ")}; 0.1.0 means a5a9f4e`;
 
 export function addRollback(program: Command, app: App): void {
   program
     .command("rollback")
     .description("stop the agent and prepare this host for an earlier release")
-    .argument("<release>", `version or commit: ${EARLIER}; 0.1.0 means a5a9f4e`, parseRelease)
+    .argument("<release>", `version or commit: ${EARLIER}`, parseRelease)
     .option("--dry-run", "list the effects without changing anything")
     .option("-y, --yes", "accept the loss of the listed protections and functions")
     .option("--force", "like --yes, but proceed even if the host or its containers would be cut off")

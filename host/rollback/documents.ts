@@ -26,9 +26,9 @@ export function planEdit(
   convert: (content: Content, text: string) => readonly string[],
 ): PlannedEdit[] {
   const before = readContent(files, path);
-  const content = tryParseObject(before ?? "{}", path);
+  const content = before === undefined ? {} : tryParseObject(before, path);
   if (content === undefined) return [];
-  const changes = [...new Set(convert(content, before ?? "{}"))];
+  const changes = [...new Set(convert(content, before?.toString() ?? "{}"))];
   return changes.length === 0 ? [] : [{ path, before, after: formatJson(content), changes }];
 }
 

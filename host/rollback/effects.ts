@@ -12,6 +12,7 @@ import type { PlannedEdit } from "./documents.ts";
 export interface RollbackContext extends Host {
   /** The release that the host returns to. */
   readonly release: Release;
+  readonly configFile: string;
   /** Empty in a static cluster. */
   readonly definition: DefinitionReader;
   /** The configuration that the leader allocates from. Absent in a static cluster. */

@@ -15,7 +15,14 @@ import { validateJson } from "../../lib/schema.ts";
 
 const MAX_BYTES = 256 * 1024 * 1024;
 
-const editSchema = v.object({ path: v.string(), before: v.optional(v.string()), after: v.string() });
+/** One character per byte preserves files in any encoding, and keeps most of them readable. */
+const ENCODING = "latin1";
+
+const bytesSchema = v.pipe(
+  v.string(),
+  v.transform((text): Buffer => Buffer.from(text, ENCODING)),
+);
+const editSchema = v.object({ path: v.string(), before: v.optional(bytesSchema), after: bytesSchema });
 const journalSchema = v.object({
   version: v.literal(1),
   release: v.picklist(RELEASE_NAMES),
@@ -55,12 +62,16 @@ export async function recordEdits(
     }
   }
   const earlier = readJournal(files, stateDir)?.edits ?? [];
-  const all = [...earlier, ...edits.map(({ path, before, after }) => ({ path, before, after }))];
+  const all = [...earlier, ...edits].map(({ path, before, after }) => ({
+    path,
+    before: before?.toString(ENCODING),
+    after: after.toString(ENCODING),
+  }));
   await replaceDurably(files, rollbackJournalPath(stateDir), formatJson({ version: 1, release, edits: all }));
 }
 
 export async function applyEdit(files: Files, { path, before, after }: FileEdit): Promise<void> {
-  if (readContent(files, path) === before) return writeContent(files, path, after);
+  if (Bun.deepEquals(readContent(files, path), before)) return writeContent(files, path, after);
   const remedy = "run the command again";
   throw new NetError("conflict", { tried: `change ${path}`, said: "another program changed the file", remedy });
 }
@@ -69,8 +80,8 @@ export async function applyEdit(files: Files, { path, before, after }: FileEdit)
 export async function restoreFiles(files: Files, stateDir: string, log: Log): Promise<void> {
   for (const { path, before, after } of readJournal(files, stateDir)?.edits.toReversed() ?? []) {
     const current = readContent(files, path);
-    if (current === undefined || current === before) continue;
-    if (current === after) {
+    if (current === undefined || before?.equals(current)) continue;
+    if (after.equals(current)) {
       if (before === undefined) files.remove(path);
       else await writeContent(files, path, before);
       log.info("file restored after a rollback", { path });
@@ -86,19 +97,19 @@ export async function restoreFiles(files: Files, stateDir: string, log: Log): Pr
 }
 
 /** Restores each top-level key that is still as the rollback left it. Returns undefined if there is none. */
-function mergeKeys(path: string, ...versions: [before: string, after: string, current: string]): string | undefined {
-  const [before, after, current] = versions.map((text) => tryParseObject(text, path));
+function mergeKeys(path: string, ...versions: [before: Buffer, after: Buffer, current: Buffer]): Buffer | undefined {
+  const [before, after, current] = versions.map((bytes) => tryParseObject(bytes, path));
   if (before === undefined || after === undefined || current === undefined) return undefined;
   const untouched = Object.keys({ ...before, ...after }).filter((key) => Bun.deepEquals(current[key], after[key]));
   const merged = { ...current, ...Object.fromEntries(untouched.map((key) => [key, before[key]])) };
   return Bun.deepEquals(merged, current) ? undefined : formatJson(merged);
 }
 
-/** Returns undefined unless the text is a JSON or YAML object. */
-export function tryParseObject(text: string, path: string): Record<string, unknown> | undefined {
+/** Returns undefined unless the content is a JSON or YAML object, or is empty. */
+export function tryParseObject(bytes: Buffer, path: string): Record<string, unknown> | undefined {
   for (const syntax of ["json", "yaml"] as const) {
     try {
-      const value = parseFileContent(Buffer.from(text), path, syntax);
+      const value = parseFileContent(bytes, path, syntax) ?? {};
       return isObject(value) ? value : undefined;
     } catch (error) {
       if (!(error instanceof NetError)) throw error;
@@ -107,17 +118,17 @@ export function tryParseObject(text: string, path: string): Record<string, unkno
   return undefined;
 }
 
-export function readContent(files: Files, path: string): string | undefined {
+export function readContent(files: Files, path: string): Buffer | undefined {
   const bytes = files.read(path, MAX_BYTES);
-  return bytes && Buffer.from(bytes).toString();
+  return bytes && Buffer.from(bytes);
 }
 
-export function formatJson(value: object): string {
-  return `${JSON.stringify(value, null, 2)}\n`;
+export function formatJson(value: object): Buffer {
+  return Buffer.from(`${JSON.stringify(value, null, 2)}\n`);
 }
 
 /** Follows a symbolic link, and keeps the file's mode and, if possible, its owner. */
-async function writeContent(files: Files, path: string, content: string): Promise<void> {
+async function writeContent(files: Files, path: string, content: Buffer): Promise<void> {
   if (!existsSync(path)) return replaceDurably(files, path, content);
   const target = realpathSync(path);
   const { mode, uid, gid } = statSync(target);

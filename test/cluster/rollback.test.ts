@@ -256,6 +256,7 @@ describeLab(`a rollback to release ${SECOND_RELEASE} while encryption is preferr
     expect(await connection.exchange("earlier-release")).to.include("earlier-release");
     await b.switchTo(EXECUTABLE);
     await awaitEncryption();
+    expect(JSON.parse(b.read("/run/dcos-net/status.json")).settings.values.short_names.value).to.equal("on");
   });
 });
 
@@ -312,7 +313,7 @@ describeLab(`a rollback of a host that uses features which release ${SECOND_RELE
 
   it("cleans up beside the earlier agent after an unprepared downgrade", async () => {
     const { a, released } = pair;
-    const converted = [CONFIG_FILE, "/var/lib/dcos-net/overlay-network.json"].map(
+    const converted = [CONFIG_FILE, "/etc/dcos-net/rollback-networks.json"].map(
       (path) => [path, a.read(path)] as const,
     );
     await a.switchTo(EXECUTABLE);

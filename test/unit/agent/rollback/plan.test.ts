@@ -139,6 +139,26 @@ describe("rollback", () => {
     expect((await listResourcesAgain()).map(({ what }) => what)).to.deep.equal(RELEASE_NAMES.slice(2));
   });
 
+  for (const [encoding, encode] of Object.entries({
+    "UTF-8 with a byte order mark": (text: string) => Buffer.from(`\ufeff${text}`),
+    "UTF-16LE": (text: string) => Buffer.from(`\ufeff${text}`, "utf16le"),
+    "UTF-16BE": (text: string) => Buffer.from(`\ufeff${text}`, "utf16le").swap16(),
+  })) {
+    it(`converts files in ${encoding}, and restores their bytes`, async () => {
+      const settings = load();
+      const originals = [
+        ["config.yaml", encode("canary: 'off'\ncni_dir: /etc/réseau\n")],
+        ["tasks/shop.yaml", encode(TASKS)],
+      ] as const;
+      for (const [name, bytes] of originals) writeFileSync(join(root, name), bytes);
+      await convert("a5a9f4e", settings);
+      expect(readJson("config.yaml")).to.deep.equal({ cni_dir: "/etc/réseau" });
+      expect(readJson("tasks/shop.yaml").tasks[0].ports).to.deep.equal([{ host: 80 }]);
+      await undo();
+      for (const [name, bytes] of originals) expect(readFileSync(join(root, name))).to.deep.equal(bytes);
+    });
+  }
+
   for (const count of [0, 1, 2]) {
     it(`completes a run that stopped after ${count} of 2 files, and restores the originals`, async () => {
       const config = "canary: 'off' # quiet\nl7: 'on'\ndns: true\njoin: [10.0.0.1, 10.0.0.2]\n";
@@ -193,9 +213,9 @@ describe("rollback", () => {
     await convert("a5a9f4e");
     expect(readJson("config.yaml")).to.deep.equal({
       role: "master",
-      overlay_network_file: join(root, "overlay-network.json"),
+      overlay_network_file: join(root, "rollback-networks.json"),
     });
-    expect(readJson("overlay-network.json").overlays[0].name).to.equal("blue");
+    expect(readJson("rollback-networks.json").overlays[0].name).to.equal("blue");
     define(appoint("n2"));
     await convert("a5a9f4e");
     expect(readJson("config.yaml").role).to.equal("agent");
