@@ -125,7 +125,8 @@ describeLab("faults inside a container", () => {
 
   it("fails the trace of a name that a wildcard search domain captures", async () => {
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "dns", "--", "python3", "-c", WILDCARD, "", "53");
-    await lab.command(1, "config", "set", "dns_upstreams", await lab.addressOf("dns"));
+    // The command refuses an upstream that does not listen yet.
+    await retry(async () => lab.command(1, "config", "set", "dns_upstreams", await lab.addressOf("dns")));
     configure(`${NODE_DNS}search site.test\noptions ndots:5\n`);
     await works(`${inOwn} getent ahostsv4 ${VIP_NAME} | grep -q ${OUTSIDE.v4}`);
     for (const destination of [`http://${VIP_NAME}/`, "web.lab:80"]) {
