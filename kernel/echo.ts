@@ -2,17 +2,8 @@ import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { cString } from "../lib/bytes.ts";
 import { trySendDatagram } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
-import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
-import {
-  asBytes,
-  CONTROL,
-  CONTROL_LENGTH,
-  IOV,
-  IOV_COUNT,
-  IOVEC_WORDS,
-  MMSGHDR_WORDS,
-  setPointer,
-} from "./message-header.ts";
+import { systemCall, trySystemCall } from "./ffi.ts";
+import { TimestampedReader } from "./timestamped-reader.ts";
 
 const AF_INET = 2;
 const SOCK_RAW = 3;
@@ -26,7 +17,6 @@ const SOL_SOCKET = 1;
 const SO_BINDTODEVICE = 25;
 /** Enables kernel receive timestamps (SO_TIMESTAMPNS). */
 const SO_TIMESTAMPNS = 35;
-const MSG_DONTWAIT = 0x40;
 
 /** ICMP message types (RFC 792). */
 const REPLY = 0;
@@ -35,8 +25,6 @@ const ICMP_HEADER = 8;
 export const IP_HEADER = 20;
 /** Enough for the headers and `content`. The rest of a large packet is padding. */
 const RECEIVE_BYTES = 256;
-/** Size of a struct cmsghdr with a struct timespec, in 32-bit words. */
-const CONTROL_WORDS = 16;
 
 /** A received ICMP echo packet. */
 export interface Echo {
@@ -55,19 +43,10 @@ export interface Echo {
  */
 export class EchoSocket {
   readonly #fd: number;
-  /** Without an explicit ArrayBuffer, the runtime moves a small array when a subarray is created. */
-  readonly #buffer = new Uint8Array(new ArrayBuffer(RECEIVE_BYTES));
-  readonly #control = new Uint32Array(CONTROL_WORDS);
-  readonly #vector = new Uint32Array(IOVEC_WORDS);
-  readonly #header = new Uint32Array(MMSGHDR_WORDS);
+  readonly #reader = new TimestampedReader(RECEIVE_BYTES);
 
   private constructor(fd: number) {
     this.#fd = fd;
-    setPointer(this.#vector, 0, bufferAddress(this.#buffer));
-    this.#vector[2] = this.#buffer.length;
-    setPointer(this.#header, IOV, bufferAddress(asBytes(this.#vector)));
-    this.#header[IOV_COUNT] = 1;
-    setPointer(this.#header, CONTROL, bufferAddress(asBytes(this.#control)));
   }
 
   /**
@@ -77,7 +56,6 @@ export class EchoSocket {
   static open(from: Ip, dev?: string): EchoSocket {
     const tried = "send pings";
     const fd = openProbeSocket(tried, IPPROTO_ICMP, from, (socket) => {
-      systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_TIMESTAMPNS, encodeInteger(1), 4);
       if (dev !== undefined)
         systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_BINDTODEVICE, cString(dev), dev.length + 1);
     });
@@ -102,22 +80,15 @@ export class EchoSocket {
   /** Returns the echo packets received since the last call. */
   receive(): Echo[] {
     const echoes: Echo[] = [];
-    for (;;) {
-      this.#header[CONTROL_LENGTH] = this.#control.byteLength;
-      if (trySystemCall("recvmmsg", this.#fd, asBytes(this.#header), 1, MSG_DONTWAIT, null) !== 1) return echoes;
-      const echo = decodeEcho(this.#buffer, this.#readTimestamp());
+    while (this.#reader.read(this.#fd)) {
+      const echo = decodeEcho(this.#reader.packet, this.#reader.at);
       if (echo !== undefined) echoes.push(echo);
     }
+    return echoes;
   }
 
   close(): void {
     trySystemCall("close", this.#fd);
-  }
-
-  /** Reads the struct timespec that follows the 16-byte struct cmsghdr. */
-  #readTimestamp(): number {
-    const view = new DataView(this.#control.buffer);
-    return Number(view.getBigInt64(16, true)) * 1000 + Number(view.getBigInt64(24, true)) / 1e6;
   }
 }
 
@@ -126,6 +97,7 @@ export function openProbeSocket(tried: string, protocol: number, from: Ip, confi
   const fd = systemCall(tried, "socket", AF_INET, SOCK_RAW | SOCK_CLOEXEC, protocol);
   try {
     systemCall(tried, "setsockopt", fd, SOL_IP, IP_MTU_DISCOVER, encodeInteger(IP_PMTUDISC_PROBE), 4);
+    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_TIMESTAMPNS, encodeInteger(1), 4);
     configure(fd);
     const address = encodeSocketAddress(from);
     systemCall(tried, "bind", fd, address, address.length);

@@ -5,11 +5,11 @@ import { trySendDatagram } from "./datagram.ts";
 import { checksum, encodeSocketAddress, IP_HEADER, openProbeSocket } from "./echo.ts";
 import { errnoName } from "./errno.ts";
 import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
+import { TimestampedReader } from "./timestamped-reader.ts";
 
 const IPPROTO_TCP = 6;
 const SOL_SOCKET = 1;
 const SO_ATTACH_FILTER = 26;
-const MSG_DONTWAIT = 0x40;
 const TCP_HEADER = 20;
 const SYN = 0x02;
 const RST = 0x04;
@@ -41,6 +41,7 @@ new Uint32Array(PROGRAM.buffer).set(FILTER.flatMap(([code, jt, jf, k]) => [code 
 export class SynSocket {
   readonly #fd: number;
   readonly #from: Ip;
+  readonly #reader = new TimestampedReader(RECEIVE_BYTES);
 
   private constructor(fd: number, from: Ip) {
     this.#fd = fd;
@@ -65,14 +66,14 @@ export class SynSocket {
     return result < 0 ? errnoName(-result) : undefined;
   }
 
-  /** Returns the answers received since the last call, each with the source port of its probe. */
-  receive(): { readonly from: Ip; readonly sourcePort: number }[] {
+  /** Returns the answers received since the last call, each with the source port of its probe and its arrival time. */
+  receive(): { readonly from: Ip; readonly sourcePort: number; readonly at: number }[] {
     const answers = [];
-    const packet = new Uint8Array(new ArrayBuffer(RECEIVE_BYTES));
-    while (trySystemCall("recvfrom", this.#fd, packet, packet.length, MSG_DONTWAIT, null) > 0) {
+    const { packet } = this.#reader;
+    while (this.#reader.read(this.#fd)) {
       const start = ((packet[0] ?? 0) & 0xf) * 4;
       const sourcePort = new DataView(packet.buffer).getUint16(start + 2);
-      answers.push({ from: ipFromBytes(packet.subarray(12, 16)), sourcePort });
+      answers.push({ from: ipFromBytes(packet.subarray(12, 16)), sourcePort, at: this.#reader.at });
     }
     return answers;
   }

@@ -5,13 +5,16 @@ import type { Clock } from "../../lib/clock.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 import type { EchoPort } from "./prober.ts";
 
+/** The peer retransmits a lost SYN-ACK after one second. Accepting that copy would hide the loss of incoming packets. */
+const MAX_ANSWER_MS = 950;
+
 /** Carries the prober's probes in TCP SYN segments. An answer has no payload, so its port identifies the probe. */
 export class SynPort implements EchoPort {
   readonly #socket: Pick<SynSocket, "send" | "receive">;
   readonly #clock: Clock;
   readonly #portOf: (peer: Ip) => number;
   /** The unanswered probes by source port. */
-  readonly #sent = new Map<number, Pick<Echo, "from" | "identifier" | "content">>();
+  readonly #sent = new Map<number, Pick<Echo, "from" | "identifier" | "content" | "at">>();
   #count = 0;
 
   constructor(socket: Pick<SynSocket, "send" | "receive">, clock: Clock, portOf: (peer: Ip) => number) {
@@ -24,18 +27,18 @@ export class SynPort implements EchoPort {
     const { min, max } = PROBE_PORTS.tunnel;
     const sourcePort = min + (this.#count % (max - min + 1));
     this.#count += 1;
-    this.#sent.set(sourcePort, { from: to, identifier, content });
+    this.#sent.set(sourcePort, { from: to, identifier, content, at: this.#clock.now() });
     // Like the kernel's initial sequence numbers, this one grows with time, so conntrack accepts a reused port.
     const sequence = (this.#clock.now() * 250) % 2 ** 32;
     return this.#socket.send(to, sourcePort, this.#portOf(to), sequence, bytes);
   }
 
   receive(): Echo[] {
-    return this.#socket.receive().flatMap(({ from, sourcePort }) => {
+    return this.#socket.receive().flatMap(({ from, sourcePort, at }) => {
       const probe = this.#sent.get(sourcePort);
       if (probe === undefined || !equalIp(probe.from, from)) return [];
       this.#sent.delete(sourcePort);
-      return { ...probe, type: "reply", at: this.#clock.now() };
+      return at - probe.at > MAX_ANSWER_MS ? [] : { ...probe, type: "reply", at };
     });
   }
 }

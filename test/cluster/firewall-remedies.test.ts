@@ -1,11 +1,12 @@
 import { join } from "node:path";
 import { expect } from "chai";
+import type { TraceOutput } from "../../bin/trace/hop.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const NAME = "web.lab.l4lb.thisdcos.directory";
 /** How long a state must last. The agent needs about 10 seconds to measure a path with pings and then with TCP. */
@@ -50,7 +51,8 @@ describeLab("firewalls of other programs", function () {
     const find = async () => (await findings(host)).find((each) => cause.test(each.cause));
     return (await eventually(HANG_MS, find, Boolean)) as Finding;
   };
-  const apply = (host: number, { remedy }: Finding) => shell(host, /`([^`]+)`/.exec(remedy)?.[1] ?? "false");
+  const apply = (host: number, { remedy }: Pick<Finding, "remedy">) =>
+    shell(host, /`([^`]+)`/.exec(remedy)?.[1] ?? "false");
   const watch = async (check: () => Promise<unknown>) => {
     for (const end = performance.now() + WATCH_MS; performance.now() < end; await Bun.sleep(500)) await check();
   };
@@ -121,15 +123,21 @@ describeLab("firewalls of other programs", function () {
     await awaitHealthy();
   });
 
-  it("reports a rule that drops 30% of the packets until the rule is deleted", async () => {
+  it("reports a loss of 30% until the rule that the suggested trace names is deleted", async () => {
     await filter(2, "input", "udp dport 64000 numgen random mod 100 < 30 drop");
-    const cause = /rule `.*numgen random/;
-    const found = await awaitFinding(2, cause);
+    const cause = /\d+ of the last \d+ probes were lost/;
+    expect((await awaitFinding(2, cause)).remedy).to.include("dcos-net trace");
     await watch(async () => {
       expect((await findings(2)).map((each) => each.cause).join("\n")).to.match(cause);
       expect(await lockedRoutes()).to.equal(null);
     });
-    await apply(2, found);
+    const remedy = await retry(async () => {
+      const { stdout } = await lab.tryCommand(1, "trace", `${await lab.addressOf("web")}:80`, "--json");
+      const { broken }: TraceOutput = JSON.parse(stdout);
+      expect(broken?.text).to.match(/rule `.*numgen random/);
+      return broken?.remedy ?? "";
+    });
+    await apply(2, { remedy });
     await awaitHealthy();
   });
 
