@@ -6,7 +6,7 @@ export interface PackageOptions {
   readonly revision: number;
   /** Compression takes most of the build time, so most tests disable it. */
   readonly compress: boolean;
-  /** An empty scratch directory on the same file system as the executable. */
+  /** An empty scratch directory. */
   readonly work: string;
   /** The output directory. */
   readonly to: string;

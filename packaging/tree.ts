@@ -1,6 +1,6 @@
 import {
   chmodSync,
-  linkSync,
+  copyFileSync,
   mkdirSync,
   readdirSync,
   readFileSync,
@@ -118,7 +118,8 @@ export function stage(
     paths.push(path);
   };
   mkdirSync(join(directory, "usr/bin"), { recursive: true });
-  linkSync(executable, join(directory, "usr/bin/dcos-net"));
+  // A hard link would change the ctime of the build output, which fails a concurrent `tar` of it.
+  copyFileSync(executable, join(directory, "usr/bin/dcos-net"));
   const relay = compileRelay(arch);
   if (relay !== undefined) {
     put(`usr/${RELAY}`, { text: relay });
