@@ -256,7 +256,7 @@ describeLab(`a rollback to release ${SECOND_RELEASE} while encryption is preferr
     expect(await connection.exchange("earlier-release")).to.include("earlier-release");
     await b.switchTo(EXECUTABLE);
     await awaitEncryption();
-    expect(JSON.parse(b.read("/run/dcos-net/status.json")).settings.values.short_names.value).to.equal("on");
+    expect(await b.shell.must("dcos-net config show")).to.match(/^short_names\W+on\b/m);
   });
 });
 
