@@ -158,11 +158,11 @@ describeLab("virtual IPs on three hosts", function () {
         (output) => /^200 /m.test(output),
       );
     }
-    const status = ["dcos-net", "--config", lab.path(1, "config.json"), "status"];
+    // The requests that failed above can remain a finding for several seconds.
     await eventually(
       HANG_MS,
-      () => lab.onHost(1, ...status),
-      (text) => /repaired +.*table inet dcos_l4lb/.test(text),
+      () => lab.tryCommand(1, "status"),
+      ({ status, stdout }) => status === 0 && /repaired +.*table inet dcos_l4lb/.test(stdout),
     );
   });
 
