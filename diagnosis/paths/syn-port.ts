@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 import type { EchoPort } from "./prober.ts";
 
-/** The peer retransmits a lost SYN-ACK after one second. Accepting that copy would hide the loss of incoming packets. */
+/** The peer retransmits a lost SYN-ACK after one second. Accepting that copy would hide the loss. */
 const MAX_ANSWER_MS = 950;
 
 /** Carries the prober's probes in TCP SYN segments. An answer has no payload, so its port identifies the probe. */
