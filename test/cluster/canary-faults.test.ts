@@ -138,7 +138,7 @@ describeLab("faults that only the canary's traffic shows", () => {
     const enter = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
     await lab.onHost(1, ...enter, "ip", "address", "add", `${UPSTREAM}/24`, "dev", "underlay");
     upstream = Bun.spawn([...enter, process.execPath, "-e", ECHO_DNS]);
-    await lab.command(1, "config", "set", "dns_upstreams", UPSTREAM);
+    await retry(() => lab.command(1, "config", "set", "dns_upstreams", UPSTREAM));
     await lab.labs.ok(
       "lab",
       "run",

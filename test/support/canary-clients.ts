@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { CanaryLab } from "./canary-lab.ts";
-import { PROBE_SECONDS } from "./wait.ts";
+import { PROBE_SECONDS, retry } from "./wait.ts";
 
 /** The addresses of the lab's switch, which also plays the outside. */
 export const OUTSIDE = { v4: "10.77.0.254", v6: "2001:db8::10", gateway6: "fd77::254" } as const;
@@ -28,7 +28,7 @@ export class ClientLab extends CanaryLab {
       ip -6 route add default via ${OUTSIDE.gateway6}`,
     );
     this.#outside = Bun.spawn([...enter, process.execPath, "-e", SERVERS]);
-    await this.command(1, "config", "set", "dns_upstreams", OUTSIDE.v4);
+    await retry(() => this.command(1, "config", "set", "dns_upstreams", OUTSIDE.v4));
     await this.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1d");
     await this.serve("web", "--vip", "/web:80", "--publish", "5300:5300/udp");
     const web6 = (await this.status()).containers.find(({ name }) => name === "web")?.addresses[1];

@@ -2,6 +2,7 @@ import { existsSync, mkdirSync, rmSync, utimesSync, writeFileSync } from "node:f
 import { expect } from "chai";
 import type { ClusterLab } from "./cluster-lab.ts";
 import type { Fault } from "./faults.ts";
+import { retry } from "./wait.ts";
 
 /** A DNS server that returns one response code for every query. */
 const RESOLVER = `
@@ -29,6 +30,7 @@ const stop = (lab: ClusterLab, name: string) => lab.labs.ok("lab", "stop", "--na
 
 async function startResolver(lab: ClusterLab, name: keyof typeof RCODE): Promise<string> {
   await run(lab, name, "--", "python3", "-c", RESOLVER, RCODE[name]);
+  await retry(async () => expect(await lab.inContainer(name, "ss", "-uln")).to.include(":53 "));
   return await lab.addressOf(name);
 }
 
