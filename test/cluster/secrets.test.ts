@@ -117,10 +117,11 @@ describeLab("cluster secrets and node identities", function () {
 
   it("exclude a removed node with its tasks and routes, also under a new ID", async () => {
     const [subnet = ""] = await cluster.subnetsOf(3);
-    expect(await cluster.onHost(2, "ip", "route")).to.include(subnet);
+    const lookUpRoute = () => cluster.onHost(2, "ip", "route", "get", subnet.replace(/0\/24$/, "2")).catch(String);
+    expect(await lookUpRoute()).to.include("dev vtep1024");
     await run(2, "node remove n3 --force");
     await cluster.agree([1, 2], 2);
-    await retry(async () => expect(await cluster.onHost(2, "ip", "route")).not.to.include(subnet));
+    await retry(async () => expect(await lookUpRoute()).to.include("No route to host"));
     expect(await run(1, "task ls")).not.to.include("backend");
     await awaitStatus(3, /was removed from the cluster/);
     await cluster.signal(3, "SIGTERM");
