@@ -202,8 +202,10 @@ describeLab("a static lab of three hosts", function () {
       await eventually(
         HANG_MS,
         () => snapshot(node),
-        (now) => !/44\.128\.0\.3|fd01:a::3|10\.77\.0\.3|fd77::3|9\.0\.2\.0|70:b3:d5:80:00:03/.test(now),
+        (now) =>
+          !/44\.128\.0\.3|fd01:a::3|10\.77\.0\.3|fd77::3|(?<!unreachable )9\.0\.2\.0|70:b3:d5:80:00:03/.test(now),
       );
+      expect(await snapshot(node)).to.include("unreachable 9.0.2.0/24");
     }
     await eventually(
       HANG_MS,
