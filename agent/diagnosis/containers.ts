@@ -7,8 +7,10 @@ import { type Family, formatIp, formatPrefix, parseIp } from "../../lib/address.
 import { isCanaryLink } from "../../lib/canary.ts";
 import { readText } from "../../lib/text-file.ts";
 
-/** Reserved addresses (RFC 2544, RFC 5180) that only a default route matches. */
-const EXTERNAL_ADDRESSES = ["198.18.0.1", "2001:2::1"].map(parseIp);
+/** Only a default route matches the dummy address (RFC 7600). Real networks do use the benchmarking range. */
+export const EXTERNAL_IPV4 = parseIp("192.0.0.8");
+/** The IPv6 address is reserved by RFC 5180. */
+const EXTERNAL_ADDRESSES = [EXTERNAL_IPV4, parseIp("2001:2::1")];
 
 /** A container on a local bridge, as seen from inside its network namespace. */
 export interface ContainerInspection {

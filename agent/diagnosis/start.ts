@@ -41,6 +41,7 @@ import { ContainerChanges } from "./container-changes.ts";
 import { ContainerFaults } from "./container-faults.ts";
 import { ContainerInspector } from "./container-inspector.ts";
 import { findContainerProblems } from "./container-problems.ts";
+import { EXTERNAL_IPV4 } from "./containers.ts";
 import { FailedAdds } from "./failed-adds.ts";
 import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
@@ -57,8 +58,6 @@ import { ConfirmedProbes, ConnectionProbes, limitProbeSize, Probes } from "./tun
 const POLL_INTERVAL_MS = 2000;
 /** Expensive checks run once per this many polls. */
 const POLLS_PER_SLOW_CHECK = 3;
-/** A reserved address (RFC 2544) that only a default route matches. */
-const EXTERNAL_TEST_ADDRESS = parseIp("198.18.0.1");
 /** Number of consecutive polls in which a subnet must be misrouted before the agent reports it. */
 const MIN_MISROUTED_POLLS = 3;
 /** Maximum number of unreachable nodes to probe. */
@@ -264,7 +263,7 @@ export class RunningDiagnosis {
   #readUplink(address: string): void {
     const { kernel } = this.#dependencies;
     this.#record({ uplink: readUplinkState(kernel, address, this.#checkResults.uplink?.name) });
-    this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_TEST_ADDRESS }]))[0] !== undefined;
+    this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_IPV4 }]))[0] !== undefined;
   }
 
   #readFirewall(cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined): void {
