@@ -131,8 +131,8 @@ export class Instance {
     return `pool ${pool}: ${await DAMAGES[damage](target)}`;
   }
 
-  send(probe: Probe): Promise<Answer> {
-    return sendProbe(probe, this.ports.listeners[probe.port], this.#certificateNames);
+  send(probe: Probe, timeoutMs: number): Promise<Answer> {
+    return sendProbe(probe, this.ports.listeners[probe.port], this.#certificateNames, timeoutMs);
   }
 
   /** Replaces this instance's ports and paths with their symbolic names. */
