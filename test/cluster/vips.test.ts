@@ -158,11 +158,11 @@ describeLab("virtual IPs on three hosts", function () {
         (output) => /^200 /m.test(output),
       );
     }
-    // The requests that failed above can remain a finding for several seconds.
+    const status = ["dcos-net", "--config", lab.path(1, "config.json"), "status"];
     await eventually(
       HANG_MS,
-      () => lab.tryCommand(1, "status"),
-      ({ status, stdout }) => status === 0 && /repaired +.*table inet dcos_l4lb/.test(stdout),
+      () => lab.onHost(1, ...status),
+      (text) => /repaired +.*table inet dcos_l4lb/.test(text),
     );
   });
 

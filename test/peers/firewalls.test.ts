@@ -238,9 +238,7 @@ describePeer("a host firewall", NEEDS, function () {
 
   it("keeps encryption, isolation and policies in force across a reload and restart of firewalld", async () => {
     const command = (line: string) => machine.must(onHost(1, ...CONFIGURED, ...line.split(" ")));
-    // The blocked requests below make the agent start captures, whose tables last for a few seconds.
-    const tables = async () =>
-      (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_(?!trace_)\w+/g)?.sort();
+    const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
     const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
     const allowed = OPEN.replace("from there, ", "");
     await startAgent();

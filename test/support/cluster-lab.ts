@@ -1,4 +1,4 @@
-import { existsSync, readFileSync, readlinkSync, rmSync, writeFileSync } from "node:fs";
+import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
@@ -218,16 +218,7 @@ export class ClusterLab {
 
   async #explained(number: number): Promise<Explained> {
     const config = this.path(number, "config.json");
-    // The command compares the kernel with the routes of its own release, so it must be that of the agent.
-    const running = `/proc/${(await this.node(number)).agent.pid}/exe`;
-    const show = [
-      existsSync(running) ? readlinkSync(running) : "dcos-net",
-      "--config",
-      config,
-      "overlay",
-      "show",
-      "--json",
-    ];
+    const show = ["dcos-net", "--config", config, "overlay", "show", "--json"];
     // The command reads state that the agent saves periodically.
     const request = () => this.labs.exec({ node: String(number) }, ...show);
     const { stdout } = await eventually(HANG_MS, request, ({ status }) => status === 0);

@@ -131,8 +131,8 @@ export class Instance {
     return `pool ${pool}: ${await DAMAGES[damage](target)}`;
   }
 
-  send(probe: Probe, timeoutMs: number): Promise<Answer> {
-    return sendProbe(probe, this.ports.listeners[probe.port], this.#certificateNames, timeoutMs);
+  send(probe: Probe): Promise<Answer> {
+    return sendProbe(probe, this.ports.listeners[probe.port], this.#certificateNames);
   }
 
   /** Replaces this instance's ports and paths with their symbolic names. */

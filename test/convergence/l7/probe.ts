@@ -1,5 +1,6 @@
 import { connect } from "node:net";
 import { connect as connectTls, TLSSocket } from "node:tls";
+import { PROBE_MS } from "../../support/wait.ts";
 import { ADDRESS, CREDENTIALS } from "./input.ts";
 import { APPS, type AppName, HOSTS, type Hostname, isFailing, OPEN_PORTS, type PortName } from "./world.ts";
 
@@ -59,12 +60,7 @@ export function startServer(index: number): Bun.Server<undefined> {
 }
 
 /** Sends one request on a new connection. `certificates` maps SHA-256 fingerprints to names. */
-export function sendProbe(
-  probe: Probe,
-  port: number,
-  certificates: ReadonlyMap<string, string>,
-  timeoutMs: number,
-): Promise<Answer> {
+export function sendProbe(probe: Probe, port: number, certificates: ReadonlyMap<string, string>): Promise<Answer> {
   const { host, path, hasCredentials, application } = probe;
   const request = [
     `GET ${path} HTTP/1.1`,
@@ -88,7 +84,7 @@ export function sendProbe(
   const timer = setTimeout(() => {
     failure = "no response";
     socket.destroy();
-  }, timeoutMs);
+  }, PROBE_MS);
   socket.on("data", (chunk: Buffer) => {
     response += chunk.toString("latin1");
   });

@@ -1,5 +1,4 @@
 import { listBackendEntries, type PoolReport } from "../../../l7lb/report.ts";
-import { PROBE_MS } from "../../support/wait.ts";
 import { diffLines } from "../compare.ts";
 import { DEADLINE_MS } from "../host.ts";
 import { expectAnswers, expectProblems, expectServing } from "./expect.ts";
@@ -16,13 +15,13 @@ interface Result {
   readonly observed: readonly string[];
 }
 
-type Check = (instance: Instance, timeoutMs: number) => Result | Promise<Result>;
+type Check = (instance: Instance) => Result | Promise<Result>;
 
 const CHECKS: readonly Check[] = [
   ...PROBES.map(
     (probe): Check =>
-      (instance, timeoutMs) =>
-        checkProbe(instance, probe, timeoutMs),
+      (instance) =>
+        checkProbe(instance, probe),
   ),
   checkReport,
 ];
@@ -32,19 +31,17 @@ const CHECKS: readonly Check[] = [
  * deadline.
  */
 export async function waitForExpectation(instance: Instance): Promise<string[]> {
-  const startedAt = performance.now();
+  const deadline = performance.now() + DEADLINE_MS;
   let passed: Result[] = [];
   let [index, pauseMs] = [0, FIRST_POLL_MS];
   while (passed.length < CHECKS.length) {
-    // A damaged load balancer may never respond, so the limit starts low. It grows to allow for a busy machine.
-    const timeoutMs = Math.max(PROBE_MS, (performance.now() - startedAt) / 2);
-    const result = await (CHECKS[index % CHECKS.length] as Check)(instance, timeoutMs);
+    const result = await (CHECKS[index % CHECKS.length] as Check)(instance);
     if (result.differences.length === 0) {
       passed.push(result);
       index += 1;
       continue;
     }
-    if (performance.now() - startedAt > DEADLINE_MS) {
+    if (performance.now() > deadline) {
       const report = index % CHECKS.length === PROBES.length ? [] : checkReport(instance).differences;
       throw new Error(["differences (- expected, + observed):", ...result.differences, ...report].join("\n"));
     }
@@ -55,13 +52,13 @@ export async function waitForExpectation(instance: Instance): Promise<string[]> 
   return passed.flatMap(({ observed }) => observed);
 }
 
-async function checkProbe(instance: Instance, probe: Probe, timeoutMs: number): Promise<Result> {
+async function checkProbe(instance: Instance, probe: Probe): Promise<Result> {
   const expected = expectAnswers(instance.world, probe);
   const [summaries, details] = [new Set<string>(), new Set<string>()];
   // With round robin, these requests reach every expected server, and one more if there is one.
   const count = expected[0]?.startsWith("200") ? expected.length + 1 : 1;
   for (let sent = 0; sent < count; sent++) {
-    const answer = await instance.send(probe, timeoutMs);
+    const answer = await instance.send(probe);
     summaries.add(answer.summary);
     details.add(instance.normalize(answer.details));
     if (!expected.includes(answer.summary)) break;
