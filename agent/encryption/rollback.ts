@@ -9,7 +9,8 @@ export function listRollbackEffects({ config, files, kernel, definition }: Rollb
   if (mode === "off") return [];
   const remedy = "run `dcos-net encryption set off` first";
   const loss = "encryption: this node's traffic becomes plaintext";
+  const pause = `it pauses for several seconds if an agent is stopped or runs 0.3.0; to avoid that, ${remedy}`;
   return mode === "required"
     ? [{ loss, blocker: `encryption is required, so the other nodes would reject this node's traffic; ${remedy}` }]
-    : [{ loss, isDrained: () => kernel.link(WIREGUARD_DEVICE) === undefined }];
+    : [{ loss: `${loss}, and ${pause}`, isDrained: () => kernel.link(WIREGUARD_DEVICE) === undefined }];
 }
