@@ -1,5 +1,6 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
+import { covers } from "../lib/address-runs.ts";
 import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
 import { WIREGUARD_DEVICE } from "../overlay/encryption/model.ts";
 import { createPrefixLister } from "../overlay/encryption/peers.ts";
@@ -8,6 +9,7 @@ import { ISOLATION_TABLE } from "../overlay/isolation.ts";
 import { fdbKey, neighborKey, prefixKey, routeKey } from "../overlay/key.ts";
 import { observe, readHostNetwork } from "../overlay/observe.ts";
 import { type Plan, planOverlay } from "../overlay/plan.ts";
+import { listRanges } from "../overlay/ranges.ts";
 import type { OverlayScope } from "../overlay/scope.ts";
 import { computeDesiredState, type DesiredState } from "../overlay/table.ts";
 import { collectDesiredStateInput } from "../overlay/table-input.ts";
@@ -36,6 +38,19 @@ export function buildOverlayView(
   const desired = computeDesiredState({ ...input, allocated, scope, encryption });
   const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolationState(kernel, desired)));
   return { cluster, self: input.self, desired, plan };
+}
+
+/**
+ * Leaves out the rejecting routes for unused overlay addresses, which differ between releases. All releases with
+ * `required` encryption reject the whole ranges.
+ */
+export function withoutRangeRejections(view: OverlayView): OverlayView {
+  if (view.desired.encryption?.mode === "required") return view;
+  const ranges = listRanges(view.cluster.overlays);
+  const peers = view.plan.peers.filter(
+    (step) => !("route" in step && step.route.unreachable && ranges.some((range) => covers(range, step.route.dst))),
+  );
+  return { ...view, plan: { ...view.plan, peers } };
 }
 
 /**

@@ -8,6 +8,7 @@ import { clusterFromAgentFacts, loadSavedCluster } from "../../cluster/saved-clu
 import type { Fact } from "../../facts/fact.ts";
 import { readEffectiveSettings } from "../../host/effective-settings.ts";
 import { formatCount, show, table } from "../../host/output.ts";
+import { readStatus } from "../../host/status-file.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import { formatIp, formatPrefix, type Ip, parseIp } from "../../lib/address.ts";
 import { readAllocated } from "../../overlay/allocated-file.ts";
@@ -22,7 +23,7 @@ import { vtepName } from "../../overlay/tunnel-devices.ts";
 import { type App, EXIT } from "../app.ts";
 import { withUsageErrors } from "../checked.ts";
 import { type DirectRoute, findDirectRoute } from "../direct-route.ts";
-import { buildOverlayView, buildPeerViews, type OverlayView } from "../overlay-view.ts";
+import { buildOverlayView, buildPeerViews, type OverlayView, withoutRangeRejections } from "../overlay-view.ts";
 import { queryAgentPages } from "./api-option.ts";
 import { addBackupCommands } from "./overlay-backup.ts";
 
@@ -56,6 +57,22 @@ export function addOverlay(program: Command, app: App): void {
 }
 
 async function loadView(app: App, options: Options): Promise<OverlayView> {
+  const view = await compareKernel(app, options);
+  return hasEarlierAgent(app) ? withoutRangeRejections(view) : view;
+}
+
+/** Returns true between the installation of this executable and the restart of an agent from before 0.4.0. */
+function hasEarlierAgent(app: App): boolean {
+  try {
+    const status = readStatus(app.files, app.settings().config.run_dir);
+    return status !== undefined && status.release === undefined;
+  } catch {
+    // `dcos-net status` reports an unreadable file. The comparison with the kernel does not need it.
+    return false;
+  }
+}
+
+async function compareKernel(app: App, options: Options): Promise<OverlayView> {
   const { config } = readEffectiveSettings(app.files, app.settings());
   const encryption = readSavedEncryption(app.files, config.state_dir);
   const scope = overlayScopeOf(config);
