@@ -3,7 +3,7 @@ import { judgeCapture } from "../../diagnosis/canary/judge.ts";
 import type { ClientFailure } from "../../diagnosis/canary/report.ts";
 import type { CaptureResult, Explanation } from "../../diagnosis/evidence/model.ts";
 import type { DroppedPath, DropWatch } from "../../kernel/trace/drop-watch.ts";
-import { contains, parseIp } from "../../lib/address.ts";
+import { contains, formatIp, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -48,6 +48,7 @@ export class ClientWatch {
   readonly #hasContainers: () => boolean;
   #drops: DropWatch | undefined;
   #namespaces = { inodes: new Set<number>(), at: Number.NEGATIVE_INFINITY };
+  #lastRepair: object | undefined;
   #hasHadContainers = false;
   #isPolling = false;
   #isStopped = false;
@@ -63,8 +64,10 @@ export class ClientWatch {
     );
     this.#unsubscribe = context.get(trafficFeature).subscribeSamples(async (edges) => {
       const clients = edges.filter(({ client }) => !scope.isCanary(client));
+      const reported = this.failures().length;
       if (clients.length > 0) await forEachSliced(clients, (edge) => this.#monitor.count(edge));
       this.#monitor.finishReading();
+      if (this.failures().length < reported) this.#announceChange();
       await this.#recordEgress(clients);
     });
   }
@@ -93,6 +96,15 @@ export class ClientWatch {
     } finally {
       this.#isPolling = false;
     }
+  }
+
+  /** Failures from before a repair of the virtual IPs say nothing about the repaired rules. */
+  followRepairs(): void {
+    const vips = this.#context.state.vips()?.current();
+    if (vips === undefined || vips.repairs[0] === this.#lastRepair) return;
+    this.#lastRepair = vips.repairs[0];
+    const addresses = new Set(Array.from(vips.rows(), ({ service }) => formatIp(service.ip)));
+    this.#monitor.forget(({ destination }) => addresses.has(destination));
   }
 
   stop(): void {
@@ -190,9 +202,13 @@ export class ClientWatch {
     if (severity === undefined) return "harmless";
     // The path may have recovered during the capture.
     await get(trafficFeature).sample();
-    // The findings are cached for a moment.
-    clock.schedule(FINDINGS_CACHE_MS, () => this.#context.notifyStateChanged());
+    this.#announceChange();
     return { ...target, traits, client, severity, explanation };
+  }
+
+  #announceChange(): void {
+    // The findings are cached for a moment.
+    this.#context.clock.schedule(FINDINGS_CACHE_MS, () => this.#context.notifyStateChanged());
   }
 }
 

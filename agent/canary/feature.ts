@@ -59,6 +59,7 @@ function startSwitch(context: FeatureContext): RunningFeature {
     state: { canary: () => running, canaryReport: report },
     ready: follow,
     reload: follow,
+    stateChanged: () => running?.stateChanged(),
     overlayApplied(applied) {
       overlay = applied;
       running?.overlayApplied(applied);

@@ -72,6 +72,10 @@ export class RunningCanary implements CanaryState {
     if (isDamaged || (hasChanged && !this.#fits(this.#plan()))) this.#requestRound();
   }
 
+  stateChanged(): void {
+    this.#clients.followRepairs();
+  }
+
   report(): CanaryReport {
     const attachment = this.#current?.site.attachment;
     if (attachment === undefined) return { checks: this.#monitor.report() };

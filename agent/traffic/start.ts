@@ -17,6 +17,8 @@ const POLL_INTERVAL_MS = 2000;
 const POLLS_PER_READING = READING_INTERVAL_MS / POLL_INTERVAL_MS;
 /** A reading of this many counters takes about 5 ms. */
 const MAX_SAMPLED_COUNTERS = 2000;
+/** A regular reading of at most this age replaces an early one. */
+const FRESH_READING_MS = 100;
 const OPERATION = "count traffic";
 
 /** Keeps the traffic table in place, and publishes a reading every 10 seconds. */
@@ -30,6 +32,8 @@ export class TrafficCounting {
   #pass: Promise<void> | undefined;
   #sampling: Promise<void> | undefined;
   #polls = 0;
+  /** The monotonic time of the last regular reading. */
+  #readAt = Number.NEGATIVE_INFINITY;
   #hasEarlyReading = false;
   #isStopped = false;
 
@@ -52,8 +56,8 @@ export class TrafficCounting {
     while (this.#pass !== undefined) await this.#pass;
     const counters = this.#opened?.counters;
     if (this.#isStopped || this.#feed.status().state !== "on") return;
-    // A regular reading has just been taken.
-    if (counters === undefined || counters.size > MAX_SAMPLED_COUNTERS || this.#polls === 0) return;
+    const isFresh = this.#dependencies.clock.monotonic() - this.#readAt < FRESH_READING_MS;
+    if (counters === undefined || counters.size > MAX_SAMPLED_COUNTERS || isFresh) return;
     // A regular poll reports any error.
     this.#sampling ??= this.#readEarly(counters)
       .catch(() => undefined)
@@ -95,14 +99,17 @@ export class TrafficCounting {
   }
 
   async #run(isReadingDue: boolean): Promise<void> {
-    const { retries } = this.#dependencies;
+    const { retries, clock } = this.#dependencies;
     if (isReadingDue) this.#polls = 0;
     try {
       if (this.#sampling !== undefined) await this.#sampling;
       const { counters } = this.#open();
       await counters.reconcile(this.#currentInput());
       const reading = isReadingDue ? await counters.read() : undefined;
-      if (reading !== undefined) await this.#feed.publish(reading);
+      if (reading !== undefined) {
+        await this.#feed.publish(reading);
+        this.#readAt = clock.monotonic();
+      }
       this.#hasEarlyReading &&= reading === undefined;
       // The next run must report the traffic that has not been published.
       if (!this.#hasEarlyReading) await counters.save();

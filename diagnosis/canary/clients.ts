@@ -159,6 +159,11 @@ export class ClientMonitor {
     this.#isExamining = false;
   }
 
+  /** Discards the evidence about some paths, including a running capture. Further failures start a new case. */
+  forget(isObsolete: (path: ClientPath) => boolean): void {
+    for (const [key, { path }] of this.#suspects) if (isObsolete(path)) this.#suspects.delete(key);
+  }
+
   failures(): ClientFailure[] {
     return [...this.#suspects.values()].flatMap((suspect) =>
       suspect.failure !== undefined && this.#isActive(suspect) ? { ...suspect.failure, since: suspect.since } : [],

@@ -1,6 +1,6 @@
 import type { Direction, Packet, SeenEvent } from "../../kernel/trace/events.ts";
 import { matchAttempt } from "./attempt.ts";
-import type { CapturedFlow, Evidence, EvidenceEvent, NamespaceEvidence } from "./model.ts";
+import type { CapturedFlow, Evidence, EvidenceEvent, NamespaceEvidence, NodeEvidence } from "./model.ts";
 
 /** An event with the namespace in which it happened. */
 export interface Located<Event extends EvidenceEvent = EvidenceEvent> {
@@ -23,11 +23,30 @@ export function selectFlow(evidence: Evidence): Evidence {
   const isOfAttempt = flow.sourcePort === undefined ? matchAttempt(all, sourcePort) : () => true;
   const belongs = ({ packet }: EvidenceEvent) =>
     isOfAttempt(packet) && (packet.isTunnel || clients.has(clientOf(packet)));
-  const nodes = evidence.nodes.map((node) => ({
-    ...node,
-    namespaces: node.namespaces.map((namespace) => ({ ...namespace, events: namespace.events.filter(belongs) })),
-  }));
-  return { flow: { ...flow, sourcePort }, nodes };
+  const nodes = evidence.nodes.map((node) => selectEvents(node, belongs));
+  // The peers capture for longer than the client's node, so they can also see an earlier or a later transmission.
+  const isLocal = flow.sourcePort === undefined && nodes[0] !== undefined && hasSentNothing(nodes[0]);
+  return {
+    flow: { ...flow, sourcePort },
+    nodes: nodes.map((node, index) => (isLocal && index > 0 ? selectEvents(node, () => false) : node)),
+  };
+}
+
+function selectEvents(node: NodeEvidence, isSelected: (event: EvidenceEvent) => boolean): NodeEvidence {
+  return { ...node, namespaces: node.namespaces.map((each) => ({ ...each, events: each.events.filter(isSelected) })) };
+}
+
+/** Returns true if the trace proves that no request left the client's node during its capture. */
+function hasSentNothing({ namespaces }: NodeEvidence): boolean {
+  const host = namespaces.find(({ container }) => container === undefined);
+  if (host?.isTraced !== true || host.isTruncated) return false;
+  // A packet that the flow cache forwards is seen only in its container.
+  const witnesses = findLastSighting(host.events, "request") === undefined ? namespaces : [host];
+  return !witnesses.some(({ events }) =>
+    events.some(
+      (event) => event.type === "seen" && event.packet.direction === "request" && event.hook === "postrouting",
+    ),
+  );
 }
 
 function clientOf({ direction, source, destination }: Packet): string {

@@ -45,6 +45,21 @@ describe("the monitor of real clients", () => {
     expect(monitor.failures()).to.deep.equal([]);
   });
 
+  it("discards a capture that a repair has overtaken, and reports a path that still fails afterwards", async () => {
+    const { monitor, runFor } = setUp(FAULT);
+    await runFor(4, () => monitor.count(SILENCE));
+    monitor.forget(({ port }) => port === 81);
+    expect(monitor.failures()).to.have.length(1);
+    monitor.fail(PATH, "drop");
+    await monitor.examine(() => async () => {
+      monitor.forget(({ port }) => port === 80);
+      return FAULT;
+    });
+    expect(monitor.failures()).to.deep.equal([]);
+    await runFor(4, () => monitor.count(SILENCE));
+    expect(monitor.failures()).to.have.length(1);
+  });
+
   it("captures a single unanswered attempt only on a path that worked", async () => {
     const { monitor, captured, runFor } = setUp("unseen");
     monitor.count({ ...SILENCE, accepted: 2 });
