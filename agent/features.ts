@@ -27,6 +27,7 @@ import { l4lbFeature } from "./l4lb/feature.ts";
 import { l7lbFeature } from "./l7lb/feature.ts";
 import { listenersFeature } from "./listeners/feature.ts";
 import { memoryFeature } from "./memory/feature.ts";
+import { mesosTaskDnsFeature } from "./mesos-task-dns/feature.ts";
 import { networkFeature } from "./network/feature.ts";
 import { overlayFeature } from "./overlay/feature.ts";
 import { peerProbeFeature } from "./peer-probe/feature.ts";
@@ -58,6 +59,7 @@ export const FEATURES: readonly Feature[] = [
   hostFirewallFeature,
   dnsFeature,
   shortNamesFeature,
+  mesosTaskDnsFeature,
   dcosRulesFeature,
   hostMetadataFeature,
   isolationFeature,

@@ -55,4 +55,6 @@ export interface AuditObservation {
   readonly fullSets: number;
   /** The local workloads whose labels exceed the limits, as `NAME.FRAMEWORK`. */
   readonly truncated: readonly string[];
+  /** The local workloads whose connections to the Mesos agent were recently refused. */
+  readonly deniedExecutors?: readonly string[];
 }

@@ -113,6 +113,10 @@ export interface FeatureState {
   readonly policy: () => PolicyState;
   /** Returns undefined unless the cluster has an isolated overlay. */
   readonly isolation?: () => IsolationObservation | undefined;
+  /** Returns the Mesos agent's address and port if isolation recently refused a connection to it. */
+  readonly blockedMesosAgent?: () => string | undefined;
+  /** Returns the error with which the Mesos agent refuses to list its flags, if it does. */
+  readonly mesosFlagsRefusal?: () => string | undefined;
   readonly serviceMap?: ServiceMapState | undefined;
   readonly dcosCluster: () => MigrationOperations;
   readonly probeFromPeer: (request: PeerProbeRequest) => Promise<PeerProbeBody>;

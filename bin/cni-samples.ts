@@ -18,6 +18,7 @@ export function buildSampleConfig(
   name: string,
   subnets: readonly Prefix[],
   bridge = sampleBridgeName(name),
+  taskDnsFile?: string,
 ): Sample {
   const plugin = {
     type: "dcos",
@@ -35,7 +36,10 @@ export function buildSampleConfig(
   // Mesos supports only a single plugin and passes host ports without the `portMappings` capability. Mesos can parse
   // the plugin's result only if the configuration omits `cniVersion`.
   if (runtime === "mesos")
-    return { path: `<network_cni_config_dir>/${name}.conf`, text: formatJson({ name, ...plugin }) };
+    return {
+      path: `<network_cni_config_dir>/${name}.conf`,
+      text: formatJson({ name, ...plugin, dcosNet: { taskDnsFile } }),
+    };
   const list = { ...buildConflistHeader(name), plugins: [{ ...plugin, capabilities: CAPABILITIES }] };
   return { path: `/etc/cni/net.d/${runtime === "podman" ? "87" : "10"}-${name}.conflist`, text: formatJson(list) };
 }

@@ -6,7 +6,7 @@ import { lockAttachment } from "./attachment-lock.ts";
 import { type BridgeConfig, readBridgeConfig } from "./bridge-config.ts";
 import { ensureBridge, ensureGateways } from "./bridge-device.ts";
 import type { FirewallRequest } from "./bridge-firewall.ts";
-import { asObject, type ConfigObject, child, optional } from "./config.ts";
+import { asAbsolutePath, asObject, type ConfigObject, child, optional } from "./config.ts";
 import {
   awaitForwarding,
   configureInterface,
@@ -55,6 +55,7 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
   const applyBandwidthLimit = bandwidth && loadRare().readBandwidth(bandwidth);
   const names = readNameSettings(call);
   const named = names && loadRare().findNamedContainer(call, host.files, names);
+  const taskDnsFile = optional(child(call.config, "dcosNet"), "taskDnsFile", asAbsolutePath);
   const undo: RollbackSteps = [];
   const lock = lockAttachment(host.files, call);
   const container = host.kernel().within(netns);
@@ -68,7 +69,7 @@ function add(call: Call, host: Host, isAllInOne: boolean): Result {
       loadRare().addAttachmentFirewall(host, request);
     }
     named?.register(result, result.interfaces[HOST_INTERFACE]?.name ?? "");
-    return result;
+    return taskDnsFile === undefined ? result : loadRare().withMesosTaskDns(call, host, taskDnsFile, result);
   } catch (error) {
     rollBack(undo, call);
     throw error;

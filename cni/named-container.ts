@@ -13,11 +13,9 @@ import { asAbsolutePath, asIp, type ConfigObject, parseObject, readList, require
 import { type ContainerIdentity, identifyContainer } from "./container-identity.ts";
 import { attachmentNumber } from "./container-link.ts";
 import { setNameserver } from "./container-resolv-conf.ts";
+import { MAX_NAMESERVERS, selectReachableServers } from "./nameservers.ts";
 import type { Call } from "./protocol.ts";
 import type { Result } from "./result.ts";
-
-/** Resolver libraries ignore further servers. */
-const MAX_NAMESERVERS = 3;
 
 /** Returns undefined unless the caller is Podman or nerdctl. `settings` is the configuration's `dcosNet.names`. */
 export function findNamedContainer(call: Call, files: Files, settings: ConfigObject): NamedContainer | undefined {
@@ -97,8 +95,8 @@ export class NamedContainer {
    * Each interface of a container gets another server address if possible, because `podman network disconnect` removes
    * the network's servers from resolv.conf even if another network has the same servers.
    */
-  #chooseNameserver({ ips }: Result): Ip | undefined {
-    const usable = this.#nameservers.filter(({ family }) => ips.some(({ address }) => address.ip.family === family));
+  #chooseNameserver(result: Result): Ip | undefined {
+    const usable = selectReachableServers(this.#nameservers, result);
     const candidates = usable.filter(({ family }) => family === usable[0]?.family);
     return candidates[Number(/\d{1,6}$/.exec(this.#call.ifname)?.[0] ?? 0) % candidates.length];
   }

@@ -16,6 +16,7 @@ export { awaitGuard } from "./guard.ts";
 export { createL4lbPlugin } from "./l4lb.ts";
 export { loopback } from "./loopback.ts";
 export { removeIptablesMappings, removeNftMappings } from "./mesos-host-ports.ts";
+export { withMesosTaskDns } from "./mesos-task-dns.ts";
 export { findNamedContainer, releaseNames } from "./named-container.ts";
 export { createPortMapperPlugin } from "./port-mapper.ts";
 export { createPortmapPlugin } from "./portmap.ts";

@@ -6,10 +6,9 @@ import type { Files } from "../lib/files.ts";
 import { VERSION } from "../lib/version.ts";
 import { planCniFileChanges } from "../overlay/cni-files.ts";
 import type { Config } from "./config.ts";
-import { FIRST_VERSION, INHERITED_ORIGIN } from "./settings/inherited.ts";
+import { FIRST_VERSION, INHERITED_ORIGIN, isInheritedOrigin, THIRD_RELEASE } from "./settings/inherited.ts";
 import { type AgentStatus, readStatus } from "./status-file.ts";
 
-const THIRD_RELEASE = "0.3.0";
 /** These releases neither read nor update the record, so it is outdated after a downgrade to one of them. */
 const RELEASES_WITHOUT_RECORD: readonly string[] = [FIRST_VERSION, THIRD_RELEASE];
 /** An agent of 0.3.0 creates at least one of these state files. An agent of 0.1.0 creates neither. */
@@ -59,8 +58,9 @@ function readFromStatus(status: AgentStatus | undefined): ReleaseHistory {
   if (status === undefined) return { last: undefined, defaults: VERSION };
   if (status.settings === undefined) return { last: FIRST_VERSION, defaults: FIRST_VERSION };
   const last = status.release ?? THIRD_RELEASE;
-  const inherits = Object.values(status.settings.values).some(({ origin }) => origin === INHERITED_ORIGIN);
-  return { last, defaults: inherits ? FIRST_VERSION : last };
+  const inherited = Object.values(status.settings.values).find(({ origin }) => isInheritedOrigin(origin));
+  if (inherited === undefined) return { last, defaults: last };
+  return { last, defaults: inherited.origin === INHERITED_ORIGIN ? FIRST_VERSION : THIRD_RELEASE };
 }
 
 /** Looks for files that only an agent writes. `init`, `join`, `migrate` and `overlay restore` also create state. */

@@ -1,4 +1,5 @@
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
+import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
 import type { NetworkGuard } from "../lib/network-guard.ts";
 
 /** The parameters for attaching local containers to an overlay. */
@@ -26,10 +27,14 @@ export interface ContainerServices {
   readonly nameservers: readonly string[];
   /** The DNS and virtual IP ranges, which an internal network reaches without a default route. */
   readonly ranges: readonly Prefix[];
+  /** The file from which the plugin reads the name servers for Mesos tasks. */
+  readonly taskDnsFile?: string;
+  readonly mesosAgent?: MesosAgentPort | undefined;
 }
 
 /** Higher than the kernel's default metrics, so that the default route of an open network takes precedence. */
 const CLOSED_ROUTE_METRIC = 2048;
+const EXECUTOR_ROUTE_METRIC = 8192;
 
 /**
  * Returns the conflist file name. It must sort before `<overlay>.conf`, because runtimes other than Podman use the
@@ -69,9 +74,10 @@ export function generateCniFiles(
   for (const network of networks) {
     if (network.isDockerOnly) continue;
     const plugin = buildPluginConfig(network, dataDir, services?.ranges ?? []);
+    const routes = [...plugin.ipam.routes, ...buildExecutorRoutes(network, services)];
     // Mesos accepts the file only if the IPAM plugin exists, and `dcos-ipam` is always installed with `dcos`.
-    const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam" } };
-    const dcosNet = { ...OWNERSHIP_MARKER.dcosNet, ...plugin.dcosNet };
+    const mesosPlugin = { ...plugin, ipam: { ...plugin.ipam, type: "dcos-ipam", routes } };
+    const dcosNet = { ...OWNERSHIP_MARKER.dcosNet, ...plugin.dcosNet, taskDnsFile: services?.taskDnsFile };
     files.set(`${network.name}.conf`, formatJson({ name: network.name, ...mesosPlugin, dcosNet }));
     // Disable GC: runtimes share this network and would collect each other's containers.
     files.set(
@@ -100,12 +106,25 @@ function buildNameSettings(
 /** A closed network needs a route to its own range, because the default route can belong to another network. */
 function buildRoutes({ ranges, overlayRanges, access }: LocalNetwork, serviceRanges: readonly Prefix[]) {
   const families = ranges.map(({ subnet }) => subnet.ip.family);
-  const defaults = families.map((family) => ({ dst: family === 4 ? "0.0.0.0/0" : "::/0" }));
+  const defaults = buildDefaultRoutes(ranges);
   if (access === undefined) return defaults;
   const toRoutes = (prefixes: readonly Prefix[]) =>
     prefixes.filter(({ ip }) => families.includes(ip.family)).map((prefix) => ({ dst: formatPrefix(prefix) }));
   const shared = access === "internal" ? toRoutes(serviceRanges) : defaults;
   return [...toRoutes(overlayRanges), ...shared.map((route) => ({ ...route, priority: CLOSED_ROUTE_METRIC }))];
+}
+
+/**
+ * Leads the executors on an internal network to their node, whose rules accept or record the connection. A route to
+ * only the Mesos agent's address would take precedence over the default route of a task's other network.
+ */
+function buildExecutorRoutes({ ranges, access }: LocalNetwork, services: ContainerServices | undefined) {
+  if (access !== "internal" || services?.mesosAgent === undefined) return [];
+  return buildDefaultRoutes(ranges).map((route) => ({ ...route, priority: EXECUTOR_ROUTE_METRIC }));
+}
+
+function buildDefaultRoutes(ranges: LocalNetwork["ranges"]): { dst: string }[] {
+  return ranges.map(({ subnet }) => ({ dst: subnet.ip.family === 4 ? "0.0.0.0/0" : "::/0" }));
 }
 
 function buildPluginConfig(network: LocalNetwork, dataDir: string | undefined, serviceRanges: readonly Prefix[]) {

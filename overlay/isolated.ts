@@ -1,5 +1,6 @@
 import { type Family, formatIp, formatPrefix, networkPrefix } from "../lib/address.ts";
-import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
+import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
+import { recordBlocked } from "./blocked-services.ts";
 import type { ClusterNode } from "./cluster.ts";
 import {
   ACCEPT_ICMP_ERRORS,
@@ -26,6 +27,9 @@ export interface IsolationOptions {
   readonly needsDnat?: boolean;
   /** Records the servers that refuse clients of virtual IPs, or clients outside the overlays. */
   readonly recordsBlocked?: boolean;
+  /** The name servers that containers are given. The default DNS addresses are always reachable. */
+  readonly nameservers?: readonly string[];
+  readonly mesosAgent?: MesosAgentPort | undefined;
 }
 
 /**
@@ -51,7 +55,6 @@ export function buildIsolatedCommands(
       `${options.rejectsWithIcmp ? "tcp flags & syn == 0" : "meta l4proto tcp"} goto send_reset`,
       "reject with icmpx type admin-prohibited",
     ]),
-    ...(options.recordsBlocked ? buildBlockedSets() : []),
     ...[REQUEST, REPLY].flatMap(({ name, service }) =>
       addChain(`block_${name}`, [...(options.recordsBlocked ? recordBlocked(service) : []), "goto refuse"]),
     ),

@@ -1,4 +1,6 @@
 import { type Family, formatIp, parseIp } from "../lib/address.ts";
+import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
+import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
 import { buildClosedCommands } from "./closed.ts";
 import type { ClusterNode } from "./cluster.ts";
 import {
@@ -7,11 +9,13 @@ import {
   addSet,
   FAMILIES,
   type FilteredOverlay,
+  forAddressFamily,
   ISOLATION_TABLE,
   listBridges,
   listRanges,
   matchVip,
   perFamily,
+  REQUEST,
 } from "./filter-commands.ts";
 import { buildIsolatedCommands, type IsolationOptions } from "./isolated.ts";
 import { buildServiceSets } from "./service-sets.ts";
@@ -48,6 +52,9 @@ const HOST_REPLY_RULES = [
   ...perFamily("IP saddr @dns# meta l4proto { tcp, udp } th sport 53 accept"),
 ];
 
+/** Executors never connect to their gateway, whose address would be mistaken for that of a blocked service. */
+const RECORD_EXECUTOR_RULES = [...perFamily("iifname . IP daddr @own# return"), ...recordBlocked(REQUEST.service)];
+
 /**
  * Answers a TCP segment with a reset. With br_netfilter, the kernel sends the reset straight to the bridge port, which
  * skips NAT. The rules therefore first restore the destination that the sender used.
@@ -76,6 +83,8 @@ export function buildIsolationCommands(
   if (specific.length === 0) return [];
   const restricted = overlays.filter(({ isolated, closed }) => isolated || closed === true);
   const loops = restricted.flatMap(listBridges).map((bridge) => `${bridge} . ${bridge}`);
+  const { nameservers = [], mesosAgent, recordsBlocked } = options;
+  const executors = buildMesosAgentRules(mesosAgent);
   const tunnelNames = tunnels.map((name) => `"${name}"`);
   return [
     ...buildIsolationRemoval(),
@@ -83,10 +92,12 @@ export function buildIsolationCommands(
     addSet("tunnels", "ifname", false, tunnelNames),
     addSet("bridges", "ifname", false, overlays.flatMap(listBridges)),
     addSet("same_bridge", "ifname . ifname", false, loops),
-    ...FAMILIES.flatMap((family) => buildAddressSets(family, overlays)),
+    ...FAMILIES.flatMap((family) => buildAddressSets(family, overlays, nameservers)),
     ...buildServiceSets(),
-    ...addChain("host_request", HOST_REQUEST_RULES),
-    ...addChain("host_reply", HOST_REPLY_RULES),
+    ...(recordsBlocked || mesosAgent?.isOpen === false ? buildBlockedSets() : []),
+    ...(mesosAgent?.isOpen === false ? addChain("record_executor", RECORD_EXECUTOR_RULES) : []),
+    ...addChain("host_request", [...HOST_REQUEST_RULES, ...executors.request]),
+    ...addChain("host_reply", [...HOST_REPLY_RULES, ...executors.reply]),
     ...addChain("send_reset", RESET_RULES),
     ...specific,
   ];
@@ -100,11 +111,30 @@ export function buildIsolationRemoval(): string[] {
   return [`add table inet ${ISOLATION_TABLE}`, `delete table inet ${ISOLATION_TABLE}`];
 }
 
-function buildAddressSets(family: Family, overlays: readonly FilteredOverlay[]): string[] {
+/** Accepts the connections to an open Mesos agent, and records those to a closed one for `status`. */
+function buildMesosAgentRules(agent: MesosAgentPort | undefined): { request: string[]; reply: string[] } {
+  if (agent === undefined) return { request: [], reply: [] };
+  const { address, port, isOpen } = agent;
+  const [request, reply] = ["d", "s"].map((end) => {
+    const isPort = `tcp ${end}port ${port}`;
+    return address === undefined
+      ? isPort
+      : forAddressFamily(`IP ${end}addr ${address} ${isPort}`, parseIp(address).family);
+  });
+  if (isOpen) return { request: [`${request} accept`], reply: [`${reply} accept`] };
+  return { request: [`${request} jump record_executor`], reply: [] };
+}
+
+function buildAddressSets(
+  family: Family,
+  overlays: readonly FilteredOverlay[],
+  nameservers: readonly string[],
+): string[] {
   const type = ADDRESS_TYPE[family];
   const own = overlays.flatMap((overlay) =>
     listRanges(family, [overlay]).flatMap((range) => listBridges(overlay).map((bridge) => `${bridge} . ${range}`)),
   );
-  const dns = DNS[family].map((address) => formatIp(parseIp(address)));
+  const servers = [...DNS[family], ...nameservers].map(parseIp).filter((ip) => ip.family === family);
+  const dns = [...new Set(servers.map(formatIp))];
   return [addSet(`own${family}`, `ifname . ${type}`, true, own), addSet(`dns${family}`, type, false, dns)];
 }

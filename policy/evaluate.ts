@@ -8,11 +8,19 @@ export const DNS_ADDRESSES: readonly string[] = [1, 2, 3].flatMap((n) => [`198.5
 /**
  * Judges a connection with the semantics of Kubernetes NetworkPolicy: the client's egress and the server's ingress
  * must both allow it. The result does not include the isolation of overlays, which policies never widen.
+ * `isToOpenMesosAgent` is true if the server is the Mesos agent of the client's node, and its port is open.
  */
-export function evaluate(policies: readonly Policy[], connection: Connection, dns = DNS_ADDRESSES): Verdict {
+export function evaluate(
+  policies: readonly Policy[],
+  connection: Connection,
+  dns = DNS_ADDRESSES,
+  isToOpenMesosAgent = false,
+): Verdict {
   const decided = decide(policies, "egress", connection);
-  const isExempt = decided.outcome !== "open" && isDnsQuery(connection, dns);
-  const egress: Decision = isExempt ? { outcome: "exempt", reason: "dns" } : decided;
+  const isExempt = decided.outcome !== "open" && (isToOpenMesosAgent || isDnsQuery(connection, dns));
+  const egress: Decision = isExempt
+    ? { outcome: "exempt", reason: isToOpenMesosAgent ? "mesos-agent" : "dns" }
+    : decided;
   const ingress = decide(policies, "ingress", connection);
   return { allowed: egress.outcome !== "refused" && ingress.outcome !== "refused", egress, ingress };
 }

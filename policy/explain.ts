@@ -7,6 +7,7 @@ const EXEMPTIONS = {
   "own-node": "a task always accepts connections from its own node",
   self: "a task can always connect to itself",
   dns: "a task can always query its node's DNS server",
+  "mesos-agent": "a task can connect to its node's Mesos agent, because mesos_agent_access is open",
 } as const;
 
 /** Describes one direction of a verdict, including the deciding rule. */

@@ -109,8 +109,8 @@ export interface Connection {
 export type Decision =
   /** No policy selects this end in this direction, or the end is not a workload. */
   | { readonly outcome: "open" }
-  /** The client is the server's own node, the workload connects to itself, or it queries its node's DNS server. */
-  | { readonly outcome: "exempt"; readonly reason: "own-node" | "self" | "dns" }
+  /** The client is the server's own node, the workload connects to itself, or it uses a service of its node. */
+  | { readonly outcome: "exempt"; readonly reason: "own-node" | "self" | "dns" | "mesos-agent" }
   /** `rule` is the index of the first matching rule, starting at 0. */
   | { readonly outcome: "allowed"; readonly policy: string; readonly rule: number; readonly mode: PolicyMode }
   /** These enforced policies select the end, and none of their rules matches. */

@@ -1,4 +1,5 @@
 import { truncateList } from "../lib/log.ts";
+import { EXECUTOR_REMEDY } from "../lib/mesos-agent-port.ts";
 import { evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
 import type { Path } from "./fields.ts";
@@ -24,6 +25,19 @@ export interface RunningTasks {
   readonly hostMode: readonly Workload[];
   /** The names of the overlays. Policies are enforced only on those. */
   readonly overlays: ReadonlySet<string>;
+  /** Absent if policies do not restrict the connections to Mesos agents. */
+  readonly executors?: Executors | undefined;
+}
+
+/** The Mesos executors, which connect to their agent from inside the task's container. */
+export interface Executors {
+  readonly port: number;
+  /** The IDs of the workloads that have such an executor. */
+  readonly workloads: ReadonlySet<string>;
+  /** The address of the Mesos agent by node ID. */
+  readonly addresses: ReadonlyMap<string, string>;
+  /** True if the cluster uses Mesos, so that tasks that do not run yet may have such an executor. */
+  readonly areExpected: boolean;
 }
 
 /** The running tasks, prepared for many lookups. */
@@ -72,6 +86,7 @@ function* compareWithTasks(
     warn(path, reviewPeer(selector, tasks));
   }
   for (const { path, message } of reviewPortNames(policy, tasks)) warn(path, message);
+  warn(["egress"], yield* reviewExecutors(policies, policy, tasks));
   for (const [index, test] of policy.tests.entries()) {
     warn(["tests", index], yield* reviewTest(policies, policy, test, tasks));
   }
@@ -128,6 +143,36 @@ function reviewPortNames({ tasks, ingress = [] }: Policy, { select }: TaskFinder
       };
     }),
   );
+}
+
+function* reviewExecutors(
+  policies: readonly Policy[],
+  policy: Policy,
+  { select, overlays, executors }: TaskFinder,
+): Generator<void, string | undefined> {
+  if (policy.egress === undefined || !executors?.areExpected) return undefined;
+  const { port, workloads, addresses } = executors;
+  const isRefused = (deciding: readonly Policy[], workload: Workload): boolean => {
+    const address = addresses.get(workload.node);
+    const server: Endpoint = { kind: "node", node: workload.node, ...(address !== undefined && { address }) };
+    return !evaluate(deciding, { client: { kind: "workload", workload }, server, protocol: "tcp", port }).allowed;
+  };
+  const explain = (tasks: string): string =>
+    `no rule lets the executors of ${tasks} reach their Mesos agent; allow "nodes" on tcp/${port}, ${EXECUTOR_REMEDY}`;
+  const selected = select(policy.tasks);
+  if (selected.length === 0) {
+    const [node = ""] = addresses.keys();
+    const future: Workload = { id: "", node, groups: [], labels: {}, addresses: [], ports: [] };
+    return isRefused([...policies, { ...policy, mode: "enforce", tasks: {} }], future)
+      ? explain("Mesos tasks")
+      : undefined;
+  }
+  const refused: Workload[] = [];
+  for (const workload of selected.filter(({ id, network = "" }) => workloads.has(id) && overlays.has(network))) {
+    if (isRefused(policies, workload)) refused.push(workload);
+    yield;
+  }
+  return refused.length === 0 ? undefined : explain(listNames(refused));
 }
 
 function reviewLabels(selector: Selector): string | undefined {

@@ -1,9 +1,10 @@
 import type { BlockedObservation } from "../../diagnosis/rules/isolation.ts";
 import { formatVip } from "../../l4lb/label.ts";
 import { backendName } from "../../l4lb/service.ts";
-import { equalIp } from "../../lib/address.ts";
+import { equalIp, formatIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
+import { isMesosAgentPort, type MesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { type BlockedService, readBlockedServices } from "../../overlay/blocked-services.ts";
 import type { Overlay } from "../../overlay/cluster.ts";
@@ -20,30 +21,38 @@ const INSPECT = "inspect the containers on isolated overlays";
 
 type Dependencies = Pick<FeatureContext, "kernel" | "files" | "clock" | "retries" | "state" | "notifyStateChanged"> & {
   readonly sets: Pick<ServiceSets, "has">;
+  readonly mesosAgent: MesosAgentPort | undefined;
+  /** If false, only the connections to the Mesos agent are reported. */
+  readonly reportsServices: boolean;
 };
 
-/** Finds the services that isolation blocks. Runs while `blocked_services` is `fail` and an overlay is isolated. */
+/** Finds the services that isolation blocks, including the Mesos agent. */
 export class BlockedMonitor {
   readonly #dependencies: Dependencies;
   readonly #isolated: readonly Overlay[];
   readonly #cancels: readonly Cancel[];
   #recorded: readonly BlockedService[] = [];
+  #blockedMesosAgent: string | undefined;
   #observation: BlockedObservation = { services: [], containers: [], gateways: [], bridges: [] };
 
   constructor(dependencies: Dependencies, isolated: readonly Overlay[]) {
     this.#dependencies = dependencies;
     this.#isolated = isolated;
-    const { clock, retries } = dependencies;
+    const { clock, retries, reportsServices } = dependencies;
     const inspect = (): void => void retries.attempt(INSPECT, () => this.#inspect());
     this.#cancels = [
       every(clock, POLL_INTERVAL_MS, () => void retries.attempt(READ, () => this.#read())),
-      every(clock, INSPECTION_INTERVAL_MS, inspect),
+      ...(reportsServices ? [every(clock, INSPECTION_INTERVAL_MS, inspect)] : []),
     ];
-    inspect();
+    if (reportsServices) inspect();
   }
 
-  get observation(): BlockedObservation {
-    return this.#observation;
+  get observation(): BlockedObservation | undefined {
+    return this.#dependencies.reportsServices ? this.#observation : undefined;
+  }
+
+  get blockedMesosAgent(): string | undefined {
+    return this.#blockedMesosAgent;
   }
 
   stop(): void {
@@ -53,8 +62,10 @@ export class BlockedMonitor {
 
   #read(): void {
     const { kernel, state, sets } = this.#dependencies;
-    const recorded = readBlockedServices(kernel.nftables)
-      .filter((service) => !sets.has({ kind: "shared", ...service }))
+    const all = readBlockedServices(kernel.nftables);
+    this.#noteMesosAgent(all.find((service) => this.#isMesosAgent(service)));
+    const recorded = all
+      .filter((service) => !this.#isMesosAgent(service) && !sets.has({ kind: "shared", ...service }))
       .slice(0, MAX_REPORTED);
     if (Bun.deepEquals(recorded, this.#recorded)) return;
     this.#recorded = recorded;
@@ -71,6 +82,18 @@ export class BlockedMonitor {
         .map(({ vip }) => formatVip(vip)),
     }));
     this.#update({ services });
+  }
+
+  /** The rules record only isolated containers and the node's own addresses. */
+  #isMesosAgent({ ip, protocol, port }: BlockedService): boolean {
+    const isLocal = findOverlayContaining(this.#isolated, ip) === undefined;
+    return isMesosAgentPort(this.#dependencies.mesosAgent, { address: formatIp(ip), protocol, port, isLocal });
+  }
+
+  #noteMesosAgent(service: BlockedService | undefined): void {
+    const previous = this.#blockedMesosAgent;
+    this.#blockedMesosAgent = service && backendName(service);
+    if (this.#blockedMesosAgent !== previous) this.#dependencies.notifyStateChanged();
   }
 
   async #inspect(): Promise<void> {

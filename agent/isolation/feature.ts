@@ -1,11 +1,13 @@
-import { ISOLATION_RULES } from "../../diagnosis/rules/isolation.ts";
+import { ISOLATION_RULES, type IsolationObservations } from "../../diagnosis/rules/isolation.ts";
+import { MESOS_EXECUTOR_RULES, type MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { memoLast } from "../../lib/memo.ts";
+import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import type { Overlay } from "../../overlay/cluster.ts";
 import { clusterFeature } from "../cluster/feature.ts";
-import type { Feature, RunningFeature } from "../feature.ts";
+import type { Feature, FeatureFindings, RunningFeature } from "../feature.ts";
 import type { BlockedMonitor } from "./blocked.ts";
 import { observeIsolation } from "./observe.ts";
 import { IsolationServices } from "./services.ts";
@@ -13,6 +15,15 @@ import { IsolationServices } from "./services.ts";
 interface RunningIsolation extends RunningFeature {
   readonly services: IsolationServices;
 }
+
+const findings: FeatureFindings<IsolationObservations & MesosContainerObservations> = {
+  rules: [...ISOLATION_RULES, ...MESOS_EXECUTOR_RULES],
+  observe: (state) => ({
+    isolation: state.isolation?.(),
+    blockedMesosAgent: state.blockedMesosAgent?.(),
+    deniedExecutors: state.policy().observeAudit()?.deniedExecutors,
+  }),
+};
 
 /** Connects the tasks and the virtual IPs to the isolation table. The overlay feature owns the table. */
 export const isolationFeature: Feature<RunningIsolation> = {
@@ -28,13 +39,17 @@ export const isolationFeature: Feature<RunningIsolation> = {
       hasVips: config.l4lb !== "off",
     });
     let isolated: readonly Overlay[] = [];
+    let hasInternal = false;
     let monitor: BlockedMonitor | undefined;
     const restartMonitor = (): void => {
       monitor?.stop();
       monitor = undefined;
-      if (isolated.length === 0 || config.blocked_services !== "fail" || isDcosMode(config)) return;
+      const mesosAgent = findMesosAgentPort(config);
+      const reportsServices = isolated.length > 0 && config.blocked_services === "fail";
+      const refusesExecutors = (isolated.length > 0 || hasInternal) && mesosAgent?.isOpen === false;
+      if (!(reportsServices || refusesExecutors) || isDcosMode(config)) return;
       const blocked = require("./blocked.ts") as typeof import("./blocked.ts");
-      monitor = new blocked.BlockedMonitor({ ...context, sets: services.sets }, isolated);
+      monitor = new blocked.BlockedMonitor({ ...context, sets: services.sets, mesosAgent, reportsServices }, isolated);
     };
     // The claims are an argument only to invalidate the cache: they are a new list after every change of the rows.
     // A static cluster has no facts about other nodes.
@@ -50,14 +65,16 @@ export const isolationFeature: Feature<RunningIsolation> = {
       if (isolated.length === 0) return undefined;
       const vips = state.vips()?.current();
       const gaps = observe(isolated, source.facts.view.snapshot().nodes, vips, vips?.sharedClaims());
-      return monitor === undefined ? gaps : { ...gaps, blocked: monitor.observation };
+      return monitor?.observation === undefined ? gaps : { ...gaps, blocked: monitor.observation };
     };
     return {
       services,
-      state: { isolation },
+      state: { isolation, blockedMesosAgent: () => monitor?.blockedMesosAgent },
       overlayApplied({ cluster }) {
         const current = cluster.overlays.filter((overlay) => overlay.isolated);
-        if (Bun.deepEquals(current, isolated)) return;
+        const hadInternal = hasInternal;
+        hasInternal = cluster.overlays.some(({ internal }) => internal === true);
+        if (Bun.deepEquals(current, isolated) && hasInternal === hadInternal) return;
         isolated = current;
         restartMonitor();
       },
@@ -69,6 +86,6 @@ export const isolationFeature: Feature<RunningIsolation> = {
       },
     };
   },
-  findings: { rules: ISOLATION_RULES, observe: (state) => ({ isolation: state.isolation?.() }) },
+  findings,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

@@ -1,6 +1,8 @@
 import type { Config } from "../../host/config.ts";
 import { recordDirectory } from "../../lib/container-records.ts";
 import { memoLast } from "../../lib/memo.ts";
+import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
+import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { ContainerServices } from "../../overlay/cni-config.ts";
 import { listServiceRanges } from "../docker/service-ranges.ts";
@@ -8,13 +10,21 @@ import { listServiceRanges } from "../docker/service-ranges.ts";
 /** resolv.conf cannot name another port. */
 const DNS_PORT = 53;
 
-/** Returns a function that describes the node's services for the CNI files. Only the virtual IP pools can change. */
+/** Returns a function that describes the node's services for the CNI files and the isolation rules. */
 export function followContainerServices(config: Config): () => ContainerServices {
-  const hasShortNames = config.short_names === "on" && config.dns === "on" && config.dns_port === DNS_PORT;
-  const describe = memoLast((_pool4: string, _pool6: string) => ({
+  // The arguments are the settings that can change without a restart.
+  const describe = memoLast((_pool4: string, _pool6: string, _access: string) => ({
     recordDirectory: recordDirectory(config.run_dir),
-    nameservers: hasShortNames ? splitWords(config.dns_addresses) : [],
+    nameservers: listNameservers(config),
+    taskDnsFile: mesosTaskDnsPath(config.state_dir),
     ranges: listServiceRanges(config),
+    mesosAgent: findMesosAgentPort(config),
   }));
-  return () => describe(config.l4lb_pool, config.l4lb_pool6);
+  return () => describe(config.l4lb_pool, config.l4lb_pool6, config.mesos_agent_access);
+}
+
+/** Lists the name servers that the CNI plugin can give to containers. */
+export function listNameservers(config: Config): string[] {
+  const hasShortNames = config.short_names === "on" && config.dns === "on" && config.dns_port === DNS_PORT;
+  return hasShortNames ? splitWords(config.dns_addresses) : [];
 }

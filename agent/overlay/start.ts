@@ -115,12 +115,13 @@ export class RunningOverlay implements RunningFeature {
     this.#cniChanges = changes;
     this.#savedAllocated = readAllocated(files, config.state_dir);
     const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir, changes };
+    const services = followContainerServices(config);
     this.#reconciler = createOverlayReconciler({
       kernel,
       files,
       metrics: this.#metrics,
       cni,
-      services: followContainerServices(config),
+      services,
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
       encryption: () => dependencies.wireguard?.routing(),
@@ -132,6 +133,8 @@ export class RunningOverlay implements RunningFeature {
         rejectsWithIcmp: config.isolation_reject === "icmp",
         needsDnat: config.isolation_vips === "nftables",
         recordsBlocked: config.blocked_services === "fail",
+        nameservers: services().nameservers,
+        mesosAgent: services().mesosAgent,
       }),
       protectsTable: () => config.protect_tables === "on",
     });

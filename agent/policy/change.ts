@@ -9,6 +9,7 @@ import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
+import { DEFAULT_MESOS_AGENT_PORT, findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { Cluster } from "../../overlay/cluster.ts";
@@ -17,14 +18,15 @@ import { parsePolicy } from "../../policy/document.ts";
 import { PolicyError } from "../../policy/fields.ts";
 import type { Policy } from "../../policy/model.ts";
 import { runTests, type TestResult, type TestTopology } from "../../policy/tests.ts";
-import { findWarnings } from "../../policy/warnings.ts";
+import { type Executors, findWarnings } from "../../policy/warnings.ts";
+import { containerKeyOf, type IndexedWorkload } from "../../policy/workload-claims.ts";
 import type { SharedWorkloads } from "./workloads.ts";
 
 export interface ChangeContext {
   readonly source: ClusterSource;
   readonly store: PolicyStore;
   readonly workloads: SharedWorkloads;
-  readonly config: Pick<Config, "dns_addresses">;
+  readonly config: Pick<Config, "dns_addresses" | "mesos_agent" | "mesos_agent_access" | "mesos_master">;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -82,7 +84,9 @@ export async function reviewPolicies(
   const tests = await run(runTests(all, toTopology(cluster, config)));
   const overlays = new Set(cluster?.overlays.map(({ name }) => name));
   const warnings = await workloads.use((index) => {
-    const running = { workloads: [...index.all()], hostMode: [...index.hostModeTasks()], overlays };
+    const indexed = [...index.all()];
+    const executors = describeExecutors(source, config, indexed);
+    const running = { workloads: indexed, hostMode: [...index.hostModeTasks()], overlays, executors };
     const until = Math.min(deadline, clock.monotonic() + WARNINGS_LIMIT_MS);
     return runSliced(
       findWarnings(reviewed, all, running, () => clock.monotonic() > until),
@@ -90,6 +94,25 @@ export async function reviewPolicies(
     );
   });
   return { tests, warnings };
+}
+
+/** Assumes that all nodes have this node's Mesos port and `mesos_agent_access`. */
+function describeExecutors(
+  source: ClusterSource,
+  config: ChangeContext["config"],
+  all: readonly IndexedWorkload[],
+): Executors | undefined {
+  if (config.mesos_agent_access === "open") return undefined;
+  const agent = findMesosAgentPort(config);
+  const { tasks } = source.facts.view.snapshot();
+  // The executor of the Docker containerizer runs on the host.
+  const withExecutor = all.filter((workload) => tasks.get(containerKeyOf(workload))?.body.runtime === "mesos");
+  return {
+    port: agent?.port ?? DEFAULT_MESOS_AGENT_PORT,
+    workloads: new Set(withExecutor.map(({ id }) => id)),
+    addresses: new Map(source.current()?.cluster.nodes.map(({ name, address }) => [name, formatIp(address)])),
+    areExpected: withExecutor.length > 0 || agent !== undefined || config.mesos_master !== "",
+  };
 }
 
 function* parseAll(documents: readonly unknown[]): Generator<void, Policy[]> {

@@ -2,6 +2,7 @@ import type { NodeEnforcement } from "../../api/policies.ts";
 import type { CheckBody, CheckedPath, CheckQuery } from "../../api/policy-check.ts";
 import { formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { isMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import { explainBlock, explainPublished, explainUnshared, type FenceBlock } from "../../overlay/fence.ts";
 import { findOverlayContaining } from "../../overlay/subnet.ts";
@@ -81,7 +82,8 @@ function checkPair(context: CheckContext, client: Party, target: Target): Checke
       protocol: port.protocol,
       port: published?.port ?? number,
     };
-    const network = findFence(context, { client, from, dialed, target, isPublished: published !== undefined });
+    const route = { client, from, dialed, target, isPublished: published !== undefined };
+    const network = isToOpenMesosAgent(context, connection) ? undefined : findFence(context, route);
     const ends = {
       client: { kind: client.kind, name: client.name, address: from },
       server: { kind: server.kind, name: server.name, address: to },
@@ -97,7 +99,8 @@ function judge(
 ): Omit<CheckedPath, "client" | "server"> {
   const { policies, topology } = context;
   const { client, server } = connection;
-  const { allowed, egress, ingress } = evaluate(policies, connection, topology.site.dns.map(formatIp));
+  const dns = topology.site.dns.map(formatIp);
+  const { allowed, egress, ingress } = evaluate(policies, connection, dns, isToOpenMesosAgent(context, connection));
   return {
     port: formatProbedPort(connection),
     allowed: allowed && network === undefined,
@@ -106,6 +109,14 @@ function judge(
     ...(network && { network }),
     warnings: [...new Set([...listWarnings(context, client, egress), ...listWarnings(context, server, ingress)])],
   };
+}
+
+/** The settings of other nodes are unknown, so their Mesos agents count as closed. */
+function isToOpenMesosAgent({ topology: { site } }: CheckContext, connection: Connection): boolean {
+  const { client, server, protocol, port } = connection;
+  if (!site.mesosAgent?.isOpen || client.kind !== "workload" || client.workload.node !== site.node) return false;
+  const isLocal = server.kind === "node" && server.node === site.node;
+  return isMesosAgentPort(site.mesosAgent, { address: server.address, protocol, port, isLocal });
 }
 
 interface Route {

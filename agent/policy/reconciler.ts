@@ -66,7 +66,8 @@ export class PolicyReconciler {
   /** True until the overlay's next pass has applied the requested guards. */
   #areGuardsPending = false;
   #cluster: Cluster | undefined;
-  #directRouting: string | undefined;
+  /** The live settings on which the topology depends. */
+  #settings: string | undefined;
   #topology: Topology | undefined;
   /** Undefined after a change of the workloads. */
   #workloads: readonly Workload[] | undefined;
@@ -183,9 +184,10 @@ export class PolicyReconciler {
     const cluster = this.#source.current()?.cluster;
     const { config, kernel } = this.#options.context;
     const hasIpvs = detectIpvs(kernel);
-    const isCurrent = cluster === this.#cluster && config.direct_routing === this.#directRouting;
+    const settings = `${config.direct_routing} ${config.mesos_agent_access}`;
+    const isCurrent = cluster === this.#cluster && settings === this.#settings;
     if (cluster !== undefined && (!isCurrent || hasIpvs !== this.#topology?.site.hasIpvs)) {
-      this.#directRouting = config.direct_routing;
+      this.#settings = settings;
       this.#topology = describeTopology(cluster, this.#source.self.id, config, this.#topology, hasIpvs);
     }
     this.#cluster = cluster;

@@ -1,6 +1,7 @@
 import type { Config } from "../../host/config.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { halves, type Ip, offsetIp, parseIp } from "../../lib/address.ts";
+import { findMesosAgentPort, type MesosAgentSettings } from "../../lib/mesos-agent-port.ts";
 import { splitWords } from "../../lib/words.ts";
 import { placeCanary } from "../../overlay/canary.ts";
 import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
@@ -20,7 +21,7 @@ export interface Topology {
 export function describeTopology(
   cluster: Cluster,
   self: string,
-  config: Pick<Config, "dns_addresses"> & Partial<Pick<Config, "direct_routing">>,
+  config: Pick<Config, "dns_addresses"> & Partial<Pick<Config, "direct_routing">> & MesosAgentSettings,
   previous: Topology | undefined,
   hasIpvs = false,
 ): Topology {
@@ -37,6 +38,7 @@ export function describeTopology(
     tunnels: listTunnelDevices(cluster.vni),
     hasIpvs,
     dns: splitWords(config.dns_addresses).map(parseIp),
+    mesosAgent: findMesosAgentPort(config),
     canary: [canary?.v4, canary?.v6, ...direct.map(({ probe }) => probe)].filter((ip) => ip !== undefined),
   };
   const nodes = cluster.nodes.map(

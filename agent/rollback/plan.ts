@@ -101,14 +101,15 @@ function compareSettings({ config, release }: RollbackContext, local: Settings):
   return KEYS.flatMap((key): RollbackEffect[] => {
     const value = withoutPassword(config[key]);
     const label = `${key} = ${JSON.stringify(value)}`;
-    const isInherited = INHERITED_SETTINGS.some((each) => each.key === key && each.value === value);
+    const inherited = INHERITED_SETTINGS.find((each) => each.key === key && each.value === value);
     if (!hasSetting(release, key)) {
-      // An inherited value selects the behavior of 0.1.0, so those releases need no setting for it.
-      const isHarmless = value === SCHEMA[key].fallback || (isInherited && isBefore(release, "0.3.0"));
+      // An inherited value selects the behavior of earlier releases, so those need no setting for it.
+      const isNative = inherited !== undefined && (isBefore(release, "0.3.0") || inherited.alsoFrom === release);
+      const isHarmless = value === SCHEMA[key].fallback || isNative;
       return isHarmless ? [] : [{ loss: `the setting ${label}` }];
     }
     // Release 0.3.0 inherits nothing, and would apply its own default.
-    if (isInherited && local.origins[key] === INHERITED_ORIGIN && release === "0.3.0")
+    if (inherited !== undefined && local.origins[key] === INHERITED_ORIGIN && release === "0.3.0")
       return [{ settings: { [key]: value } }];
     if (value === withoutPassword(local.config[key]) || !isBefore(release, definitionFeature.since)) return [];
     const loss = `cluster-wide control of ${label}: the value becomes a local setting`;

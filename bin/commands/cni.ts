@@ -12,6 +12,7 @@ import { show } from "../../host/output.ts";
 import { executable } from "../../host/self.ts";
 import { type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
 import type { App } from "../app.ts";
 import { repeatable, withUsageErrors } from "../checked.ts";
@@ -73,12 +74,14 @@ function addConfig(cni: Command, app: App): void {
     .option("--json", "print the configuration and its path as JSON")
     .action((runtime: Runtime, { name, subnet, json = false }: ConfigOptions) => {
       const { files, kernel } = app;
-      const context = { files, kernel, cniDir: app.inspectSettings().config.cni_dir };
+      const { config } = app.inspectSettings();
+      const context = { files, kernel, cniDir: config.cni_dir };
       const sample = buildSampleConfig(
         runtime,
         name,
         subnet ?? [findFreeSubnet(name, context)],
         chooseBridgeName(name, subnet ?? [], context),
+        mesosTaskDnsPath(config.state_dir),
       );
       for (const problem of findSubnetConflicts(name, subnet ?? [], context)) app.out.note(`! ${problem}`);
       // Standard output contains only the configuration, so that it can be redirected to a file.

@@ -1,5 +1,5 @@
 import type { Key, Origins } from "../../host/config.ts";
-import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../host/settings/inherited.ts";
+import { INHERITED_SETTINGS, isInheritedOrigin } from "../../host/settings/inherited.ts";
 import type { SettingValue } from "../../host/settings/scope.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { CheckResult } from "../preflight.ts";
@@ -20,7 +20,7 @@ export async function assessUpgrade(
   origins: Origins,
   checks: readonly UpgradeCheck[],
 ): Promise<UpgradeResult[]> {
-  const results = INHERITED_SETTINGS.filter(({ key }) => origins[key] === INHERITED_ORIGIN).map(
+  const results = INHERITED_SETTINGS.filter(({ key }) => isInheritedOrigin(origins[key])).map(
     ({ key, value, keeps }): UpgradeResult => ({
       name: `${key} = ${value === "" ? "(empty)" : value}`,
       needed: keeps,

@@ -5,8 +5,15 @@ import { findDcosModeConflict, isDcosMode } from "./dcos-mode.ts";
 /** The version that the releases eb7dac5 and a5a9f4e both report. */
 export const FIRST_VERSION = "0.1.0";
 
-/** The origin of an inherited value. */
+export const THIRD_RELEASE = "0.3.0";
+
+/** The origin of a value that is inherited from 0.1.0. */
 export const INHERITED_ORIGIN = `release ${FIRST_VERSION}`;
+
+/** Returns true if the value with this origin is inherited from any release. */
+export function isInheritedOrigin(origin: string): boolean {
+  return origin === INHERITED_ORIGIN || origin === `release ${THIRD_RELEASE}`;
+}
 
 /** A setting whose current default could break a host that worked with 0.1.0. */
 export type InheritedSetting = {
@@ -16,6 +23,8 @@ export type InheritedSetting = {
     readonly value: Config[K];
     /** The behavior that the value preserves. `preflight` prints it. */
     readonly keeps: string;
+    /** Set if hosts that were upgraded from 0.3.0 inherit the value too. */
+    readonly alsoFrom?: typeof THIRD_RELEASE;
   };
 }[Key];
 
@@ -53,6 +62,12 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
     keeps: "new Docker containers do not start with the highest addresses, which may be static",
   },
   { key: "l4lb_cni_dns", value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" },
+  {
+    key: "mesos_task_dns",
+    value: "checked",
+    keeps: "Mesos tasks keep their name servers unless the agent can rule out a conflict",
+    alsoFrom: THIRD_RELEASE,
+  },
   { key: "isolation_reject", value: "icmp", keeps: "refused TCP clients of isolated overlays get an ICMP error" },
   {
     key: "isolation_vips",
@@ -94,13 +109,14 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
 
 /** Replaces built-in defaults with the values that a host inherits from `release`. */
 export function withInheritedValues(settings: Settings, release: string | undefined): Settings {
-  if (release !== FIRST_VERSION) return settings;
+  if (release !== FIRST_VERSION && release !== THIRD_RELEASE) return settings;
   const config = { ...settings.config };
   const origins = { ...settings.origins };
-  for (const { key, value } of INHERITED_SETTINGS) {
+  for (const { key, value, alsoFrom } of INHERITED_SETTINGS) {
+    if (release !== FIRST_VERSION && release !== alsoFrom) continue;
     if (origins[key] !== "default" || (isDcosMode(config) && findDcosModeConflict(key, value) !== undefined)) continue;
     Object.assign(config, { [key]: value });
-    origins[key] = INHERITED_ORIGIN;
+    origins[key] = `release ${release}`;
   }
   return { ...settings, config, origins };
 }

@@ -147,6 +147,8 @@ export const NEW_SETTINGS: Readonly<Record<Release, readonly Key[]>> = {
     "docker_internal_services",
     "docker_address_order",
     "l4lb_cni_dns",
+    "mesos_agent_access",
+    "mesos_task_dns",
     "l7_ignore",
     "l7_check_timing",
     "l7_proxy_names",

@@ -65,6 +65,8 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   docker_dir: "restart",
   task_dir: "restart",
   mesos_agent: "restart",
+  mesos_agent_access: "live",
+  mesos_task_dns: "restart",
   mesos_master: "restart",
   mesos_scheme: "restart",
   mesos_ca_file: "restart",

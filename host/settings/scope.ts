@@ -1,6 +1,6 @@
 import { NetError } from "../../lib/error.ts";
 import { isKey, type Key, SCHEMA, type Settings, suggestKey } from "../config.ts";
-import { INHERITED_ORIGIN } from "./inherited.ts";
+import { isInheritedOrigin } from "./inherited.ts";
 
 /** Settings that must match on all nodes. The cluster's value overrides a node's value. */
 export const UNIFORM_KEYS = [
@@ -63,7 +63,7 @@ export function requireClusterKey(key: string, tried: string): Key {
 /** Returns true if the node's file, environment or command line sets the key. */
 export function isSetLocally({ origins }: Pick<Settings, "origins">, key: Key): boolean {
   return (
-    origins[key] !== "default" && origins[key] !== INHERITED_ORIGIN && !origins[key].startsWith("DCOS_NET_DEFAULT_")
+    origins[key] !== "default" && !isInheritedOrigin(origins[key]) && !origins[key].startsWith("DCOS_NET_DEFAULT_")
   );
 }
 

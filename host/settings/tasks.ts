@@ -4,6 +4,16 @@ import { choice, list, optionalPath, type Setting, text } from "./kinds.ts";
 export const TASKS_SETTINGS = {
   task_dir: optionalPath("Optional directory of YAML and JSON task files."),
   mesos_agent: text("", "URL of this node's Mesos agent, if any, such as http://10.0.0.5:5051."),
+  mesos_agent_access: choice(
+    ["closed", "open"],
+    "closed",
+    "With open, containers reach the port of mesos_agent despite isolation, internal networks and policies.",
+  ),
+  mesos_task_dns: choice(
+    ["on", "checked", "off"],
+    "on",
+    "Give Mesos tasks the node's DNS server; with checked, only if no conflict is possible. Requires short_names.",
+  ),
   mesos_master: list("", "Mesos masters, if any, as a list of URLs or zk://[user:password@]host:port,.../mesos.", 4000),
   mesos_scheme: choice(
     ["http", "https"],

@@ -1,4 +1,5 @@
-import { type Family, hostPrefix, parsePrefix } from "../../lib/address.ts";
+import { type Family, hostPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
+import { DEFAULT_MESOS_AGENT_PORT, type MesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import type { Direction, PolicyProtocol } from "../model.ts";
 import type { BroadChains } from "./broad-chains.ts";
 import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
@@ -65,8 +66,6 @@ const AFTER_MASQUERADE_PRIORITY = 110;
 /** Covers `m-` and `d-`. */
 const BRIDGE_PREFIX_LENGTH = 2;
 const DNS_PORT = 53;
-/** An executor registers with its Mesos agent before Mesos reports the container's addresses. */
-const MESOS_AGENT_PORT = 5051;
 const LINK_LOCAL = rangeOf(parsePrefix("fe80::/10"));
 
 /** Multicast listener discovery and neighbor discovery, without router advertisements and redirects. */
@@ -84,7 +83,11 @@ export function buildBaseChains(
 ): Chain[] {
   const egress = buildDispatchChain(site, "egress", verdicts.egress);
   const ingress = buildDispatchChain(site, "ingress", verdicts.ingress);
-  const toNode: Chain = { name: "to_node", rules: [...buildDnsRules(), ...buildUntrackedDnsRules(), [goto(egress)]] };
+  const executors = site.mesosAgent?.isOpen ? [buildMesosAgentRule(site.mesosAgent)] : [];
+  const toNode: Chain = {
+    name: "to_node",
+    rules: [...buildDnsRules(), ...buildUntrackedDnsRules(), ...executors, [goto(egress)]],
+  };
   const masqueraded = buildMasqueradedChain(broad);
   // An end that is behind the tunnel is on another node, which applies that end's rules.
   const acceptTunnel = (direction: "original" | "reply", link: Field) =>
@@ -193,12 +196,33 @@ function buildUnidentifiedChain(site: Site, direction: Direction, link: Field, d
     shared.push(hasAddressType("destination", "multicast"), hasAddressType("destination", "broadcast"));
   }
   const rules = [
-    ...(direction === "egress" ? [...buildDnsRules(), ...buildServerRules("tcp", MESOS_AGENT_PORT, NODES)] : []),
+    ...(direction === "egress" ? [...buildDnsRules(), ...buildRegistrationRules(site)] : []),
     ...buildCanaryRules(site, SUBJECT[direction]),
     ...shared.map((match) => [match, notInSet([link], RESTRICTED[direction]), accept]),
     [goto(discard)],
   ];
   return { name: `unidentified_${direction}_${link.name}`, rules };
+}
+
+/**
+ * An executor registers with its Mesos agent before Mesos reports the container's addresses. The default port is always
+ * included, because `mesos_agent` can be unset or name a proxy.
+ */
+function buildRegistrationRules({ mesosAgent }: Site): TableRule[] {
+  const rules = buildServerRules("tcp", DEFAULT_MESOS_AGENT_PORT, NODES);
+  if (mesosAgent === undefined) return rules;
+  if (mesosAgent.address !== undefined) return [...rules, buildMesosAgentRule(mesosAgent)];
+  return [
+    ...rules,
+    [hasDirection("original"), hasAddressType("destination", "local"), ...buildMesosAgentRule(mesosAgent)],
+    [hasDirection("reply"), hasAddressType("source", "local"), ...buildMesosAgentRule(mesosAgent)],
+  ];
+}
+
+/** If the agent has no address, the caller must restrict the rule to connections whose server is this node. */
+function buildMesosAgentRule({ address, port }: MesosAgentPort): TableRule {
+  const isAddress = address === undefined ? [] : [inRange(SERVER, rangeOf(hostPrefix(parseIp(address))))];
+  return [isProtocol("tcp"), between(SERVER_PORT, port, port), ...isAddress, accept];
 }
 
 function buildCanaryRules({ canary = [] }: Site, field: typeof SOURCE): TableRule[] {

@@ -1,4 +1,5 @@
 import type { Ip, Prefix } from "../../lib/address.ts";
+import type { MesosAgentPort } from "../../lib/mesos-agent-port.ts";
 
 /** The properties of the cluster that the fixed rules depend on. */
 export interface Site {
@@ -11,6 +12,7 @@ export interface Site {
   readonly hasIpvs: boolean;
   /** The addresses at which containers reach this node's DNS server. */
   readonly dns: readonly Ip[];
+  readonly mesosAgent?: MesosAgentPort | undefined;
   /** The addresses of this node's canary and direct routing probes, which count as workloads that no policy selects. */
   readonly canary?: readonly Ip[];
 }

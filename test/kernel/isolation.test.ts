@@ -1,5 +1,7 @@
 import { expect } from "chai";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { findMesosAgentPort, type MesosAgentSettings } from "../../lib/mesos-agent-port.ts";
+import { readBlockedServices } from "../../overlay/blocked-services.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import { addAddresses } from "../support/closed-network.ts";
@@ -18,6 +20,7 @@ describe("isolated overlays", () => {
   let local: Container;
   let routed: Container;
   let docker: Container;
+  let settings: MesosAgentSettings = {};
   const peers: Peer[] = [];
   const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
   const peerIn = async ({ kernel }: Container) => {
@@ -28,7 +31,7 @@ describe("isolated overlays", () => {
 
   before(async function () {
     needsRoot.call(this);
-    network = new TenantNetwork();
+    network = new TenantNetwork(TENANTS, undefined, () => ({ mesosAgent: findMesosAgentPort(settings) }));
     stranger = network.addMachine();
     local = network.addBridgeContainer(1);
     routed = network.addBridgeContainer(2, false);
@@ -41,9 +44,38 @@ describe("isolated overlays", () => {
   });
   afterEach(async () => {
     await Promise.all(peers.splice(0).map((peer) => peer.stop()));
+    settings = {};
     network?.restrict(TENANTS);
   });
   after(() => network?.close());
+
+  for (const [kind, red, refused] of [
+    ["isolated", { isolated: true }, "refused"],
+    ["internal", { closed: true, internal: true }, "prohibited"],
+  ] as const) {
+    it(`record an ${kind} container's connection to the Mesos agent, or admit it if the port is open`, async () => {
+      const [client, agent] = [on(1, "red", 2), { addresses: ["10.0.0.1"] }];
+      const configure = (host: string, mesos_agent_access: string): void => {
+        settings = { mesos_agent: `http://${host}:${TENANT_PORT}`, mesos_agent_access };
+        network.restrict({ ...UNRESTRICTED, red });
+      };
+      configure("10.0.0.1", "closed");
+      await network.expect({ closed: [client, network.node(1), refused] });
+      expect(readBlockedServices(network.node(1).kernel.nftables)).to.deep.equal([
+        { ip: parseIp("10.0.0.1"), protocol: "tcp", port: TENANT_PORT },
+      ]);
+      configure("10.0.0.1", "open");
+      await network.expect({
+        open: [client, agent, "passes"],
+        "other address": [client, { addresses: ["fd00::1"] }, refused],
+      });
+      configure("node", "open");
+      await network.expect({
+        "own host": [client, network.node(1), "passes"],
+        "other host": [client, network.node(2), refused],
+      });
+    });
+  }
 
   for (const isBridgeFiltered of [false, true]) {
     describe(`with bridge-nf-call-iptables and -ip6tables at ${Number(isBridgeFiltered)}`, () => {

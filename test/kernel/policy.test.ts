@@ -3,6 +3,7 @@ import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { adoptBridgedConnections } from "../../policy/open-connections.ts";
 import { DENIAL_SET_SIZE } from "../../policy/table/denial-sets.ts";
@@ -85,6 +86,39 @@ describe("the policy table", () => {
         attemptsTo("port 53 of the node", db, node, 53, "refused"),
         tcp("another port of the DNS addresses", db, { addresses: DNS_ADDRESSES }, TENANT_PORT, "refused"),
       );
+    });
+
+    it("lets executors register at the Mesos agent's port, and stay connected only if it is open", async () => {
+      const [own, other] = [network.node(1), network.node(2)];
+      const [agent, otherAddress] = [{ addresses: ["10.0.0.1"] }, { addresses: ["fd00::1"] }];
+      await network.traffic.serve(own, [5051]);
+      const configure = (mesos_agent: string, mesos_agent_access: string) => {
+        const mesosAgent = findMesosAgentPort({ mesos_agent, mesos_agent_access });
+        network.changeTopology(1, ({ site }) => ({ site: { ...site, mesosAgent } }));
+        return network.enforce([{ tasks: { name: "db" }, egress: [] }], [db], [1]);
+      };
+      try {
+        await configure(`http://node:${TENANT_PORT}`, "closed");
+        await check(
+          tcp("unidentified", webs[0], own, TENANT_PORT, "passes"),
+          tcp("unidentified, default port", webs[0], agent, 5051, "passes"),
+          tcp("unidentified, other node", webs[0], other, TENANT_PORT, "refused"),
+          tcp("closed", db, own, TENANT_PORT, "refused"),
+        );
+        await configure(`http://10.0.0.1:${TENANT_PORT}`, "open");
+        await check(
+          tcp("open", db, agent, TENANT_PORT, "passes"),
+          tcp("other address", db, otherAddress, TENANT_PORT, "refused"),
+          tcp("other port", db, agent, 5051, "refused"),
+        );
+        await configure(`http://127.0.0.1:${TENANT_PORT}`, "open");
+        await check(
+          tcp("any address", db, own, TENANT_PORT, "passes"),
+          tcp("other node", db, other, TENANT_PORT, "refused"),
+        );
+      } finally {
+        await configure("", "closed");
+      }
     });
 
     it("matches ICMP only with a rule without ports, and counts it with port 0", async () => {

@@ -16,6 +16,7 @@ import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
 import type { EncryptionObservations } from "../../diagnosis/rules/encryption.ts";
 import type { IsolationObservations } from "../../diagnosis/rules/isolation.ts";
 import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
+import type { MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
 import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
 import type { PolicyObservations } from "../../diagnosis/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
@@ -43,6 +44,7 @@ type Example = SettingsObservations &
   VipObservations &
   SharingObservations &
   IsolationObservations &
+  MesosContainerObservations &
   TlsObservations &
   PolicyLabelObservations &
   PolicyObservations &
@@ -538,6 +540,8 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       },
     },
   ],
+  "mesos-flags-refused": [{ mesosFlagsRefusal: "HTTP 403" }],
+  "mesos-executor-refused": [{ blockedMesosAgent: "10.0.0.5:5051" }, { deniedExecutors: ["web.marathon"] }],
   "isolation-mixed-vip": [
     { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
   ],

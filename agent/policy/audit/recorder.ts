@@ -13,6 +13,7 @@ import type { FeatureContext } from "../../feature.ts";
 import { createLocator } from "../locator.ts";
 import type { WorkloadLease } from "../workloads.ts";
 import { DenialCollector } from "./collector.ts";
+import { ExecutorDenials } from "./executor-denials.ts";
 import { denialLogPath, readDenialLog, type SavedLog, writeDenialLog } from "./saved-log.ts";
 
 const COLLECT_INTERVAL_MS = 15_000;
@@ -26,6 +27,7 @@ export class DenialRecorder {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #lease: WorkloadLease;
+  readonly #executors: ExecutorDenials;
   readonly #cancels: Cancel[];
   readonly #loading: Promise<{ readonly log: DenialLog; readonly collector: DenialCollector }>;
   #collector: DenialCollector | undefined;
@@ -39,6 +41,7 @@ export class DenialRecorder {
     this.#context = context;
     this.#source = source;
     this.#lease = lease;
+    this.#executors = new ExecutorDenials(context.config, source.self.id);
     const parties = new PartyResolver({ index: lease.index, ...createLocator(source, context.config) });
     this.#loading = this.#restore().then(({ log, collectedAt }) => {
       this.#collector = new DenialCollector({
@@ -47,7 +50,10 @@ export class DenialRecorder {
         readSet: (name) => readTimedSet("inet", POLICY_TABLE, name),
         parties,
         recentPolicies: () => this.#recent,
-        onRefused: (denial) => context.state.serviceMap?.recordDenial(denial),
+        onRefused: (denial) => {
+          this.#executors.note(denial);
+          context.state.serviceMap?.recordDenial(denial);
+        },
         clock,
       });
       return { log, collector: this.#collector };
@@ -74,7 +80,8 @@ export class DenialRecorder {
   observe(): AuditObservation | undefined {
     const local = this.#lease.index.onNode(this.#source.self.id);
     const truncated = [...new Set(local.filter(({ omittedLabels }) => omittedLabels > 0).map(formatWorkload))].sort();
-    return this.#collector && { ...this.#collector.observe(), truncated };
+    const deniedExecutors = this.#executors.list(this.#recent[0] ?? [], this.#context.clock.now());
+    return this.#collector && { ...this.#collector.observe(), truncated, deniedExecutors };
   }
 
   /** With `keepsLog`, the next start continues the log. Otherwise the caller removes the file afterwards. */

@@ -102,13 +102,15 @@ describe("inherited settings", () => {
   const load = (release: string, values: object) =>
     withInheritedValues(readConfig({ text: JSON.stringify(values), file: "config.json", env: {} }), release);
 
-  for (const { key, value } of INHERITED_SETTINGS) {
-    it(`replace only the built-in default of ${key}, and only after 0.1.0`, () => {
+  for (const { key, value, alsoFrom } of INHERITED_SETTINGS) {
+    it(`replace only the built-in default of ${key}, and only after ${alsoFrom ?? "0.1.0"} or earlier`, () => {
       const { fallback, accept } = SCHEMA[key];
       expect(load("0.1.0", {}).config[key]).to.equal(accept(value)).and.not.equal(fallback);
       expect(isSetLocally(load("0.1.0", {}), key)).to.equal(false);
       expect(load("0.1.0", { [key]: fallback }).config[key]).to.equal(fallback);
-      expect(load("0.3.0", {}).config[key]).to.equal(fallback);
+      expect(load("0.3.0", {}).config[key]).to.equal(key === "mesos_task_dns" ? value : fallback);
+      expect(isSetLocally(load("0.3.0", {}), key)).to.equal(false);
+      expect(load(VERSION, {}).config[key]).to.equal(fallback);
     });
   }
 });

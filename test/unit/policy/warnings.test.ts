@@ -3,7 +3,7 @@ import { runSliced } from "../../../lib/time-slice.ts";
 import { parsePolicy } from "../../../policy/document.ts";
 import { formatPath } from "../../../policy/fields.ts";
 import type { Workload } from "../../../policy/model.ts";
-import { findWarnings } from "../../../policy/warnings.ts";
+import { type Executors, findWarnings } from "../../../policy/warnings.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 function task(name: string, host: number, fields: Partial<Workload> = {}): Workload {
@@ -21,9 +21,9 @@ const RUNNING = {
   overlays: new Set(["dcos"]),
 };
 
-async function review(fields: object): Promise<string[]> {
+async function review(fields: object, executors?: Executors): Promise<string[]> {
   const policies = [parsePolicy({ name: "db", tasks: { name: "db" }, ingress: [], ...fields })];
-  const warnings = await runSliced(findWarnings(policies, policies, RUNNING), fakeClock());
+  const warnings = await runSliced(findWarnings(policies, policies, { ...RUNNING, executors }), fakeClock());
   return warnings.map(({ path, message }) => `${formatPath(path)}: ${message}`);
 }
 
@@ -31,6 +31,15 @@ describe("policy warnings", () => {
   it("are absent for a policy that does what it seems to", async () => {
     const ingress = [{ from: [{ framework: "shop", labels: { role: "web" } }, {}, "nodes"], ports: ["tcp/sql"] }];
     expect(await review({ ingress })).to.deep.equal([]);
+  });
+
+  it("name the Mesos tasks whose executors cannot reach their agent", async () => {
+    const executors = { port: 5052, workloads: new Set(["db"]), addresses: new Map(), areExpected: true };
+    const allow = (port: string) => ({ egress: [{ to: ["nodes"], ports: [port] }] });
+    expect((await review(allow("tcp/5051"), executors)).join()).to.match(/db\.shop.*tcp\/5052.*mesos_agent_access/);
+    expect((await review({ tasks: { name: "new" }, egress: [] }, executors)).join()).to.include("of Mesos tasks");
+    expect(await review(allow("tcp/5052"), executors)).to.deep.equal([]);
+    expect(await review({ tasks: { name: "web" }, egress: [] }, executors)).to.deep.equal([]);
   });
 
   it("say where they stop if the time runs out", async () => {

@@ -1,0 +1,23 @@
+import { MESOS_TASK_DNS_RULES } from "../../diagnosis/rules/mesos-containers.ts";
+import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
+import type { Feature } from "../feature.ts";
+import { listNameservers } from "../overlay/container-services.ts";
+
+/** Passes the name servers for Mesos tasks to the CNI plugin. */
+export const mesosTaskDnsFeature: Feature = {
+  name: "mesos-task-dns",
+  since: "0.4.0",
+  isEnabled: (config) => config.mesos_task_dns !== "off" && !isDcosMode(config) && listNameservers(config).length > 0,
+  async start(context) {
+    const { config, files, clock } = context;
+    const { RunningMesosTaskDns } = await import("./start.ts");
+    if (config.mesos_agent === "") return new RunningMesosTaskDns(context, undefined);
+    const { createMesosCaller } = await import("../../cluster/mesos-sources.ts");
+    const { fetchOperatorDnsNetworks } = await import("./flags.ts");
+    const caller = createMesosCaller(config, files, clock);
+    return new RunningMesosTaskDns(context, (stop) => fetchOperatorDnsNetworks(caller, config.mesos_agent, stop));
+  },
+  disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
+  findings: { rules: MESOS_TASK_DNS_RULES, observe: (state) => ({ mesosFlagsRefusal: state.mesosFlagsRefusal?.() }) },
+};

@@ -1,0 +1,93 @@
+import type { FeatureState } from "../../api/state.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { MAX_TASK_DNS_BYTES, type MesosTaskDns, mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
+import { asRecord } from "../../lib/object.ts";
+import type { FeatureContext, RunningFeature } from "../feature.ts";
+import { listNameservers } from "../overlay/container-services.ts";
+
+/** The flags change only when Mesos restarts, but must be known before it starts the next task. */
+const POLL_INTERVAL_MS = 2000;
+const RETRY_MS = 1000;
+
+type Dependencies = Pick<FeatureContext, "config" | "files" | "clock" | "random" | "retries" | "log">;
+type FetchNetworks = (stop: AbortSignal) => Promise<readonly string[]>;
+
+/** Keeps the file with the name servers for Mesos tasks in sync with the settings and the Mesos agent's flags. */
+export class RunningMesosTaskDns implements RunningFeature {
+  readonly state: Pick<FeatureState, "mesosFlagsRefusal"> = { mesosFlagsRefusal: () => this.#refusal };
+  readonly #dependencies: Dependencies;
+  readonly #path: string;
+  readonly #stop = new AbortController();
+  readonly #loop: Loop | undefined;
+  #exceptNetworks: readonly string[] | undefined;
+  #refusal: string | undefined;
+  #written: string | undefined;
+
+  /** `fetchNetworks` is undefined if the node has no `mesos_agent`. */
+  constructor(dependencies: Dependencies, fetchNetworks: FetchNetworks | undefined) {
+    const { config, clock, random, log } = dependencies;
+    this.#dependencies = dependencies;
+    this.#path = mesosTaskDnsPath(config.state_dir);
+    if (fetchNetworks === undefined) {
+      this.#write();
+      return;
+    }
+    this.#exceptNetworks = this.#readSavedNetworks();
+    this.#loop = startLoop({
+      run: () => this.#poll(fetchNetworks),
+      clock,
+      random,
+      minGapMs: RETRY_MS,
+      maxGapMs: POLL_INTERVAL_MS,
+      firstRetryMs: RETRY_MS,
+      maxRetryMs: RETRY_MS,
+      // The task source reports an unavailable Mesos agent.
+      onFailure: (error) => log.debug("cannot read the Mesos agent's flags", { problem: messageOf(error) }),
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#stop.abort();
+    await this.#loop?.stop();
+  }
+
+  async #poll(fetchNetworks: FetchNetworks): Promise<void> {
+    try {
+      this.#exceptNetworks = await fetchNetworks(this.#stop.signal);
+      this.#refusal = undefined;
+    } catch (error) {
+      if (!(error instanceof NetError && error.code === "permission")) throw error;
+      this.#refusal = messageOf(error);
+    } finally {
+      if (!this.#stop.signal.aborted) this.#write();
+    }
+  }
+
+  #write(): void {
+    const { config, files, retries } = this.#dependencies;
+    const exceptNetworks = this.#exceptNetworks;
+    // Other upstreams than the host's servers could lack names that tasks have resolved so far.
+    const isHarmless = exceptNetworks?.length === 0 && config.dns_upstreams === "";
+    const nameservers = config.mesos_task_dns === "on" || isHarmless ? listNameservers(config) : [];
+    const settings: MesosTaskDns = { nameservers, device: config.dns_device, exceptNetworks };
+    const text = `${JSON.stringify(settings)}\n`;
+    if (text === this.#written) return;
+    this.#written = text;
+    void retries.attempt("save the name servers for Mesos tasks", () => {
+      files.makeDirectory(config.state_dir, 0o700);
+      files.replace(this.#path, text, 0o644);
+    });
+  }
+
+  #readSavedNetworks(): string[] | undefined {
+    try {
+      const text = new TextDecoder().decode(this.#dependencies.files.read(this.#path, MAX_TASK_DNS_BYTES));
+      const { exceptNetworks } = asRecord(JSON.parse(text));
+      return Array.isArray(exceptNetworks) ? exceptNetworks.map(String) : undefined;
+    } catch {
+      // The first poll replaces a missing or damaged file.
+      return undefined;
+    }
+  }
+}
