@@ -5,6 +5,7 @@ import { createPublishingSink } from "../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
 import type { FoundDefinition, JsonObject } from "../../l7lb/check/definitions.ts";
+import { findUnorderedColors } from "../../l7lb/check/deployment-groups.ts";
 import { type CheckConflict, type CheckResult, type Finding, judge, skip } from "../../l7lb/check/report.ts";
 import { simulateDeployment } from "../../l7lb/check/simulate.ts";
 import { readDefinitions } from "../../l7lb/marathon-lb/definitions.ts";
@@ -57,7 +58,10 @@ export async function checkApps(apps: readonly FoundDefinition[], target: Target
     }),
   );
   const services = table.services();
-  const problems = listProblems(table, refusals);
+  const unordered = [...Map.groupBy(deployed, (app) => unitByApp.get(String(app["id"])))].flatMap(([unit, group]) =>
+    unit === undefined ? [] : findUnorderedColors(group).map((finding) => ({ ...finding, unit })),
+  );
+  const problems = [...listProblems(table, refusals), ...unordered];
   const problemsByUnit = Map.groupBy(problems, ({ unit }) => unit);
   const served = services.filter(({ backend }) => pool.backends.has(backend.name));
   const servedUnits = new Set(served.map(({ application }) => application.id));

@@ -54,9 +54,10 @@ describe("dcos-net l7 check", () => {
   it("reports conflicts between applications, but not within a deployment group", async () => {
     const port = { portDefinitions: [{ port: 10_000 }] };
     const color = { HAPROXY_DEPLOYMENT_GROUP: "cart", HAPROXY_0_PORT: "10100", HAPROXY_0_VHOST: "cart.example" };
+    const newer = { ...color, HAPROXY_DEPLOYMENT_STARTED_AT: "2025-01-31T12:00:00" };
     const report = await check([
       ...[sampleApp("/dynamic"), sampleApp("/a", {}, port), sampleApp("/b", {}, port)],
-      ...[SHOP, { ...SHOP, id: "/shop2" }, sampleApp("/cart-blue", color), sampleApp("/cart-green", color)],
+      ...[SHOP, { ...SHOP, id: "/shop2" }, sampleApp("/cart-blue", color), sampleApp("/cart-green", newer)],
     ]);
     expect(report.conflicts.map(({ between }) => between.join(" "))).to.have.members(["/a /b", "/shop /shop2"]);
     expect(listVerdicts(report)).to.include({
@@ -65,6 +66,18 @@ describe("dcos-net l7 check", () => {
       "/cart-green": "equivalent",
     });
     expect(report.status).to.equal(1);
+  });
+
+  it("reports a deployment group whose older application is unknown", async () => {
+    for (const started of [{}, { HAPROXY_DEPLOYMENT_STARTED_AT: "2025-01-31T12:00:00" }]) {
+      const color = { HAPROXY_DEPLOYMENT_GROUP: "cart", ...started };
+      const single = sampleApp("/single", { HAPROXY_DEPLOYMENT_GROUP: "other" });
+      expect(listVerdicts(await check([sampleApp("/blue", color), sampleApp("/green", color), single]))).to.deep.equal({
+        "/blue": "differs HAPROXY_DEPLOYMENT_STARTED_AT",
+        "/green": "differs HAPROXY_DEPLOYMENT_STARTED_AT",
+        "/single": "equivalent",
+      });
+    }
   });
 
   it("uses the agent's settings, or marathon-lb's defaults and options", async () => {
