@@ -9,6 +9,7 @@ import type { PortMapping } from "../firewall/portmap-rules.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
 import { CONTAINER_TABLES } from "../firewall/tables.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
+import { gatewayLinkName } from "./bridge-vlan.ts";
 import type { NetworkAttachment } from "./container-link.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
@@ -32,7 +33,10 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
     kernel,
     entries.flatMap(({ elements }) => elements),
   );
-  if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, request.config.bridge);
+  if (!entries.some(({ table }) => table === HOST_PORTS[4])) return;
+  const device = gatewayLinkName(request.config);
+  // Without isGateway, the host has an interface in the VLAN only if the operator created one.
+  if (request.config.vlan === 0 || kernel.link(device) !== undefined) allowLoopback(kernel, device);
 }
 
 /**

@@ -12,15 +12,12 @@ import { runAllSteps } from "./run-all-steps.ts";
 
 /**
  * Implements GC for the bridge plugins. Removes the network's links, firewall entries and leases that have no valid
- * attachment. Continues after a failure and reports all errors.
+ * attachment. If a link or an entry cannot be removed, the leases stay, because their addresses may be in use.
  */
 export function gcBridge(call: Call, host: Host): void {
   const { ipam } = readBridgeConfig(call.config, readRuntimeRequest(call.config), call.args);
-  runAllSteps([
-    () => deleteStaleLinks(call, host),
-    () => gcAttachmentFirewall(host, call),
-    () => (ipam === undefined ? undefined : ipamGc(call, host, ipam.type)),
-  ]);
+  runAllSteps([() => deleteStaleLinks(call, host), () => gcAttachmentFirewall(host, call)]);
+  if (ipam !== undefined) ipamGc(call, host, ipam.type);
 }
 
 /**

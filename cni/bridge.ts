@@ -103,7 +103,12 @@ function attach(
   if (earlyAllocation !== undefined) configureGateway(call, kernel, config, earlyAllocation);
   const mtu = config.mtu ?? bridge.mtu;
   const pair = createVethPair(kernel, container, requireNetns(call), call, mtu, config.mac, host.clock.now());
-  undo.push(() => deleteVethPair(host, container, call));
+  // An address that was allocated before the link stays leased for as long as the link exists.
+  const releaseSteps = undo.splice(0);
+  undo.push(() => {
+    deleteVethPair(host, container, call);
+    rollBack(releaseSteps, call);
+  });
   joinBridge(kernel, pair.name, call, bridge, config);
   const allocation = earlyAllocation ?? allocate();
   if (allocatesAfterLink) configureGateway(call, kernel, config, allocation);
@@ -202,7 +207,7 @@ function rollBack(undo: RollbackSteps, call: Call): void {
 
 /**
  * Removes the interface and firewall entries before releasing built-in IPAM leases, so that an address is never
- * reallocated while in use. Every step runs even if an earlier one fails.
+ * reallocated while in use. If a step fails, the others still run, but the leases stay until DEL is repeated.
  */
 function del(call: Call, host: Host, isAllInOne: boolean): void {
   const config = readConfig(call);
@@ -221,8 +226,8 @@ function del(call: Call, host: Host, isAllInOne: boolean): void {
       () => (wasFirewallUsed(host.files) ? loadRare().removeAttachmentFirewall(host, call) : undefined),
       // If the reference plugin connected this container, remove the iptables rules that it created.
       () => (config.ipMasq ? loadRare().removeLegacyMasquerade(host.kernel(), call) : undefined),
-      ...(releasesBeforeLink ? [] : [release]),
     ]);
+    if (!releasesBeforeLink) release();
   } finally {
     container?.close();
     lock.release();

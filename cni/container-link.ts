@@ -1,4 +1,5 @@
 import { containerMac, hostMac } from "../firewall/mac.ts";
+import { SCOPE_NUMBER } from "../kernel/address.ts";
 import type { Kernel, Link, Mac, Netns, Operation, Route } from "../kernel/kernel.ts";
 import { broadcastAddress, contains, type Family, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
@@ -226,15 +227,14 @@ function awaitDad(container: Kernel, dev: string): void {
   }
 }
 
-const SCOPES: Readonly<Record<number, NonNullable<Route["scope"]>>> = { 0: "global", 253: "link", 254: "host" };
-
 /**
  * Converts a result route to a kernel route. A route without a gateway uses the result's first gateway of the same
  * address family. A gateway outside the container's subnets, as with a /32 address, requires the onlink flag.
  */
 function toKernelRoute(route: ResultRoute, dev: string, { ips }: Result): Route {
-  const gateway = route.gw ?? (route.scope === 253 ? undefined : gatewayFor(route.dst.ip.family, ips));
-  const scope = route.scope === undefined ? undefined : SCOPES[route.scope];
+  const { scope } = route;
+  // The kernel rejects a gateway for a destination that is on the link or nearer.
+  const gateway = route.gw ?? ((scope ?? 0) >= SCOPE_NUMBER.link ? undefined : gatewayFor(route.dst.ip.family, ips));
   const needsOnlink = gateway !== undefined && !ips.some(({ address }) => contains(address, gateway));
   return {
     dst: route.dst,

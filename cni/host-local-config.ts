@@ -5,6 +5,7 @@ import type { Files } from "../lib/files.ts";
 import type { Parser } from "../lib/shape.ts";
 import { parseArguments } from "./arguments.ts";
 import {
+  asInteger,
   asIp,
   asIpOrPrefix,
   asObject,
@@ -99,7 +100,7 @@ export const asRoute: Parser<ResultRoute> = (value, at) => {
 
 function readRouteOptions(route: ConfigObject): Partial<ResultRoute> {
   const read = (key: "mtu" | "advmss" | "priority" | "table" | "scope") => {
-    const value = optional(route, key, asCount);
+    const value = optional(route, key, key === "scope" ? asInteger(0, 255) : asCount);
     return value === undefined ? {} : { [key]: value };
   };
   return { ...read("mtu"), ...read("advmss"), ...read("priority"), ...read("table"), ...read("scope") };

@@ -7,7 +7,6 @@ import { CniError, OWN_ERROR } from "./error.ts";
 import { leaseAddresses, releaseAddresses } from "./host-local.ts";
 import { readDataDir } from "./host-local-config.ts";
 import type { Call, Host } from "./protocol.ts";
-import { runAllSteps } from "./run-all-steps.ts";
 import { inSandbox, requireNetns } from "./sandbox.ts";
 
 // The DNS link: a veth pair that connects a container to the node's DNS server. The names, addresses and leases are
@@ -65,10 +64,9 @@ export function addDnsLink(call: Call, host: Host, { dataDir }: DnsLinkSettings)
 export function removeDnsLink(call: Call, host: Host, { dataDir }: DnsLinkSettings): void {
   const remove = (container: Kernel | undefined): void => deleteVethPair(host, container, toAttachment(call));
   const config = { at: "", fields: { ipam: { dataDir } } };
-  runAllSteps([
-    () => (call.netns === undefined ? remove(undefined) : inSandbox(host, call.netns, remove)),
-    () => releaseAddresses({ ...call, network: NETWORK, config }, host),
-  ]);
+  if (call.netns === undefined) remove(undefined);
+  else inSandbox(host, call.netns, remove);
+  releaseAddresses({ ...call, network: NETWORK, config }, host);
 }
 
 export function checkDnsLink(call: Call, host: Host): void {

@@ -159,8 +159,11 @@ export interface Route {
   readonly table?: number;
   /** Route metric. Defaults to 0 for IPv4 and 1024 for IPv6. */
   readonly priority?: number;
-  /** Defaults to `host` for local routes, `link` for routes without a gateway, and `global` otherwise. */
-  readonly scope?: Scope;
+  /**
+   * A name or an rtnetlink number. Defaults to `host` for local routes, `link` for routes without a gateway, and
+   * `global` otherwise.
+   */
+  readonly scope?: Scope | number;
   /** Delivers packets locally (RTN_LOCAL), as if `dst` were assigned to `dev`. */
   readonly local?: boolean;
   /** Rejects packets with an ICMP error (RTN_UNREACHABLE). Such a route has no link and no gateway. */

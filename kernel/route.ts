@@ -64,7 +64,7 @@ export function encodeRouteMessage(verb: keyof typeof VERB_FLAGS, route: Route, 
     .u8(0)
     .u8(table < 256 ? table : 0)
     .u8(route.protocol ?? (removing ? 0 : RTPROT_BOOT))
-    .u8(removing && route.scope === undefined ? RT_SCOPE_NOWHERE : SCOPE_NUMBER[routeScope(route)])
+    .u8(removing && route.scope === undefined ? RT_SCOPE_NOWHERE : scopeNumber(routeScope(route)))
     .u8(routeType(route))
     .u32(route.onlink === true ? RTNH_F_ONLINK : 0);
   if (dst.length > 0) writer.attribute(RTA_DST, ipBytes(dst.ip));
@@ -93,8 +93,12 @@ export function routeType({ local, unreachable, throws }: RouteKind): number {
   return local === true ? RTN_LOCAL : RTN_UNICAST;
 }
 
+function scopeNumber(scope: Scope | number): number {
+  return typeof scope === "number" ? scope : SCOPE_NUMBER[scope];
+}
+
 /** IPv4 routes without a gateway need link scope. IPv6 routes have no scope. */
-function routeScope(route: Route): Scope {
+function routeScope(route: Route): Scope | number {
   if (route.scope !== undefined) return route.scope;
   if (route.unreachable === true || route.throws === true) return "global";
   if (route.local === true && route.dst.ip.family === 4) return "host";

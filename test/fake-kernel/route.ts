@@ -1,3 +1,4 @@
+import { scopeName } from "../../kernel/address.ts";
 import type { Route } from "../../kernel/kernel.ts";
 import {
   addressBits,
@@ -78,7 +79,8 @@ function complete(stack: FakeStack, spec: Route): FakeRoute {
 /** Validates an IPv4 route and fills in defaults, like fib_create_info. */
 function complete4(stack: FakeStack, spec: Route): FakeRoute {
   const nearest = spec.local === true ? "host" : "link";
-  const scope = spec.scope ?? (spec.gateway === undefined ? nearest : "global");
+  const named = typeof spec.scope === "number" ? scopeName(spec.scope) : spec.scope;
+  const scope = named ?? (spec.gateway === undefined ? nearest : "global");
   const given = spec.dev === undefined ? undefined : stack.need(spec.dev);
   if (spec.local === true && scope !== "host") throw new KernelRefusal("EINVAL", "Route type doesn't fit its scope");
   if (!isNetwork(spec.dst)) throw new KernelRefusal("EINVAL", "Invalid prefix for given prefix length");

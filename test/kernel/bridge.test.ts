@@ -55,6 +55,24 @@ describe("bridge plugin on the real kernel", () => {
   before(needsRoot);
   bridgeSuite(openRealFixture);
 
+  it("applies every route scope, with a gateway only below link scope", () => {
+    const bench = new BridgeBench(openRealFixture());
+    const scoped = (...scopes: number[]) => {
+      const routes = scopes.map((scope, index) => ({ dst: `10.9.${index}.0/24`, scope }));
+      return bench.config({ ipam: bench.ipam({ subnet: "10.1.0.0/24", routes }) });
+    };
+    try {
+      expect(bench.fail("ADD", scoped(256)).msg).to.include("scope");
+      bench.succeed("ADD", scoped(200, 253, 254));
+      expect(bench.container.kernel.enter(() => Bun.spawnSync(["ip", "route"]).stdout.toString()))
+        .to.match(/10.9.0.0.24 via 10.1.0.1 dev eth0 .*scope site/)
+        .and.match(/10.9.1.0.24 dev eth0 .*scope link/)
+        .and.match(/10.9.2.0.24 dev eth0 .*scope host/);
+    } finally {
+      bench.close();
+    }
+  });
+
   it("limits bandwidth in each direction, and rejects an invalid limit before making changes", () => {
     const bench = new BridgeBench(openRealFixture());
     const queues = (kernel: Kernel) => kernel.enter(() => Bun.spawnSync(["tc", "qdisc"]).stdout.toString());

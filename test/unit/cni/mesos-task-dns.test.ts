@@ -2,7 +2,6 @@ import { expect } from "chai";
 import { fetchOperatorDnsNetworks } from "../../../agent/mesos-task-dns/flags.ts";
 import { RunningMesosTaskDns } from "../../../agent/mesos-task-dns/start.ts";
 import { buildSampleConfig } from "../../../bin/cni-samples.ts";
-import { SILENT_LOG } from "../../../bin/l7-check/target.ts";
 import { createBridgePlugin } from "../../../cni/bridge.ts";
 import type { HttpSend } from "../../../facts/sources/mesos-http.ts";
 import { readConfig } from "../../../host/config.ts";
@@ -12,6 +11,7 @@ import { mesosTaskDnsPath } from "../../../lib/mesos-task-dns.ts";
 import { Retries } from "../../../lib/retries.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { addHostEnd, callPlugin, cniMachine } from "../../support/cni-host.ts";
+import { SILENT_LOG } from "../../support/definition.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 
 const FILE = mesosTaskDnsPath("/state");

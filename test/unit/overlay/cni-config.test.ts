@@ -37,6 +37,16 @@ function parsed(dataDir: string | undefined, name: string): Record<string, unkno
 }
 
 describe("the CNI configuration of an overlay", () => {
+  it("gives only Mesos tasks the DNS file and a default route on an internal network", () => {
+    const mesosAgent = { address: "10.0.0.5", port: 5051, isOpen: false };
+    const services = { recordDirectory: "/run", nameservers: [], ranges: [], taskDnsFile: "/dns.json", mesosAgent };
+    const files = generateCniFiles([{ ...NETWORK, access: "internal" }], undefined, services);
+    const { dcosNet, ipam } = JSON.parse(files.get("dcos.conf") ?? "");
+    expect(dcosNet.taskDnsFile).to.equal("/dns.json");
+    expect(ipam.routes).to.deep.include({ dst: "0.0.0.0/0", priority: 8192 });
+    expect(files.get("dcos-net.conflist")).to.not.match(/0\.0\.0\.0\/0|taskDnsFile/);
+  });
+
   it("is one plugin without a version for Mesos", () => {
     const plugin = { ...PLUGIN, ipam: { ...PLUGIN.ipam, type: "dcos-ipam" } };
     expect(parsed("/run/leases", "dcos.conf")).to.deep.equal({ name: "dcos", ...plugin, dcosNet: { managed: true } });
