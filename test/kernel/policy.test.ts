@@ -102,7 +102,7 @@ describe("the policy table", () => {
         await check(
           tcp("unidentified", webs[0], own, TENANT_PORT, "passes"),
           tcp("unidentified, default port", webs[0], agent, 5051, "passes"),
-          tcp("unidentified, other node", webs[0], other, TENANT_PORT, "refused"),
+          tcp("unidentified, other node", webs[0], other, TENANT_PORT, "dropped"),
           tcp("closed", db, own, TENANT_PORT, "refused"),
         );
         await configure(`http://10.0.0.1:${TENANT_PORT}`, "open");
