@@ -26,6 +26,7 @@ import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
 import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
 import type { VipObservations } from "../../diagnosis/rules/vips.ts";
 import { CANARY_EXAMPLES } from "./canary-examples.ts";
+import { ISOLATION_EXAMPLES } from "./diagnosis-isolation-examples.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate-examples.ts";
 
@@ -521,30 +522,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "static-address-duplicate": [
     { networks: { duplicates: [{ address: "172.20.0.2", holders: ["dns on node-a", "dns on node-b"] }] } },
   ],
-  "isolation-unenforced": [
-    { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
-    { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
-  ],
-  "isolation-blocked": [
-    {
-      isolation: {
-        olderNodes: [],
-        dcosNodes: [],
-        mixedVips: [],
-        blocked: {
-          services: [{ server: "tcp 10.64.0.2:5432", overlay: "payments", vips: ["tcp db.shop:5432"] }],
-          containers: [],
-          gateways: [],
-          bridges: [],
-        },
-      },
-    },
-  ],
-  "mesos-flags-refused": [{ mesosFlagsRefusal: "HTTP 403" }],
-  "mesos-executor-refused": [{ blockedMesosAgent: "10.0.0.5:5051" }, { deniedExecutors: ["web.marathon"] }],
-  "isolation-mixed-vip": [
-    { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
-  ],
+  ...ISOLATION_EXAMPLES,
   "network-unsupported": [{ networks: { olderNodes: ["node-b"] } }],
   "network-conflict": [
     { networks: { conflicts: [{ overlay: "payments", problem: "10.64.0.0/16 overlaps 10.64.0.0/12" }] } },

@@ -1,0 +1,30 @@
+import type { IsolationObservations } from "../../diagnosis/rules/isolation.ts";
+import type { MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
+
+/** The examples for the findings about isolation and Mesos containers, by kind. */
+export const ISOLATION_EXAMPLES = {
+  "isolation-unenforced": [
+    { isolation: { olderNodes: ["node-b"], dcosNodes: [], mixedVips: [] } },
+    { isolation: { olderNodes: [], dcosNodes: ["node-c"], mixedVips: [] } },
+  ],
+  "isolation-blocked": [
+    {
+      isolation: {
+        olderNodes: [],
+        dcosNodes: [],
+        mixedVips: [],
+        blocked: {
+          services: [{ server: "tcp 10.64.0.2:5432", overlay: "payments", vips: ["tcp db.shop:5432"] }],
+          containers: [],
+          gateways: [],
+          bridges: [],
+        },
+      },
+    },
+  ],
+  "mesos-flags-refused": [{ mesosFlagsRefusal: "HTTP 403" }],
+  "mesos-executor-refused": [{ blockedMesosAgent: "10.0.0.5:5051" }, { deniedExecutors: ["web.marathon"] }],
+  "isolation-mixed-vip": [
+    { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
+  ],
+} satisfies Record<string, readonly (IsolationObservations & MesosContainerObservations)[]>;
