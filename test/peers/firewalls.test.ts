@@ -262,7 +262,7 @@ describePeer("a host firewall", NEEDS, function () {
       await change();
       expect((await tables())?.filter(isPermanent), name).to.deep.equal(before);
       expect(await open(allowed), name).to.equal(allowed);
-      await eventuallyEquals(HANG_MS, tables, before);
+      await eventuallyEquals(HANG_MS, () => tables().then(String), String(before));
     }
     expect(await zones())
       .to.contain("dcos-wg")
