@@ -24,7 +24,7 @@ export interface LocalFactsOptions {
  */
 export class LocalFacts implements NodeFacts {
   readonly id: string;
-  readonly view = new FactView();
+  readonly view: FactView;
   readonly publisher: Publisher;
   readonly #options: LocalFactsOptions;
   readonly #published = new Map<string, LogEntry>();
@@ -33,6 +33,7 @@ export class LocalFacts implements NodeFacts {
   constructor(options: LocalFactsOptions) {
     const { id, previousState, clock } = options;
     this.id = id;
+    this.view = new FactView(id);
     this.#options = options;
     this.publisher = new Publisher({ owner: id, now: () => clock.now(), write: (values) => this.#write(values) });
     const ownLog = previousState?.logs.find(({ owner }) => owner === id);

@@ -76,7 +76,7 @@ export interface MemberCounts {
 /** Connects the gossip protocol to the merged fact view and to the publisher of local facts. */
 export class ClusterMember {
   readonly id: string;
-  readonly view = new FactView();
+  readonly view: FactView;
   readonly publisher: Publisher;
   readonly gossip: GossipNode;
   readonly load: BulkLoad;
@@ -100,6 +100,7 @@ export class ClusterMember {
     const { id, address, seeds, clock, random } = options;
     this.#savedAt = state?.savedAt;
     this.id = id;
+    this.view = new FactView(id);
     this.#seeds = seeds;
     this.#options = options;
     this.#members.set(id, { id, address, status: "alive", since: clock.now() });

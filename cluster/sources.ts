@@ -18,7 +18,7 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
     config.task_dir === ""
       ? undefined
       : createFileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
-  ({ config, agent, overlays, clock, random }) =>
+  ({ config, agent, overlays, clock, random, hasMasterStream }) =>
     config.docker_tasks === "on"
       ? createDockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
@@ -26,6 +26,7 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
           agent,
           overlays,
           hasEndpoints: config.migration_mode !== "dcos",
+          followsMesos: () => config.mesos_agent !== "" || hasMasterStream(),
           clock,
           random,
         })

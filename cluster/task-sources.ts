@@ -3,7 +3,7 @@ import { createPublishingSink, type PublishingSink } from "../facts/publish-sour
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
 import type { LocalOverlays } from "../facts/sources/overlays.ts";
-import type { EndpointDelta, Source, SourceSink, TaskDelta } from "../facts/sources/source.ts";
+import { type EndpointDelta, isPolled, type Source, type SourceSink, type TaskDelta } from "../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
 import { type Suspects, TaskEnds } from "../facts/task-ends.ts";
 import type { ViewDelta } from "../facts/view.ts";
@@ -12,6 +12,7 @@ import type { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
+import { MesosAuthority } from "./mesos-authority.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PreviousBoot } from "./previous-boot.ts";
 import type { TaskSettings } from "./settings.ts";
@@ -53,7 +54,7 @@ export interface TaskSourcesOptions {
 }
 
 /** Identifies the Mesos agents and master for which this node has a complete task list. */
-export type TaskAuthority = Pick<NodeAuthority, "agents" | "masterSince" | "leading">;
+export type TaskAuthority = Pick<NodeAuthority, "agents" | "masterSince" | "streaming" | "leading">;
 
 /** The status of a task source. */
 export interface SourceReport {
@@ -66,7 +67,7 @@ export interface SourceReport {
 const STALE_SCAN_INTERVAL_MS = 5000;
 /** If a network policy still exists, the agent republishes the attachments of its previous run within this time. */
 const ATTACHMENT_GRACE_MS = 120_000;
-/** Interval between audits of the tasks that other nodes report. Must exceed the delay of any Mesos update. */
+/** Interval between audits of other Mesos masters' reports. Must exceed the delay of any Mesos update. */
 const AUDIT_MS = 30_000;
 /** Tasks per batch. One batch takes a few milliseconds, including the DNS and virtual IP updates. */
 const BATCH_SIZE = 32;
@@ -80,6 +81,7 @@ export class TaskSources {
   readonly #ends: TaskEnds;
   readonly #cancels: Cancel[] = [];
   readonly #startedAt: number;
+  #mesos: MesosAuthority | undefined;
   #scannedAt = Number.NEGATIVE_INFINITY;
   /** True if a source has delivered a full task list since the last scan for stale facts. */
   #hasFullList = false;
@@ -107,7 +109,7 @@ export class TaskSources {
       }),
     );
     this.#endPreviousBootTasks();
-    for (const running of this.#running) running.start();
+    for (const running of this.#running) running.source.start(this.#createSink(running));
     this.#onUpdate(true);
   }
 
@@ -132,6 +134,15 @@ export class TaskSources {
     for (const running of this.#running) running.stop();
     await Promise.all(this.#running.map(({ source }) => source.stop()));
     this.#options.member.publisher.tasks.retire();
+  }
+
+  #createSink(sink: RunningSource): SourceSink {
+    const { source } = sink;
+    if (!isPolled(source)) return sink;
+    const { member, clock, previousBoot } = this.#options;
+    const rebootedAt = previousBoot?.lastSeenAt;
+    this.#mesos = new MesosAuthority({ source, sink, member, ends: this.#ends, clock, rebootedAt });
+    return this.#mesos;
   }
 
   /**
@@ -200,6 +211,7 @@ export class TaskSources {
     const { publisher } = this.#options.member;
     if (publisher.waiting > 0) publisher.flush();
     this.#onUpdate(false);
+    this.#mesos?.review();
     const problem = publisher.problem?.message;
     if (problem !== undefined && problem !== this.#lastPublishError) {
       this.#options.log.error("facts not published", { waiting: publisher.waiting, problem });
@@ -216,6 +228,7 @@ export class TaskSources {
     return {
       agents: authorities.flatMap(({ agents = [] }) => agents),
       ...(since.length === 0 ? {} : { masterSince: Math.max(...since) }),
+      ...(authorities.some(({ isStreaming }) => isStreaming) && { streaming: true }),
       ...(leading && { leading }),
     };
   }
@@ -276,10 +289,6 @@ class RunningSource implements SourceSink {
     return { name: this.source.name, tasks: this.#sink.size, problem: this.#problem ?? this.#publishError };
   }
 
-  start(): void {
-    this.source.start(this);
-  }
-
   /** Discards unpublished updates. */
   stop(): void {
     this.#work.stop();
@@ -299,10 +308,6 @@ class RunningSource implements SourceSink {
 
   hasEndpoint(id: string): boolean {
     return this.#sink.endpoints.has(id);
-  }
-
-  confirmComplete(moment: number): void {
-    this.#work.add(this.#endMissingTasks(moment), () => this.#options.onUpdate(false));
   }
 
   *#replaceInBatches(tasks: readonly Task[]): Generator<void> {
@@ -339,11 +344,6 @@ class RunningSource implements SourceSink {
       this.#sink.change({ put: tasks.slice(at, at + BATCH_SIZE), removed: [] });
       yield;
     }
-  }
-
-  *#endMissingTasks(moment: number): Generator<void> {
-    const { agents = [] } = this.source.authority?.() ?? {};
-    for (const agent of agents) this.#options.ends.endMissing(agent, moment, (key) => this.#sink.has(key));
   }
 
   /** Records ended tasks for Mesos sources only. Tasks from other sources are never reported by a second node. */

@@ -1,4 +1,4 @@
-import { type Reach, reachFromRemote, reachViaContainer, reachViaNode } from "../facts/reach.ts";
+import { type Route, selectReach } from "../facts/reach.ts";
 import { discoveryName, type Task } from "../facts/task.ts";
 import { dcosFragment, dcosLabel } from "../lib/dcos-label.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
@@ -85,10 +85,10 @@ function isKind<K extends Subject["kind"]>(subject: Subject, kind: K): subject i
 }
 
 /** A task has names for its node address, its container address and the address that clients should use. */
-const KINDS: Readonly<Record<"agentip" | "containerip" | "autoip", (task: Task) => Reach>> = {
-  agentip: reachViaNode,
-  containerip: reachViaContainer,
-  autoip: reachFromRemote,
+const KINDS: Readonly<Record<"agentip" | "containerip" | "autoip", Route>> = {
+  agentip: "node",
+  containerip: "container",
+  autoip: "task",
 };
 
 type Kind = keyof typeof KINDS;
@@ -183,20 +183,23 @@ function buildNodeRecords({ name, addresses: list }: NamedNode): DnsRecord[] {
 function buildTaskAddressRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   if (task.state !== "running") return [];
   const { shared, instance, framework } = labelsOf(task);
-  const { addresses } = KINDS[kind](task);
+  const { addresses } = selectReach(task, undefined, KINDS[kind]);
   const records = buildAddressRecords(`${shared}.${framework}.${zone}`, addresses);
   return records.concat(buildAddressRecords(`${instance}.${framework}.${zone}`, addresses));
 }
 
 function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
-  const { addresses: reachableAddresses, portOf } = KINDS[kind](task);
-  if (task.state !== "running" || reachableAddresses.length === 0) return [];
+  if (task.state !== "running") return [];
   const { shared, instance, framework } = labelsOf(task);
-  const target = `${instance}.${framework}.${zone}`;
+  const all = selectReach(task, undefined, KINDS[kind]).addresses;
+  const name = `${instance}.${framework}.${zone}`;
   const records: DnsRecord[] = [];
-  for (const port of task.ports) {
-    const number = portOf(port);
-    if (number === undefined) continue;
+  for (const [index, port] of task.ports.entries()) {
+    const { addresses, port: number } = selectReach(task, port, KINDS[kind]);
+    if (number === undefined || addresses.length === 0) continue;
+    // A port that is served on only some of the task's networks needs a target of its own.
+    const target = Bun.deepEquals(addresses, all) ? name : `port${index}.${name}`;
+    if (target !== name) records.push(...buildAddressRecords(target, addresses));
     const service = `${serviceLabel(shared)}._${port.protocol}.${framework}.${zone}`;
     const data: RecordData = { type: "SRV", priority: 1, weight: 1, port: number, target };
     records.push({ name: service, ttl: TTL, data });
@@ -242,7 +245,7 @@ export function buildContainerPtrRecords(task: Task): DnsRecord[] {
   if (task.state !== "running" || task.mode !== "container") return [];
   const { shared, framework } = labelsOf(task);
   const name = `${shared}.${framework}.containerip.${DCOS}`;
-  return task.addresses.map(({ address }) => buildPtrRecord(address, name));
+  return task.addresses.flatMap(({ address, path }) => (path === "conflict" ? [] : buildPtrRecord(address, name)));
 }
 
 function vipName({ label, framework }: NamedVip): Name {

@@ -18,6 +18,7 @@ export class AuthorityIndex {
   readonly #hosts = new IndexedKeys();
   readonly #masters = new Map<string, number>();
   readonly #epochs = new Map<string, number>();
+  readonly #streams = new Set<string>();
   #master: MasterAuthority | undefined;
   #epoch = 0;
 
@@ -29,6 +30,11 @@ export class AuthorityIndex {
   /** The highest fully published epoch, or 0 if there is none. */
   get epoch(): number {
     return this.#epoch;
+  }
+
+  /** The owners that claim a working event stream from a Mesos master. */
+  get streams(): ReadonlySet<string> {
+    return this.#streams;
   }
 
   /** Owners that claim to know all tasks of this agent. */
@@ -46,6 +52,8 @@ export class AuthorityIndex {
     const [master, epoch] = [this.#master, this.#epoch];
     setClaim(this.#masters, owner, after?.body.speaks.masterSince);
     setClaim(this.#epochs, owner, after?.body.speaks.overlayEpoch);
+    if (after?.body.speaks.streaming) this.#streams.add(owner);
+    else this.#streams.delete(owner);
     this.#master = findLatestClaim(this.#masters);
     this.#epoch = Math.max(0, ...this.#epochs.values());
     const agentKeys = [

@@ -7,6 +7,8 @@ export interface TaskFact extends FactHead {
   readonly body: Task;
 }
 
+export type Report = Pick<TaskFact, "body" | "owner" | "observedAt">;
+
 /**
  * Selects the latest valid report of a task, from any owner. Returns undefined if that report marks the task as ended.
  * - A report from the task's own node is valid while that node is alive.
@@ -18,7 +20,7 @@ export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContex
   let best: TaskFact | undefined;
   const reports = [...candidates];
   for (const fact of reports) if (classifyReport(fact, context) === "backed") best = pickNewer(best, fact);
-  return best === undefined || isEndMarker(best) ? undefined : withKnownIdentity(best, reports);
+  return best === undefined || isEndMarker(best) ? undefined : complete(best, reports, context);
 }
 
 /**
@@ -30,29 +32,33 @@ export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceCo
   const reports = [...candidates];
   for (const fact of reports) if (classifyReport(fact, context) !== "outdated") last = pickNewer(last, fact);
   if (last === undefined || isEndMarker(last) || classifyReport(last, context) !== "lost") return undefined;
-  return withKnownIdentity(last, reports);
+  return complete(last, reports, context);
 }
 
-/** The last result of `withKnownIdentity` for each report. The view detects changes by object identity. */
+/** The last result of `complete` for each report. The view detects changes by object identity. */
 const completed = new WeakMap<TaskFact, TaskFact>();
 
-/**
- * Older releases report no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task never
- * change, so they come from the task's own node if possible, and otherwise from any report that has some.
- */
-function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): TaskFact {
-  if (reports.length === 1) return chosen;
-  const known = reports.filter(
-    ({ body }) => (body.identity ?? body.executor) && body.agent.id === chosen.body.agent.id,
-  );
-  const own = known.filter(({ body }) => body.observer === "node");
-  const source = (own.length > 0 ? own : known).reduce<TaskFact | undefined>(pickNewer, undefined);
-  const body = source === undefined ? chosen.body : copyIdentity(source.body, chosen.body);
+function complete(chosen: TaskFact, reports: readonly TaskFact[], context: ChoiceContext): TaskFact {
+  const body = context.addPaths(withKnownIdentity(chosen, reports));
   if (body === chosen.body) return chosen;
   const previous = completed.get(chosen);
   const fact = previous !== undefined && Bun.deepEquals(previous.body, body) ? previous : { ...chosen, body };
   completed.set(chosen, fact);
   return fact;
+}
+
+/**
+ * Older releases report no labels, and a Mesos master does not report those of a pod. The labels of a Mesos task never
+ * change, so they come from the task's own node if possible, and otherwise from any report that has some.
+ */
+function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): Task {
+  if (reports.length === 1) return chosen.body;
+  const known = reports.filter(
+    ({ body }) => (body.identity ?? body.executor) && body.agent.id === chosen.body.agent.id,
+  );
+  const own = known.filter(({ body }) => body.observer === "node");
+  const source = (own.length > 0 ? own : known).reduce<TaskFact | undefined>(pickNewer, undefined);
+  return source === undefined ? chosen.body : copyIdentity(source.body, chosen.body);
 }
 
 function classifyReport(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {
@@ -65,7 +71,7 @@ function classifyReport(fact: TaskFact, context: ChoiceContext): "backed" | "los
 }
 
 /** Returns when the reported state began, as Unix time in microseconds. Falls back to the observation time. */
-export function stateTimestamp({ body, observedAt }: TaskFact): number {
+export function stateTimestamp({ body, observedAt }: Report): number {
   return body.at ?? observedAt * 1000;
 }
 
@@ -81,7 +87,7 @@ export function isEndMarker({ body }: Pick<TaskFact, "body">): boolean {
  * Returns the later report. Ties are broken by preferring, in order: a report from the task's own node, an end marker,
  * the later observation and the lower owner ID.
  */
-function pickNewer(a: TaskFact | undefined, b: TaskFact): TaskFact {
+export function pickNewer<R extends Report>(a: R | undefined, b: R): R {
   if (a === undefined) return b;
   const order =
     stateTimestamp(a) - stateTimestamp(b) ||

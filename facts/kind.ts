@@ -43,6 +43,8 @@ export type Liveness = "alive" | "unreachable";
 
 /** Cluster state available to merge rules. */
 export interface ChoiceContext {
+  /** Adds the paths from the view's node to the task's addresses. */
+  readonly addPaths: (task: Task) => Task;
   livenessOf(owner: string): Liveness;
   /** Returns false if the owner is unreachable, or has returned after a restart and its new facts have not arrived. */
   isCurrent(owner: string): boolean;

@@ -1,69 +1,116 @@
-import { type Ip, parseIp } from "../lib/address.ts";
-import type { Task, TaskPort } from "./task.ts";
+import type { Task, TaskAddress, TaskPort } from "./task.ts";
 
-// Selects the addresses and ports at which tasks are reachable. Shared by DNS and both load balancers.
+// Selects the addresses and ports at which this node reaches tasks. Shared by DNS and both load balancers.
 
-/** An address and port at which a task is reachable. */
-export interface TaskEndpoint {
-  readonly ip: Ip;
-  /** 1 … 65535. */
-  readonly port: number;
-}
-
-/** One way to reach a task: canonical addresses, and a function that returns the port number to use with them. */
+/** Canonical addresses, and the port number to use with them. */
 export interface Reach {
   readonly addresses: readonly string[];
-  readonly portOf: (port: TaskPort) => number | undefined;
+  /** Undefined if the port is not served at these addresses. */
+  readonly port: number | undefined;
 }
 
-/** Reaches a task through host ports, with one node address per family. */
-export function reachViaNode({ agent, mode }: Task): Reach {
-  return {
-    addresses: oneOfEachFamily(agent.addresses),
-    portOf: ({ host, container }) => host ?? (mode === "host" ? container : undefined),
-  };
+/** The rule for a port that has both a host port and a container port. */
+export type Route =
+  /** Always the node, as for `agentip` names. */
+  | "node"
+  /** Always the container, even if only its node can reach it, as for `containerip` names. */
+  | "container"
+  /** The same for all ports, as for `autoip` names, whose clients choose the port: the node if any port is mapped. */
+  | "task"
+  | Balancer;
+
+/** A load balancer chooses for each port. */
+export interface Balancer {
+  /** True if the task runs on this node. */
+  readonly isOwn: boolean;
+  /** True if a local Docker task cannot be reached at its host port. */
+  readonly bypassesDocker?: boolean;
+  /** Applies marathon-lb's rule: a task on a container network is reached at its own address. */
+  readonly followsMode?: boolean;
 }
 
-/** Reaches a task at its container addresses, which may be routable only on its node. */
-export function reachViaContainer({ addresses }: Task): Reach {
-  return { addresses: addresses.map(({ address }) => address), portOf: ({ container }) => container };
-}
-
-/** Chooses one way for remote clients to reach all of a task's ports. Uses the node if any port is mapped. */
-export function reachFromRemote(task: Task): Reach {
+/** Selects the addresses of one port of a task, or those of the whole task if `port` is undefined. */
+export function selectReach(task: Task, port: TaskPort | undefined, route: Route): Reach {
+  const candidates = listContainerAddresses(task, port);
+  if (route === "container") return atContainer(candidates, port);
+  if (typeof route !== "string") return selectBackend(task, port, candidates, route);
   const isMapped = task.ports.some(({ host }) => host !== undefined);
-  return isMapped || task.addresses.length === 0 ? reachViaNode(task) : reachViaContainer(task);
+  if (route === "node" || isMapped || task.addresses.length === 0) return atNode(task, port);
+  return atContainer(candidates.filter(isUsable), port);
 }
 
 /**
- * Returns the backend endpoints for a task port, like dcos_l4lb_mesos_poller:backends/3. `isOwn` marks a local task.
- * - A remote mapped port uses the node address, because the container address may not be routable.
- * - A local mapped port uses the container address, because DNAT applies only once.
- * - A Docker mapping uses the node address, so that a container can reach itself through the mapping, unless
- *   `bypassesDocker` is set.
- * - A host-mode port uses the node address.
- * - Any other port uses all container addresses.
- *
- * The result has at most one node address per family. Unlike DC/OS, mapped ports also use IPv6 if both the node and the
- * container have an IPv6 address.
+ * Follows dcos_l4lb_mesos_poller:backends/3, except for encryption and marathon-lb's rule. Unlike DC/OS, a mapped port
+ * also uses IPv6 if both the node and the container have an IPv6 address.
  */
-export function taskEndpoints(task: Task, port: TaskPort, isOwn: boolean, bypassesDocker = false): TaskEndpoint[] {
-  const { host, container } = port;
-  const containers = reachViaContainer(task).addresses;
-  const nodes = reachViaNode(task).addresses;
-  const own = oneOfEachFamily(containers);
-  if (task.mode === "host") return toEndpoints(own.length > 0 ? own : nodes, container ?? host);
-  if (host === undefined) return toEndpoints(containers, container);
-  if (isOwn && (bypassesDocker || task.runtime !== "docker") && container !== undefined && own.length > 0)
-    return toEndpoints(own, container);
-  return toEndpoints(
-    nodes.filter((address) => !isV6(address) || own.some(isV6)),
-    host,
-  );
+function selectBackend(
+  task: Task,
+  port: TaskPort | undefined,
+  candidates: readonly TaskAddress[],
+  balancer: Balancer,
+): Reach {
+  const node = atNode(task, port);
+  const own = atContainer(candidates, port).addresses;
+  if (task.mode === "host")
+    return { addresses: own.length > 0 ? oneOfEachFamily(own) : node.addresses, port: port?.container ?? port?.host };
+  if (port?.host === undefined) return atContainer(candidates.filter(isUsable), port);
+  if (port.container !== undefined && candidates.some((entry) => skipsHostPort(task, entry, balancer)))
+    return { addresses: oneOfEachFamily(own), port: port.container };
+  return { ...node, addresses: node.addresses.filter((address) => !isV6(address) || own.some(isV6)) };
 }
 
-function toEndpoints(addresses: readonly string[], port: number | undefined): TaskEndpoint[] {
-  return port === undefined ? [] : addresses.map((address) => ({ ip: parseIp(address), port }));
+function skipsHostPort({ mode, runtime }: Task, { path }: TaskAddress, balancer: Balancer): boolean {
+  // Traffic between the hosts' own addresses does not enter the encrypted tunnel.
+  if (path === "encrypted") return true;
+  // DNAT applies only once. Docker's proxy serves the host port anyway, and lets a container reach itself.
+  if (balancer.isOwn && (runtime !== "docker" || balancer.bypassesDocker)) return true;
+  // A container network need not have a port mapper. A host port in a task file is the operator's choice.
+  const isRouted = path === undefined || path === "overlay";
+  return balancer.followsMode === true && mode === "container" && runtime !== "other" && isRouted;
+}
+
+/** Returns the addresses on the port's network. Overlay addresses take precedence, because all nodes route them. */
+function listContainerAddresses(task: Task, port: TaskPort | undefined): readonly TaskAddress[] {
+  if (task.addresses.length < 2) return task.addresses;
+  const networks = port === undefined ? [] : listPortNetworks(task, port);
+  const served = prefer(task.addresses, ({ network }) => network !== undefined && networks.includes(network));
+  const isOverlay = ({ path }: TaskAddress): boolean => path === "overlay" || path === "encrypted";
+  // Another routed network can still supply an address family that the overlays lack.
+  const isBest = (entry: TaskAddress): boolean =>
+    isOverlay(entry) ||
+    (entry.path === undefined &&
+      !served.some((other) => isOverlay(other) && isV6(other.address) === isV6(entry.address)));
+  return prefer(served, isBest);
+}
+
+/** Returns the values of a port's `network-name` labels, or nothing if the port is served on all networks. */
+function listPortNetworks({ discovery }: Task, port: TaskPort): readonly string[] {
+  const declared = (discovery?.ports ?? []).filter(
+    ({ protocol, scope, number }) => protocol === port.protocol && number === port[scope],
+  );
+  const networks = prefer(declared, ({ name }) => name === port.name).map(({ network }) => network);
+  return networks.every((network) => network !== undefined) ? networks : [];
+}
+
+/** Returns the matching items, or all items if none matches. */
+function prefer<T>(items: readonly T[], matches: (item: T) => boolean): readonly T[] {
+  const matching = items.filter(matches);
+  return matching.length > 0 ? matching : items;
+}
+
+function isUsable({ path }: TaskAddress): boolean {
+  return path !== "conflict";
+}
+
+function atContainer(entries: readonly TaskAddress[], port: TaskPort | undefined): Reach {
+  return { addresses: entries.map(({ address }) => address), port: port?.container };
+}
+
+function atNode({ agent, mode }: Task, port: TaskPort | undefined): Reach {
+  return {
+    addresses: oneOfEachFamily(agent.addresses),
+    port: port?.host ?? (mode === "host" ? port?.container : undefined),
+  };
 }
 
 function oneOfEachFamily(addresses: readonly string[]): readonly string[] {

@@ -75,7 +75,8 @@ export class Table<F extends { readonly owner: string }, V> {
       const candidates = this.candidates(key);
       const after = this.#rules.choose(candidates, key);
       onEvaluated?.(key, after);
-      if (candidates.length === (after === undefined ? 0 : 1)) this.#candidates.delete(key);
+      const chosen = after === undefined ? undefined : this.#rules.factOf(after);
+      if (candidates.length <= 1 && candidates[0] === chosen) this.#candidates.delete(key);
       else this.#candidates.set(key, candidates);
       if (after === undefined) {
         if (before === undefined) continue;

@@ -11,7 +11,7 @@ export interface TaskEndsOptions {
   /** This node's ID. */
   readonly owner: string;
   readonly publisher: Publisher;
-  readonly view: Pick<FactView, "snapshot" | "taskReports" | "reportedByMasters" | "subscribe">;
+  readonly view: Pick<FactView, "snapshot" | "taskReports" | "reportedByMasters" | "hasMasterStream" | "subscribe">;
   readonly clock: Clock;
   /** True if hosts with running tasks can become nodes, as during a migration from DC/OS. */
   readonly expectsNewNodes?: boolean | undefined;
@@ -95,11 +95,7 @@ export class TaskEnds {
     this.#options.publisher.flush();
   }
 
-  /**
-   * Marks tasks as ended if they are missing from the local Mesos agent's complete list at `moment`. If such a task
-   * appears later, it is restored. Executors may round timestamps to seconds, so a task that had not started can look
-   * as if it had ended.
-   */
+  /** Marks tasks as ended if they are missing from the local Mesos agent's complete list at `moment`. */
   endMissing(agent: string, moment: number, has: (key: string) => boolean): void {
     for (const key of this.#options.view.reportedByMasters(agent)) {
       if (has(key)) continue;
@@ -108,22 +104,30 @@ export class TaskEnds {
       );
       if (hasStaleReport) this.#end(key, moment, "node");
     }
+    this.#options.publisher.flush();
+  }
+
+  /** Takes back the ends that the local Mesos agent has reported for tasks that exist at `moment`. */
+  revive(moment: number, exists: (key: string) => boolean): void {
     for (const [key, { at, observer }] of this.#ended) {
-      if (observer === "node" && at < moment && has(key)) this.#revive(key);
+      if (observer !== "node" || at >= moment || !exists(key)) continue;
+      this.#ended.delete(key);
+      this.#updateMarker(key);
     }
     this.#options.publisher.flush();
   }
 
   /**
-   * Marks tasks as ended if they are missing from a source in two consecutive audits. One audit is not enough, because
-   * an update may be in transit. Checks only Mesos agents for which the source sees every task (`hasAgent`). `before`
-   * is the same source's previous result.
+   * Ends the tasks that only a master with a broken stream reports, if a working stream lacks them in two consecutive
+   * audits. One audit is not enough, because an update may be in transit. Checks only Mesos agents for which the stream
+   * has every task (`hasAgent`). `before` is the previous result.
    */
   audit(before: Suspects, hasAgent: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
     const suspects = new Map<string, number>();
     for (const [key, fact] of this.#options.view.snapshot().tasks) {
-      const { agent, at } = fact.body;
+      const { agent, at, observer } = fact.body;
       if (at === undefined || has(key) || !hasAgent(agent.id)) continue;
+      if (observer === "node" || this.#options.view.hasMasterStream(fact.owner)) continue;
       if (before.get(key) === at) this.#end(key, at + 1, "master");
       else suspects.set(key, at);
     }
@@ -134,11 +138,6 @@ export class TaskEnds {
   #end(key: string, at: number, observer: Observer): void {
     const until = this.#options.clock.monotonic() + RETENTION_MS;
     this.#ended.set(key, { at, observer, until });
-    this.#updateMarker(key);
-  }
-
-  #revive(key: string): void {
-    this.#ended.delete(key);
     this.#updateMarker(key);
   }
 

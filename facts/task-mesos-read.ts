@@ -84,10 +84,9 @@ export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask
   const agentId = readId(task["agent_id"]);
   if (!id || !frameworkId || !agentId) return undefined;
   const executor = readId(task["executor_id"]) || undefined;
-  const newest = newestStatus(task["statuses"]);
   const agentPorts = resourcePorts(task["resources"]);
   const type = stringOrUndefined(readMember(task, "container", "type"));
-  return shareFields({
+  const defined = shareFields({
     id,
     frameworkId,
     agentId,
@@ -106,9 +105,13 @@ export function readTask(value: unknown, executorOf?: ExecutorLookup): MesosTask
     l7: extractL7Labels(readLabels(task["labels"])),
     identity: readIdentity([executor && executorOf?.(frameworkId, executor), task]),
     hasHealthCheck: task["health_check"] !== undefined,
-    state: toTaskState(stringOrUndefined(task["state"]) ?? stringOrUndefined(readMember(newest, "state"))),
-    status: newest === undefined ? NO_STATUS : readStatus(newest),
+    state: toTaskState(stringOrUndefined(task["state"])),
+    status: NO_STATUS,
   });
+  // A snapshot is read as the events that led to it, so that both give the same result.
+  return asList(task["statuses"])
+    .toSorted((a, b) => readTimestamp(a) - readTimestamp(b))
+    .reduce<MesosTask>((earlier, status) => updateTask(earlier, { status, state: task["state"] }), defined);
 }
 
 /**
@@ -127,10 +130,21 @@ export function updateTask(task: MesosTask, updated: JsonObject): MesosTask {
     status: {
       timestamp: hasLostContact ? task.status.timestamp : Math.max(timestamp, task.status.timestamp),
       healthy,
-      addresses: addresses.length > 0 ? addresses : task.status.addresses,
+      addresses: areTaskAddresses(task, addresses, status["state"]) ? addresses : task.status.addresses,
       mappings: mappings.length > 0 ? mappings : task.status.mappings,
     },
   };
+}
+
+/**
+ * A Mesos agent adds its own address, without a network name, to each status that has none. The Docker executor reports
+ * the container's address only with TASK_RUNNING.
+ */
+function areTaskAddresses(task: MesosTask, addresses: readonly TaskAddress[], state: unknown): boolean {
+  const isNamed = ({ network }: TaskAddress): boolean => network !== undefined;
+  if (addresses.some(isNamed)) return true;
+  if (addresses.length === 0 || task.status.addresses.some(isNamed)) return false;
+  return task.container !== "DOCKER" || task.attachment === "host" || state === "TASK_RUNNING";
 }
 
 /** Any Mesos state that is not running, killing or final maps to `preparing`, including TASK_UNREACHABLE. */
@@ -145,14 +159,6 @@ export function mesosTaskHealth(task: MesosTask): Health {
   const { healthy } = task.status;
   if (healthy !== undefined) return healthy ? "healthy" : "unhealthy";
   return task.hasHealthCheck ? "unhealthy" : "unknown";
-}
-
-function newestStatus(value: unknown): unknown {
-  let newest: unknown;
-  for (const status of asList(value)) {
-    if (newest === undefined || readTimestamp(status) >= readTimestamp(newest)) newest = status;
-  }
-  return newest;
 }
 
 function readTimestamp(status: unknown): number {
@@ -173,7 +179,7 @@ function readStatus(status: unknown): MesosStatus {
 }
 
 /** Mesos passes CNI results through, so an IPv6 address may include a prefix length. */
-export function readAddresses(info: unknown): TaskAddress[] {
+function readAddresses(info: unknown): TaskAddress[] {
   const network = stringOrUndefined(readMember(info, "name"));
   return asList(readMember(info, "ip_addresses")).flatMap((entry) => {
     const [text = ""] = (stringOrUndefined(readMember(entry, "ip_address")) ?? "").split("/");
@@ -237,20 +243,26 @@ const VISIBILITY: Readonly<Record<string, Visibility>> = {
 };
 
 /** The DC/OS CNI network that exposes Mesos (UCR) containers through host ports, like Docker's `bridge` network. */
-const UCR_BRIDGE = "mesos-bridge";
+export const UCR_BRIDGE = "mesos-bridge";
 
 function readAttachment(container: unknown): Attachment | undefined {
   const type = stringOrUndefined(readMember(container, "type"));
-  if (type === "DOCKER") return dockerAttachment(stringOrUndefined(readMember(container, "docker", "network")));
   const names = asList(readMember(container, "network_infos")).map((info) =>
     stringOrUndefined(readMember(info, "name")),
   );
+  if (type === "DOCKER") return dockerAttachment(readMember(container, "docker"), names[0]);
   if (names.includes(UCR_BRIDGE)) return "bridge";
   if (names.some((name) => name !== undefined)) return "container";
   return type === "MESOS" ? "host" : undefined;
 }
 
-function dockerAttachment(network: string | undefined): Attachment {
+function dockerAttachment(docker: unknown, name: string | undefined): Attachment {
+  const network = readMember(docker, "network");
+  // Docker's own network `host` can also be selected by name, or with an option of `docker run`.
+  const option = asList(readMember(docker, "parameters")).findLast((each) =>
+    /^net(work)?$/.test(stringOrUndefined(readMember(each, "key")) ?? ""),
+  );
+  if ((readMember(option, "value") ?? name) === "host") return "host";
   if (network === "BRIDGE") return "bridge";
   return network === undefined || network === "HOST" ? "host" : "container";
 }

@@ -1,7 +1,7 @@
 import { LIMIT } from "./limit.ts";
 import { buildTaskPort, type NetworkMode, type Observer, type Runtime, type Task, type TaskAgent } from "./task.ts";
 import { hostModePorts, mergePorts } from "./task-mesos-ports.ts";
-import { type MesosTask, mesosTaskHealth } from "./task-mesos-read.ts";
+import { type MesosTask, mesosTaskHealth, UCR_BRIDGE } from "./task-mesos-read.ts";
 
 /** The context needed to derive a task. */
 export interface TaskContext {
@@ -16,7 +16,9 @@ export interface TaskContext {
  * information. DC/OS reacts only to state changes; this pure function also reflects new addresses and ports.
  */
 export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: TaskContext): Task {
-  const mode = taskNetworkMode(task, agent);
+  const reported = task.status.addresses;
+  const own = reported.filter(({ address }) => !agent.addresses.includes(address));
+  const mode = taskNetworkMode(task, reported.length > 0 && own.length === 0);
   const mapped = task.mappings ?? task.status.mappings;
   const merged = mergePorts(mergePorts(mapped, task.labelled), task.published);
   return {
@@ -25,7 +27,7 @@ export function deriveTask(task: MesosTask, { frameworkName, agent, observer }: 
     name: task.name,
     ...(task.discovery !== undefined && { discovery: task.discovery }),
     agent,
-    addresses: task.status.addresses,
+    addresses: mode === "host" ? reported : own,
     mode,
     runtime: RUNTIMES[task.container ?? ""] ?? "other",
     ports: (mode === "host" ? hostModePorts(merged) : merged).map(buildTaskPort),
@@ -48,13 +50,14 @@ export function statusTimestamp({ status }: MesosTask): number {
 const RUNTIMES: Readonly<Record<string, Runtime>> = { MESOS: "mesos", DOCKER: "docker" };
 
 /**
- * Returns the task's network mode. A task that has only node addresses is in host mode, regardless of its definition.
- * Otherwise, the container definition determines the mode. Pod tasks share the executor's container, so their mode
- * comes from the network in the task status.
+ * Returns the mode in the task's definition. A pod's networks are defined by its executor, which a master's events do
+ * not describe, so their names come from the task's status.
  */
-function taskNetworkMode({ attachment, status }: MesosTask, agent: TaskAgent): NetworkMode {
-  const { addresses } = status;
-  if (addresses.length > 0 && addresses.every(({ address }) => agent.addresses.includes(address))) return "host";
+function taskNetworkMode({ attachment, executor, container, status }: MesosTask, isAtNode: boolean): NetworkMode {
+  // Mesos never learns the address of a custom executor in a Docker container, so only its host ports can be used.
+  if (isAtNode && container === "DOCKER" && executor !== undefined) return "host";
   if (attachment !== undefined && attachment !== "host") return attachment;
-  return addresses.some(({ network }) => network !== undefined) ? "container" : "host";
+  const networks = isAtNode ? [] : status.addresses.flatMap(({ network }) => network ?? []);
+  if (networks.includes(UCR_BRIDGE)) return "bridge";
+  return networks.length > 0 ? "container" : "host";
 }

@@ -1,5 +1,6 @@
 import { asNetError } from "../lib/error.ts";
 import { KeyedValues } from "../lib/keyed-values.ts";
+import { pickNewer, type Report } from "./choose.ts";
 import { copyIdentity, keyOfTask, type Task } from "./task.ts";
 
 /** One local source's tasks, by key. */
@@ -67,7 +68,7 @@ export class TaskReports {
       const task = sourceTasks.get(key);
       if (task === undefined) continue;
       if (task.observer === "node") own = task;
-      if (last === undefined || isLater(task, last)) last = task;
+      last = last === undefined ? task : pickNewer(asReport(last), asReport(task)).body;
     }
     if (last === undefined) this.#publisher.remove({ kind: "task", key });
     else if (own === undefined || last.observer === "node") this.#put(key, last);
@@ -88,12 +89,7 @@ export class TaskReports {
   }
 }
 
-function isLater(a: Task, b: Task): boolean {
-  const order = stateTimestamp(a) - stateTimestamp(b) || Number(a.observer === "node") - Number(b.observer === "node");
-  return order > 0;
-}
-
 /** A state without a timestamp is treated as current. */
-function stateTimestamp({ at = Number.MAX_SAFE_INTEGER }: Task): number {
-  return at;
+function asReport(body: Task): Report {
+  return { body, owner: "", observedAt: Number.MAX_SAFE_INTEGER };
 }

@@ -35,7 +35,17 @@ export interface TaskAddress {
   readonly address: string;
   /** The CNI or Docker network name, if the runtime reports it. */
   readonly network?: string;
+  /** Set by each node's view where it matters (task-paths.ts), and never published. */
+  readonly path?: AddressPath;
 }
+
+/**
+ * How a node reaches an address of another node's task:
+ * - `overlay`: through the overlay. The path is `encrypted` if that node requires encryption.
+ * - `bridge`: only if the operator has added routes, because the subnet belongs to a host's own interface.
+ * - `conflict`: not at all, because the address would lead to a local container.
+ */
+export type AddressPath = "overlay" | "encrypted" | "bridge" | "conflict";
 
 /** A port's load balancing labels. Values stay unparsed so that the load balancer can report errors. */
 export interface PortBalance {

@@ -15,8 +15,10 @@ import {
   type TaskFact,
 } from "./fact.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
+import type { NodeBody } from "./kinds/node.ts";
 import { Table } from "./table.ts";
 import type { Task, TaskAgent } from "./task.ts";
+import { addPaths, buildViewpoint, listAssignedOverlays, type Viewpoint } from "./task-paths.ts";
 import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
@@ -98,8 +100,14 @@ export class FactView {
   #snapshot: Snapshot;
   #isNotifying = false;
   #isCutOff: (task: Task) => boolean = () => false;
+  readonly #self: string | undefined;
+  #viewpoint: Viewpoint | undefined;
+  /** True if an input of `#viewpoint` may have changed. */
+  #hasMoved = false;
 
-  constructor() {
+  /** With the ID of the view's own node, the addresses of tasks have their paths from that node. */
+  constructor(self?: string) {
+    this.#self = self;
     const context = this.#context;
     this.#nodes = new Table({
       choose: ([fact]) => (fact === undefined ? undefined : { fact, liveness: context.livenessOf(fact.owner) }),
@@ -137,6 +145,11 @@ export class FactView {
   hasLiveMaster(): boolean {
     const { master, livenessOf } = this.#context;
     return master !== undefined && livenessOf(master.owner) === "alive";
+  }
+
+  /** Returns true if a live node, or the given one, has a working event stream from the leading Mesos master. */
+  hasMasterStream(owner?: string): boolean {
+    return this.#authorities.streams.values().some((each) => each === (owner ?? each) && this.#context.isCurrent(each));
   }
 
   /** Returns an owner's fact by `factName`, even if it is not visible. */
@@ -189,6 +202,7 @@ export class FactView {
     for (const { name, table } of this.#tables) {
       const changes = this.#settle(name, table);
       if (hasNoChanges(changes)) continue;
+      this.#hasMoved ||= name === "nodes" || name === "assignments";
       const generation = this.#snapshot.generation + 1;
       delta ??= { ...this.#noChanges, generation };
       snapshot ??= { ...this.#snapshot, generation };
@@ -201,7 +215,10 @@ export class FactView {
   }
 
   #settle(name: keyof Entries, table: AnyTable): Changes<unknown> {
-    if (name === "tasks") return this.#tasks.settle((key, shown) => this.#updateLostTask(key, shown));
+    if (name === "tasks") {
+      if (this.#hasMoved) this.#updateViewpoint();
+      return this.#tasks.settle((key, shown) => this.#updateLostTask(key, shown));
+    }
     if (name !== "endpoints") return table.settle();
     return table.settle((key, shown) => {
       const hidden = shown === undefined ? table.candidates(key).filter((fact) => fact.kind === "endpoint") : [];
@@ -209,6 +226,22 @@ export class FactView {
       this.#lostEndpoints.replace(key, lost);
     });
   }
+
+  #updateViewpoint(): void {
+    this.#hasMoved = false;
+    if (this.#self === undefined) return;
+    const node = this.#nodes.shown.get(this.#self)?.fact.body;
+    const assignment = this.#byKind.get("assignment")?.shown.get(this.#self) as FactOf<"assignment"> | undefined;
+    const viewpoint = node && buildViewpoint(node, assignment ? listAssignedOverlays(assignment.body) : []);
+    if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
+    this.#viewpoint = viewpoint;
+    this.#tasks.touchAll();
+  }
+
+  readonly #findHost = ({ agent }: Task): NodeBody | undefined => {
+    const [owner] = agent.addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]).sort();
+    return owner === undefined ? undefined : this.#nodes.shown.get(owner)?.fact.body;
+  };
 
   /** Nodes and tasks have typed tables, because the view derives liveness and lost tasks from them. */
   #tableFor({ kind, choose }: RegisteredKind): AnyTable {
@@ -234,6 +267,7 @@ export class FactView {
     };
     const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
     return {
+      addPaths: (task) => (this.#viewpoint === undefined ? task : addPaths(task, this.#viewpoint, this.#findHost)),
       livenessOf,
       isCurrent: (owner) => (this.#liveness.get(owner) ?? "alive") === "alive",
       isLost: (task) => {
@@ -328,6 +362,11 @@ export class FactView {
     for (const agentKey of agentKeys) this.#touchAgent(agentKey);
     if (master) for (const agentKey of this.#fromMasters.buckets()) this.#touchAgent(agentKey);
     if (epoch) this.#byKind.get("assignment")?.touchAll();
+    if (agentKeys.length === 0 && Bun.deepEquals(before?.body.reserved?.interfaces, after?.body.reserved?.interfaces))
+      return;
+    // The paths to a node's tasks depend on its interfaces.
+    for (const { key } of this.ownedBy(owner, "task")) this.#tasks.touch(key);
+    if (after !== undefined) this.#touchNode(after);
   }
 
   #addFact(fact: Fact): void {

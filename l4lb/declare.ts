@@ -1,9 +1,14 @@
-import { type TaskEndpoint, taskEndpoints } from "../facts/reach.ts";
+import { type Route, selectReach } from "../facts/reach.ts";
 import type { Task, TaskPort } from "../facts/task.ts";
-import type { Family, Ip } from "../lib/address.ts";
+import { type Family, type Ip, parseIp } from "../lib/address.ts";
 import { type BalanceOptions, readBalance } from "./balance.ts";
 import { formatVip, readVipLabel, type Vip, type VipHost } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
+
+export interface TaskEndpoint {
+  readonly ip: Ip;
+  readonly port: number;
+}
 
 /** A task's membership in one virtual IP. */
 export interface Membership {
@@ -44,7 +49,7 @@ export function parseTaskVips(
       continue;
     }
     const balance = readBalance(port.balance, (label, problem) => problems.push(`label ${label}: ${problem}`));
-    const endpoints = taskEndpoints(task, port, isOwn, bypassesDocker);
+    const endpoints = taskEndpoints(task, port, { isOwn, bypassesDocker });
     for (const label of port.vips) {
       const parsed = parseVip(label, protocol, task.framework.name, check);
       const problem = "problem" in parsed ? parsed.problem : findMistypedAddress(label, parsed.host);
@@ -62,6 +67,11 @@ export function parseTaskVips(
     if (endpoints.length === 0) problems.push(`${id} ${explainNoBackend(vip, task)}`);
   }
   return { memberships: [...memberships.values()], problems };
+}
+
+function taskEndpoints(task: Task, taskPort: TaskPort, route: Route): TaskEndpoint[] {
+  const { addresses, port } = selectReach(task, taskPort, route);
+  return port === undefined ? [] : addresses.map((address) => ({ ip: parseIp(address), port }));
 }
 
 /** Returns every virtual IP that a task's labels name, even if the task may not join it. */
@@ -120,6 +130,8 @@ function explainNoBackend({ host }: Vip, task: Task): string {
     return "gets no backend from this task: neither the task nor its node has a known address";
   if (task.addresses.length === 0 && task.mode === "container")
     return "gets no backend from this task: the task has no address; check that it is connected to a network";
+  if (task.addresses.some(({ path }) => path === "conflict"))
+    return "gets no backend from this task: its network exists only on its own host; use an overlay or a host port";
   return host.kind === "ip"
     ? `gets no backend from this task: the task has no IPv${host.ip.family} address`
     : "gets no backend from this task: no virtual IP pool matches the task's address family";

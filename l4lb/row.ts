@@ -17,6 +17,8 @@ export interface Member {
   readonly fact: TaskFact;
   /** The task's endpoints with the weight from its label. The service shares these objects. */
   readonly endpoints: readonly Backend[];
+  /** Other endpoints of the same ports. They get no new connections, and keep their open TCP connections. */
+  readonly spare?: readonly Omit<Backend, "weight">[];
   readonly balance: BalanceOptions;
   /** The task's node is unreachable. */
   readonly lost: boolean;
@@ -92,10 +94,15 @@ function buildBackends(members: readonly Member[], lost: boolean, protocol: VipP
       const { ip, port } = endpoint;
       if (ip.family === family) backends.push(endpoint.weight === weight ? endpoint : { ip, port, weight });
     }
+    if (protocol === "tcp" && member.spare) backends.push(...listSpareBackends(member.spare, family));
   }
   // If several tasks have the same endpoint, the highest weight applies.
   backends.sort((a, b) => compareBackends(a, b) || b.weight - a.weight);
   return backends.filter((backend, index) => index === 0 || compareBackends(backends[index - 1] ?? backend, backend));
+}
+
+function listSpareBackends(spare: NonNullable<Member["spare"]>, family: Family): Backend[] {
+  return spare.flatMap(({ ip, port }) => (ip.family === family ? { ip, port, weight: 0 } : []));
 }
 
 /** Returns a row's sorted backends with their tasks. Omits the backends of unreachable nodes that the row bypasses. */

@@ -1,6 +1,7 @@
 import type { Entry } from "../facts/delta.ts";
 import { DrainIndex } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
+import type { Task } from "../facts/task.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import type { Family, Ip } from "../lib/address.ts";
@@ -67,6 +68,8 @@ export class VipTable {
     string,
     { readonly fact: TaskFact; readonly lost: boolean; readonly problems: readonly string[] }
   >();
+  /** The tasks that this node has reached at their overlay address only because encryption was required. */
+  readonly #encrypted = new Map<string, Task>();
   readonly #vips = new KnownVips();
   readonly rows: Rows;
   /** The state of the rules with which the labels were checked. */
@@ -222,11 +225,24 @@ export class VipTable {
     this.#updateTimers(fact, lost, since);
     const drain = this.#drains.of(key);
     const keepsConnections = this.#losses.of(key)?.isOver === false;
-    for (const { vip, endpoints: targets, balance } of memberships) {
+    const other = this.#findOtherPath(fact);
+    const spares = other && parseTaskVips(other, isOwn, this.#names.families).memberships;
+    for (const { id, vip, endpoints: targets, balance } of memberships) {
+      const spare = spares?.find((each) => each.id === id)?.endpoints;
       const endpoints = targets.map(({ ip, port }) => ({ ip, port, weight: balance.weight }));
       const known = this.#vips.find(vip) ?? this.#createVip(vip);
-      this.#vips.addMember(known, { fact, endpoints, balance, lost, keepsConnections, drain });
+      this.#vips.addMember(known, { fact, endpoints, balance, lost, keepsConnections, drain, ...(spare && { spare }) });
     }
+  }
+
+  /** Returns the task as it is reached in the other encryption mode, if connections can remain from that mode. */
+  #findOtherPath({ key, body }: TaskFact): Task | undefined {
+    if (!body.addresses.some(({ path }) => path === "encrypted")) return this.#encrypted.get(key);
+    this.#encrypted.set(key, body);
+    const addresses = body.addresses.map((each) =>
+      each.path === "encrypted" ? { ...each, path: "overlay" as const } : each,
+    );
+    return { ...body, addresses };
   }
 
   #removeMembers(fact: TaskFact): void {
@@ -238,6 +254,7 @@ export class VipTable {
     this.#losses.update(key, undefined, 0, 0);
     this.#timedTasks.delete(key);
     this.#labelProblems.delete(key);
+    this.#encrypted.delete(key);
   }
 
   #createVip(vip: Vip): KnownVip {

@@ -68,7 +68,8 @@ export function containerKeyOf({ id, network = "" }: IndexedWorkload): string {
 export function buildClaims(key: string, facts: WorkloadFacts, context: ClaimContext): Claim[] {
   const task = facts.task !== undefined && describesContainer(facts.task.body) ? facts.task : undefined;
   const fact = task ?? facts.endpoint ?? facts.attachment;
-  if (fact === undefined) return [];
+  // Docker reports the container before and after Mesos does, under a name that the task's policies do not select.
+  if (fact === undefined || (fact.kind === "endpoint" && fact.body.runtime === "mesos")) return [];
   const common = describeFact(fact, facts.isLost, context);
   const all = [
     ...listTaskAddresses(task, common.node === context.self, context),

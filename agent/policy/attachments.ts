@@ -1,11 +1,13 @@
 import type { NodeFacts } from "../../cluster/node-facts.ts";
 import type { AttachmentBody } from "../../facts/fact.ts";
+import { extractIdentity } from "../../facts/identity.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { MesosContainer } from "../../facts/sources/mesos-containers.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { containerKeyOf } from "../../policy/workload-claims.ts";
 import type { WorkloadIndex } from "../../policy/workloads.ts";
 
 /** A local container with its overlay addresses. */
@@ -14,6 +16,8 @@ export interface LocalContainer {
   readonly runtime: "cni" | "docker";
   readonly addresses: readonly string[];
 }
+
+type ContainerIdentity = Pick<AttachmentBody, "framework" | "name" | "identity">;
 
 export interface AttachmentOptions {
   readonly facts: NodeFacts;
@@ -52,6 +56,8 @@ export class Attachments {
   readonly #published = new Map<string, AttachmentBody>();
   /** Monotonic time since which each container has had no identity. */
   #unknownSince = new Map<string, number>();
+  /** The container of each Mesos task, by task key. An entry lasts while the task or the container exists. */
+  readonly #owners = new Map<string, { readonly container: string; readonly identity: ContainerIdentity }>();
   #mesos: readonly MesosContainer[] = [];
   #queriedAt = Number.NEGATIVE_INFINITY;
   #cancelRetry: Cancel | undefined;
@@ -95,6 +101,7 @@ export class Attachments {
     const { clock, listContainers } = this.#options;
     this.#cancelRetry?.();
     const all = listContainers().map((each) => ({ ...each, id: each.id.replace(/[^\w.-]/g, "_").slice(0, 128) }));
+    this.#recordOwners(all);
     const unknown = all.filter((container) => this.#lacksIdentity(container));
     // Containers that were running before the first policy must not be cut off for a grace period.
     const now = this.#isFirstPass ? Number.NEGATIVE_INFINITY : clock.monotonic();
@@ -105,6 +112,24 @@ export class Attachments {
     const bodies = unknown.flatMap((container) => this.#describe(container) ?? []);
     this.#publish(bodies);
     if (bodies.length < unknown.length) this.#cancelRetry = clock.schedule(RETRY_MS, () => this.#loop.request());
+  }
+
+  /** A container can outlive its task, for example if a master has declared the task lost. */
+  #recordOwners(containers: readonly LocalContainer[]): void {
+    const { facts, index } = this.#options;
+    const { tasks } = facts.view.snapshot();
+    const ids = new Set(containers.map(({ id }) => id));
+    for (const [key, { container }] of this.#owners)
+      if (!ids.has(container) && !tasks.has(key)) this.#owners.delete(key);
+    for (const { id, addresses } of containers) {
+      const holder = addresses.map((address) => index.at(address)).find((each) => each?.kind === "task");
+      const fact = holder && tasks.get(containerKeyOf(holder));
+      // The next container at the address of a task that is still published must not inherit its identity.
+      if (!holder || fact?.body.at === undefined || (this.#owners.get(fact.key)?.container ?? id) !== id) continue;
+      const identity = extractIdentity(Object.entries(holder.labels), holder.groups);
+      const { framework, name } = holder;
+      this.#owners.set(fact.key, { container: id, identity: { framework, name, ...(identity && { identity }) } });
+    }
   }
 
   #lacksIdentity({ addresses }: LocalContainer): boolean {
@@ -121,7 +146,9 @@ export class Attachments {
   /** A container that got the default identity while the Mesos agent was down is queried again at a lower rate. */
   #needsMesosQuery(container: LocalContainer): boolean {
     const published = this.#published.get(container.id);
-    if (!this.#mayBelongToMesos(container) || (published && published.framework !== container.runtime)) return false;
+    // Mesos knows neither the ID nor the address of a Docker container's endpoint.
+    if (container.runtime !== "cni" || !this.#mayBelongToMesos(container)) return false;
+    if (published && published.framework !== container.runtime) return false;
     return this.#options.clock.monotonic() - this.#queriedAt >= (published ? RUNTIME_GRACE_MS : RETRY_MS);
   }
 
@@ -141,17 +168,21 @@ export class Attachments {
   #describe(container: LocalContainer): AttachmentBody | undefined {
     const { id, runtime } = container;
     const addresses = container.addresses.toSorted().slice(0, LIMIT.addresses);
-    // Mesos does not know a Docker endpoint's ID. An older response may list a previous holder of the address.
     const since = this.#unknownSince.get(id) ?? 0;
-    const mesos = this.#mesos.find((each) =>
-      runtime === "cni"
-        ? each.id === id
-        : since <= this.#queriedAt && each.addresses.some((own) => addresses.includes(own)),
-    );
-    const published = this.#published.get(id);
-    const known = mesos ?? published;
+    const known =
+      this.#mesos.find((each) => each.id === id) ??
+      [...this.#owners.values()].findLast((each) => each.container === id)?.identity ??
+      this.#published.get(id);
     if (known !== undefined) return { ...known, id, addresses };
     if (this.#options.clock.monotonic() - since < this.#graceMs(container)) return undefined;
+    // A custom executor does not report its address, so Docker's description is the only one.
+    const endpoint = this.#options.facts.view
+      .ownedBy(this.#options.facts.id, "endpoint")
+      .find(({ body }) => body.networks.some((network) => network.addresses.some((own) => addresses.includes(own))));
+    if (endpoint?.body.runtime === "mesos") {
+      const { name, identity } = endpoint.body;
+      return { id, framework: runtime, name, addresses, ...(identity && { identity }) };
+    }
     return { id, framework: runtime, name: /^[0-9a-f]{64}$/.test(id) ? id.slice(0, SHORT_ID_LENGTH) : id, addresses };
   }
 

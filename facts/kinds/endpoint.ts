@@ -16,7 +16,10 @@ export interface Endpoint {
   /** The container name. It resolves on all of the container's networks, and reverse lookups return it. */
   readonly name: string;
   readonly networks: readonly EndpointNetwork[];
-  /** The runtime of a CNI container, `podman` or `nerdctl`. Absent for Docker, and in older releases. */
+  /**
+   * `podman` or `nerdctl` for a CNI container, and `mesos` for a Docker container whose identity is that of a Mesos
+   * task. Absent for other Docker containers, and in older releases.
+   */
   readonly runtime?: string;
   /** Absent if the container has no selectable label, and in older releases. */
   readonly identity?: Identity;

@@ -177,6 +177,8 @@ export interface NodeAuthority {
    * arrival time, as Unix time in milliseconds. The latest snapshot in the cluster is authoritative.
    */
   readonly masterSince?: number;
+  /** Set while the master's event stream keeps that snapshot current. Older releases omit this field. */
+  readonly streaming?: boolean;
   /** The leading Mesos master, as discovered by this node. */
   readonly leading?: LeadingMaster;
   /** Set while this node publishes all assignments up to this epoch. Invalidates assignments from earlier epochs. */
@@ -261,6 +263,7 @@ const nodeBody = object<NodeBody>({
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),
+    streaming: maybe(flag),
     leading: maybe(object<LeadingMaster>({ address: ipText, since: natural })),
     overlayEpoch: maybe(positive),
   }),

@@ -53,8 +53,13 @@ export function isMesosContainer({ Config }: ContainerInspection): boolean {
   return Config.Labels?.["MESOS_TASK_ID"] !== undefined;
 }
 
+/** Returns the Mesos container ID in the name that the Docker containerizer gives to a container. */
+export function parseMesosName(name: string): string | undefined {
+  return /^mesos-(?:.+\.)?([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/.exec(name)?.[1];
+}
+
 /** Returns a container's canonical addresses, sorted by Docker network name. */
-export function containerAddresses({ NetworkSettings }: ContainerInspection): Required<TaskAddress>[] {
+export function containerAddresses({ NetworkSettings }: ContainerInspection): Required<Omit<TaskAddress, "path">>[] {
   return Object.entries(NetworkSettings.Networks ?? {})
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .flatMap(([network, { IPAddress = "", GlobalIPv6Address = "" } = {}]) =>

@@ -6,6 +6,7 @@ import {
   containerName,
   isMesosContainer,
   isRunning,
+  parseMesosName,
 } from "./docker-container.ts";
 import type { LocalOverlays } from "./overlays.ts";
 
@@ -18,6 +19,7 @@ const SHORT_ID_LENGTH = 12;
 export function containerToEndpoint(
   container: ContainerInspection,
   overlays: Pick<LocalOverlays, "find">,
+  followsMesos = false,
 ): Endpoint | undefined {
   if (!isRunning(container) || isMesosContainer(container) || container.sharesNetwork) return undefined;
   const id = container.Id.slice(0, SHORT_ID_LENGTH);
@@ -41,7 +43,8 @@ export function containerToEndpoint(
   }
   if (networks.size === 0) return undefined;
   const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
-  return { id, name, networks: [...networks.values()], ...(identity !== undefined && { identity }) };
+  const runtime = followsMesos && parseMesosName(name) !== undefined && { runtime: "mesos" };
+  return { id, name, networks: [...networks.values()], ...runtime, ...(identity !== undefined && { identity }) };
 }
 
 /** Follows ParseLink in Docker's `opts` package. */

@@ -33,6 +33,8 @@ export interface DockerSourceOptions {
   readonly overlays: LocalOverlays;
   /** Whether to report endpoints. Default: true. */
   readonly hasEndpoints?: boolean;
+  /** Returns true if another source reports the Mesos tasks of this host. */
+  readonly followsMesos?: () => boolean;
   readonly clock: Clock;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
@@ -198,7 +200,8 @@ class DockerSource implements Source {
     if (this.#signaledStarts.has(id) && this.#signaledStarts.get(id) !== container?.State.StartedAt)
       this.#forgetSignals(id);
     const task = this.#toTask(id, container);
-    const endpoint = container && hasEndpoints ? containerToEndpoint(container, overlays) : undefined;
+    const endpoint =
+      container && hasEndpoints ? containerToEndpoint(container, overlays, this.#options.followsMesos?.()) : undefined;
     if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
       this.#containers.set(id, { container, task, endpoint });
     else this.#containers.delete(id);

@@ -109,7 +109,7 @@ export interface TaskDefinitions {
 }
 
 const label = text(LIMIT.text);
-const addressObject = object<TaskAddress>({ address: ipText, network: maybe(label) }, "strict");
+const addressObject = object<Omit<TaskAddress, "path">>({ address: ipText, network: maybe(label) }, "strict");
 
 /** An address alone, or with the name of its network. */
 const address: Parser<TaskAddress> = (value, at) =>

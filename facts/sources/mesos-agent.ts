@@ -1,11 +1,18 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { asList, readMember } from "../task-mesos-json.ts";
-import { type MesosAgentEntry, MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
+import {
+  type MesosAgentEntry,
+  MesosCluster,
+  readAgent,
+  readEndedKeys,
+  readFramework,
+  readTasks,
+} from "./mesos-cluster.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";
-import { type Caller, callMesos, readBody, readHttpError } from "./mesos-http.ts";
+import { type Caller, callMesos, readBody, readHttpError, VIEW_PERMISSIONS } from "./mesos-http.ts";
 import { Problems } from "./problems.ts";
-import { isEmptyDelta, type Source, type SourceAuthority, type SourceSink } from "./source.ts";
+import { isEmptyDelta, type PolledSource, type SourceAuthority, type SourceSink } from "./source.ts";
 
 export interface MesosAgentOptions {
   readonly caller: Caller;
@@ -28,8 +35,6 @@ export interface AgentLimits {
   readonly minPollMs: number;
   /** Polling interval without a master stream, as a multiple of the response time. Limits load on the Mesos agent. */
   readonly pollFactor: number;
-  /** Maximum retry delay. */
-  readonly maxRetryMs: number;
   /** Timeout for the response headers. */
   readonly answerMs: number;
   /** Timeout for the whole request. */
@@ -41,18 +46,20 @@ export interface AgentLimits {
 /** Number of response times sampled to estimate the cost of a poll. */
 const RESPONSE_TIME_SAMPLES = 8;
 
+/** Interval between checks that an empty task list is not the result of an ACL. */
+const EMPTY_CHECK_MS = 15_000;
+
 const DEFAULT_AGENT_LIMITS: AgentLimits = {
   pollMs: 2_000,
   minPollMs: 40,
   pollFactor: 10,
-  maxRetryMs: 60_000,
   answerMs: 5_000,
   callMs: 30_000,
   bodyBytes: 64 * 1024 * 1024,
 };
 
 /** Polls the local Mesos agent for tasks, because its API has no event stream. */
-export class MesosAgentSource implements Source {
+export class MesosAgentSource implements PolledSource {
   readonly name = "mesos-agent";
   readonly #options: MesosAgentOptions;
   readonly #limits: AgentLimits;
@@ -74,6 +81,11 @@ export class MesosAgentSource implements Source {
   /** Time just before the last GET_STATE request, as Unix time in microseconds. */
   #polledAt = 0;
   #hasReported = false;
+  #isRegistered = false;
+  #isCurrent = false;
+  #ended: ReadonlySet<string> = new Set();
+  /** Monotonic time at which the empty task list is checked again. Undefined if the list is not empty. */
+  #recheckAt: number | undefined;
   /** Recent response times in milliseconds. */
   #responseTimes: readonly number[] = [];
 
@@ -106,9 +118,17 @@ export class MesosAgentSource implements Source {
     return { agents: this.#hasReported && this.#agentId !== undefined ? [this.#agentId] : [] };
   }
 
+  isCurrent(): boolean {
+    return this.#isCurrent;
+  }
+
+  hasEnded(key: string): boolean {
+    return this.#ended.has(key);
+  }
+
   start(sink: SourceSink): void {
     this.#sink = sink;
-    const { pollMs, minPollMs, maxRetryMs } = this.#limits;
+    const { pollMs, minPollMs } = this.#limits;
     const { caller, random } = this.#options;
     const gap = (): number => this.#computePollIntervalMs();
     this.#loop = startLoop({
@@ -121,8 +141,12 @@ export class MesosAgentSource implements Source {
         return gap();
       },
       firstRetryMs: pollMs,
-      maxRetryMs,
-      onFailure: (error) => this.#problems.note("poll", toNetError(error)),
+      // The request is local and cheap, and new tasks wait for it.
+      maxRetryMs: pollMs,
+      onFailure: (error) => {
+        this.#isCurrent = false;
+        this.#problems.note("poll", toNetError(error));
+      },
     });
   }
 
@@ -158,8 +182,10 @@ export class MesosAgentSource implements Source {
     const isAgentDue = clock.monotonic() - this.#agentAt >= this.#limits.pollMs / 2;
     if (stateHash !== this.#stateHash || isAgentDue) await this.#read(state, moment);
     this.#stateHash = stateHash;
+    if (clock.monotonic() >= (this.#recheckAt ?? Number.POSITIVE_INFINITY)) await this.#confirmEmpty();
     this.#problems.clear("poll");
-    if (this.#hasReported) this.#sink?.confirmComplete?.(moment);
+    this.#isCurrent = this.#hasReported && this.#isRegistered;
+    if (this.#isCurrent) this.#sink?.confirmComplete?.(moment);
   }
 
   async #read(state: Uint8Array, moment: number): Promise<void> {
@@ -169,8 +195,31 @@ export class MesosAgentSource implements Source {
     if (Bun.hash(state) === this.#stateHash && agentHash === this.#agentHash) return;
     this.#polledAt = moment;
     const entry = this.#parseAgentEntry(parse(agent, "GET_AGENT"));
-    if (entry !== undefined) this.#applyState(entry, readMember(parse(state, "GET_STATE"), "get_state"));
+    const getState = readMember(parse(state, "GET_STATE"), "get_state");
+    // A task that has ended proves that tasks are visible.
+    if (readTasks(getState).next().done && readEndedKeys(getState).next().done) await this.#confirmEmpty();
+    else this.#recheckAt = undefined;
+    if (entry !== undefined) this.#applyState(entry, getState);
+    this.#isRegistered = entry !== undefined;
     this.#agentHash = agentHash;
+  }
+
+  /** Throws if the agent runs tasks although it lists none. ACLs filter the list, but not the metrics. */
+  async #confirmEmpty(): Promise<void> {
+    const response = await this.#call("GET_METRICS", { get_metrics: {} })
+      .then((body) => parse(body, "GET_METRICS"))
+      // A proxy may not allow this call, and the list is then the only information.
+      .catch(() => undefined);
+    const running = asList(readMember(response, "get_metrics", "metrics")).find(
+      (metric) => readMember(metric, "name") === "slave/tasks_running",
+    );
+    if (Number(readMember(running, "value")) > 0)
+      throw new NetError("invalid", {
+        tried: `see the tasks of ${this.#options.base}`,
+        said: "the Mesos agent runs tasks, but lists none",
+        remedy: `${VIEW_PERMISSIONS} in the ACLs of the Mesos agent`,
+      });
+    this.#recheckAt = this.#options.caller.clock.monotonic() + EMPTY_CHECK_MS;
   }
 
   #parseAgentEntry(answer: unknown): MesosAgentEntry | undefined {
@@ -194,6 +243,7 @@ export class MesosAgentSource implements Source {
     this.#cluster.retain(new Set([agent.id]), frameworks);
     this.#hostnames.retain(new Set([agent.hostname]));
     this.#agentId = agent.id;
+    this.#ended = new Set(readEndedKeys(getState));
     this.#publish();
   }
 
@@ -213,7 +263,7 @@ export class MesosAgentSource implements Source {
     }
   }
 
-  async #call(type: string): Promise<Uint8Array> {
+  async #call(type: string, fields: object = {}): Promise<Uint8Array> {
     const { caller, base } = this.#options;
     const { answerMs, callMs, bodyBytes } = this.#limits;
     const url = `${base.replace(/\/+$/, "")}/api/v1`;
@@ -221,7 +271,7 @@ export class MesosAgentSource implements Source {
     const cancel = caller.clock.schedule(callMs, () => timeout.abort(new Error(`timed out after ${callMs} ms`)));
     const signal = AbortSignal.any([this.#stopping.signal, timeout.signal]);
     try {
-      const answer = await callMesos(caller, { url, type, timeoutMs: answerMs, signal });
+      const answer = await callMesos(caller, { url, type, fields, timeoutMs: answerMs, signal });
       if (answer.status !== 200) throw await readHttpError(answer, url);
       return await readBody(answer, url, bodyBytes);
     } catch (error) {

@@ -239,6 +239,16 @@ export function* readTasks(getState: unknown): Generator<MesosTask, void> {
   }
 }
 
+/** Yields the keys of the tasks that a `get_state` lists as ended or unreachable. */
+export function* readEndedKeys(getState: unknown): Generator<string, void> {
+  for (const list of ["unreachable_tasks", "terminated_tasks", "completed_tasks"]) {
+    for (const task of asList(readMember(getState, "get_tasks", list))) {
+      const frameworkId = readId(readMember(task, "framework_id")) ?? "";
+      yield taskKey({ frameworkId, taskId: readId(readMember(task, "task_id")) ?? "" });
+    }
+  }
+}
+
 function unpublishableTaskError(task: MesosTask, error: unknown): NetError {
   return new NetError("invalid", {
     tried: `publish task ${task.id.slice(0, 100)} of framework ${task.frameworkId.slice(0, 100)}`,

@@ -1,11 +1,11 @@
 import { asRecord } from "../../lib/object.ts";
 import type { AttachmentBody } from "../fact.ts";
 import { asList, readId, readMember } from "../task-mesos-json.ts";
-import { indexExecutors, readAddresses, readTask } from "../task-mesos-read.ts";
+import { indexExecutors, readTask } from "../task-mesos-read.ts";
 import { readFramework } from "./mesos-cluster.ts";
 
 /** A Mesos container and the identity of its first task. */
-export interface MesosContainer extends Pick<AttachmentBody, "id" | "addresses" | "framework" | "name" | "identity"> {}
+export interface MesosContainer extends Pick<AttachmentBody, "id" | "framework" | "name" | "identity"> {}
 
 /** A task is queued until its executor has registered, which the executor does over the container's network. */
 const TASK_LISTS = ["launched_tasks", "queued_tasks", "pending_tasks"];
@@ -24,7 +24,7 @@ export function readMesosContainers(containers: unknown, state: unknown): MesosC
     readFramework(readMember(framework, "framework_info")),
   );
   return asList(readMember(containers, "get_containers", "containers")).flatMap((item) => {
-    const { container_id, framework_id, executor_id, container_status } = asRecord(item);
+    const { container_id, framework_id, executor_id } = asRecord(item);
     const id = readId(container_id);
     const framework = frameworks.find((each) => each?.id === readId(framework_id));
     // A command executor has the ID of its task.
@@ -32,12 +32,10 @@ export function readMesosContainers(containers: unknown, state: unknown): MesosC
       (each) => each.frameworkId === framework?.id && (each.executor ?? each.id) === readId(executor_id),
     );
     if (id === undefined || !framework?.name || task === undefined) return [];
-    const addresses = asList(readMember(container_status, "network_infos")).flatMap(readAddresses);
     return {
       id,
       framework: framework.name,
       name: task.discovery?.name || task.name || task.id,
-      addresses: addresses.map(({ address }) => address),
       ...(task.identity !== undefined && { identity: task.identity }),
     };
   });

@@ -3,7 +3,7 @@ import { asRecord } from "../../lib/object.ts";
 import { taskKey } from "../task.ts";
 import { asList, type JsonObject, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
 import { readTask, updateTask } from "../task-mesos-read.ts";
-import { type MesosCluster, readAgent, readFramework, readTasks } from "./mesos-cluster.ts";
+import { type MesosCluster, readAgent, readEndedKeys, readFramework, readTasks } from "./mesos-cluster.ts";
 
 /** How long unconfirmed tasks remain published. */
 export interface GracePeriods {
@@ -103,7 +103,11 @@ export class MesosEvents {
       this.#unconfirmed.delete(key);
       yield;
     }
-    const removed = yield* endedTasks(getState);
+    const removed = new Set<string>();
+    for (const key of readEndedKeys(getState)) {
+      removed.add(key);
+      yield;
+    }
     for (const key of this.#cluster.keys()) {
       if (!listed.has(key)) this.#handleMissingTask(key, removed.has(key), registered, recovered);
     }
@@ -215,16 +219,4 @@ export class MesosEvents {
     this.#schedule();
     this.#onExpiry();
   }
-}
-
-/** Keys of the tasks that a snapshot lists as unreachable or completed. */
-function* endedTasks(getState: unknown): Generator<void, Set<string>> {
-  const tasks = asRecord(readMember(getState, "get_tasks"));
-  const ended = new Set<string>();
-  for (const task of [...asList(tasks["unreachable_tasks"]), ...asList(tasks["completed_tasks"])]) {
-    const frameworkId = readId(readMember(task, "framework_id")) ?? "";
-    ended.add(taskKey({ frameworkId, taskId: readId(readMember(task, "task_id")) ?? "" }));
-    yield;
-  }
-  return ended;
 }

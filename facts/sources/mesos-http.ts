@@ -4,6 +4,10 @@ import { messageOf, NetError } from "../../lib/error.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { ProxyFallback } from "./proxy-fallback.ts";
 
+/** The remedy for responses that Mesos has filtered. They have status 200. */
+export const VIEW_PERMISSIONS =
+  "allow view_frameworks, view_tasks and view_executors for the principal in mesos_token_file";
+
 export interface HttpRequest {
   readonly method: "GET" | "POST";
   readonly url: string;
@@ -100,9 +104,15 @@ export interface Caller {
 /** Calls the Mesos v1 API. Throws a NetError `unavailable` if no headers arrive within `timeoutMs`. */
 export async function callMesos(
   caller: Caller,
-  call: { readonly url: string; readonly type: string; readonly timeoutMs: number; readonly signal: AbortSignal },
+  call: {
+    readonly url: string;
+    readonly type: string;
+    readonly fields?: object;
+    readonly timeoutMs: number;
+    readonly signal: AbortSignal;
+  },
 ): Promise<HttpResponse> {
-  return sendRequest(caller, { method: "POST", body: JSON.stringify({ type: call.type }), ...call });
+  return sendRequest(caller, { method: "POST", body: JSON.stringify({ type: call.type, ...call.fields }), ...call });
 }
 
 /** Sends a request with the same header timeout as {@link callMesos}. */

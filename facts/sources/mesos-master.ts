@@ -120,6 +120,7 @@ export class MesosMasterSource implements Source {
     const isNonLoopback = address !== undefined && !/^(127\.|::1$)/.test(address);
     return {
       masterSince: this.#complete ? this.#snapshotAt : undefined,
+      isStreaming: this.#since !== undefined && this.#snapshotAt === this.#since,
       leading: isNonLoopback && this.#leaderFoundAt !== undefined ? { address, since: this.#leaderFoundAt } : undefined,
     };
   }

@@ -51,6 +51,7 @@ export interface SourceSink {
 export interface SourceAuthority {
   readonly agents?: readonly string[];
   readonly masterSince?: number | undefined;
+  readonly isStreaming?: boolean;
   readonly leading?: LeadingMaster | undefined;
 }
 
@@ -72,6 +73,19 @@ export interface Source {
   start(sink: SourceSink): void;
   /** Stops reporting immediately. Resolves when connections, watches and timers are closed. */
   stop(): Promise<void>;
+}
+
+/** The source of the local Mesos agent. */
+export interface PolledSource extends Source {
+  authority(): SourceAuthority;
+  /** Returns true if the last poll succeeded. */
+  isCurrent(): boolean;
+  /** Returns true if the last response lists the task as ended. */
+  hasEnded(key: string): boolean;
+}
+
+export function isPolled(source: Source): source is PolledSource {
+  return "hasEnded" in source;
 }
 
 /** Tasks by `keyOfTask`. */

@@ -1,5 +1,4 @@
 import type { TaskFact } from "../../facts/fact.ts";
-import { reachViaContainer, reachViaNode } from "../../facts/reach.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { ShapeError } from "../../lib/shape.ts";
@@ -119,13 +118,7 @@ function selectPorts(task: Task, { port = -1, portName, allPorts }: EndpointDocu
 }
 
 function buildServer(fact: TaskFact, port: TaskPort, { type }: EndpointDocument, isLocal: boolean) {
-  const { body } = fact;
-  const reach =
-    type === "AGENT_IP" ? reachViaNode(body) : type === "CONTAINER_IP" ? reachViaContainer(body) : undefined;
-  if (reach === undefined) {
-    const endpoint = selectEndpoint(fact, port, isLocal);
-    return endpoint && { ...endpoint, task: body.id };
-  }
-  const [[ip], number] = [reach.addresses, reach.portOf(port)];
-  return ip === undefined || number === undefined ? undefined : { ip, port: number, task: body.id };
+  const route = type === "AGENT_IP" ? "node" : type === "CONTAINER_IP" ? "container" : { isOwn: isLocal };
+  const endpoint = selectEndpoint(fact, port, route);
+  return endpoint && { ...endpoint, task: fact.body.id };
 }

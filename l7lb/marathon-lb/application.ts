@@ -1,7 +1,6 @@
 import type { TaskFact } from "../../facts/fact.ts";
-import { reachViaContainer, taskEndpoints } from "../../facts/reach.ts";
+import { type Route, selectReach } from "../../facts/reach.ts";
 import type { DiscoveryPort, Task, TaskPort } from "../../facts/task.ts";
-import { formatIp } from "../../lib/address.ts";
 
 /** The application that a task is an instance of. */
 export interface Application {
@@ -117,10 +116,10 @@ function findTaskPort({ ports, mode }: Task, { number, scope, protocol }: Discov
 }
 
 /** Selects a single endpoint for a task port, so that a task with several addresses gets no extra traffic. */
-export function selectEndpoint({ body: task }: TaskFact, port: TaskPort, isLocal: boolean) {
-  const endpoints = taskEndpoints(task, port, isLocal);
+export function selectEndpoint({ body: task }: TaskFact, taskPort: TaskPort, route: Route) {
+  const { addresses, port } = selectReach(task, taskPort, route);
   // Like marathon-lb, use the first address that the runtime reports.
-  const order = reachViaContainer(task).addresses;
-  const [first] = endpoints.sort((a, b) => order.indexOf(formatIp(a.ip)) - order.indexOf(formatIp(b.ip)));
-  return first === undefined ? undefined : { ip: formatIp(first.ip), port: first.port };
+  const reported = route === "node" ? undefined : task.addresses.find(({ address }) => addresses.includes(address));
+  const ip = reported?.address ?? addresses[0];
+  return ip === undefined || port === undefined ? undefined : { ip, port };
 }

@@ -31,12 +31,13 @@ export function buildServers(
   const servers = new Map<string, Server>();
   for (const { instance, port, checked } of found) {
     const { fact, isOwn } = instance;
-    const endpoint = selectEndpoint(fact, port, isOwn);
+    const route = { isOwn, followsMode: true };
+    const endpoint = selectEndpoint(fact, port, route);
     if (endpoint === undefined) continue;
     const key = `${endpoint.ip} ${endpoint.port}`;
     // A terminating task's address may already belong to a new task.
     if ((servers.get(key)?.weight ?? 0) > 0) continue;
-    const checkPort = checked && selectEndpoint(fact, checked, isOwn)?.port;
+    const checkPort = checked && selectEndpoint(fact, checked, route)?.port;
     servers.set(key, {
       ...endpoint,
       ...buildServerState(instance, check !== undefined),

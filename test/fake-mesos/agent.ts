@@ -1,12 +1,15 @@
 import { type AgentSpec, agentInfo, type FrameworkSpec, frameworkOf, type Json } from "./json.ts";
 import { type MasterOptions, refusal } from "./master.ts";
 
-/** A fake Mesos agent on loopback that implements GET_STATE and GET_AGENT. */
+/** A fake Mesos agent on loopback that implements GET_STATE, GET_AGENT and GET_METRICS. */
 export class FakeAgent {
   /** Undefined simulates an unregistered agent, for which GET_AGENT returns no ID. */
   agent: AgentSpec | undefined;
   frameworks: readonly FrameworkSpec[] = [];
   launched: readonly Json[] = [];
+  completed: readonly Json[] = [];
+  /** Simulates an ACL, which removes tasks from the lists but not from the metrics. */
+  isVisible = (_task: Json): boolean => true;
   /** If set, replaces the normal response. */
   failure: { readonly status: number; readonly body: string } | undefined;
   /** Number of whitespace bytes to send before each JSON response. */
@@ -39,8 +42,15 @@ export class FakeAgent {
     if (this.failure !== undefined) return new Response(this.failure.body, { status: this.failure.status });
     const type = String(((await request.json()) as Json)["type"]);
     this.calls[type] = (this.calls[type] ?? 0) + 1;
-    const body = JSON.stringify(type === "GET_AGENT" ? this.getAgent() : this.getState());
+    const body = JSON.stringify(this.respond(type));
     return new Response(" ".repeat(this.padding) + body, { headers: { "content-type": "application/json" } });
+  }
+
+  respond(type: string): Json {
+    if (type === "GET_AGENT") return this.getAgent();
+    if (type !== "GET_METRICS") return this.getState();
+    const value = this.launched.filter((task) => task["state"] === "TASK_RUNNING").length;
+    return { type: "GET_METRICS", get_metrics: { metrics: [{ name: "slave/tasks_running", value }] } };
   }
 
   getAgent(): Json {
@@ -56,9 +66,9 @@ export class FakeAgent {
         get_tasks: {
           pending_tasks: [],
           queued_tasks: [],
-          launched_tasks: this.launched,
+          launched_tasks: this.launched.filter(this.isVisible),
           terminated_tasks: [],
-          completed_tasks: [],
+          completed_tasks: this.completed.filter(this.isVisible),
         },
         get_executors: { executors: [], completed_executors: [] },
         get_frameworks: {

@@ -77,6 +77,7 @@ export class FakeMesos {
 
   #broadcast(events: readonly Json[]): void {
     this.agent.launched = this.master.state.tasksOf(this.spec.id);
+    this.agent.completed = this.master.state.completedOn(this.spec.id);
     this.master.emit(events);
   }
 }

@@ -2,6 +2,7 @@ import {
   type AgentSpec,
   agentInfo,
   agentOf,
+  containerStatus,
   type FrameworkSpec,
   frameworkOf,
   id,
@@ -21,6 +22,7 @@ export interface UpdateSpec {
   readonly more?: Json;
 }
 
+const FROM_MASTER = { source: "SOURCE_MASTER" };
 const FINAL = /^TASK_(FINISHED|FAILED|KILLED|LOST|ERROR|DROPPED|GONE|GONE_BY_OPERATOR)$/;
 
 /** A master's cluster state. Each mutation returns the events to send to subscribers. */
@@ -70,8 +72,21 @@ export class MasterState {
   update({ task: taskId, framework, state, latest = state, more = {} }: UpdateSpec): Json[] {
     const key = keyOf(framework, taskId);
     const task = this.#tasks.get(key) ?? this.#completed.get(key) ?? {};
-    const status = { task_id: id(taskId), state, agent_id: task["agent_id"], timestamp: this.#timestamp++, ...more };
-    const statuses = [...((task["statuses"] as Json[] | undefined) ?? []), status];
+    // The agent adds its own address to a status of the Docker executor that has none.
+    const address = this.#agents.get(idIn(task["agent_id"]))?.pidAddress;
+    const isDocker = (task["container"] as Json | undefined)?.["type"] === "DOCKER" && more !== FROM_MASTER;
+    const filledIn = isDocker && address !== undefined && { container_status: containerStatus([address]) };
+    const status = {
+      task_id: id(taskId),
+      state,
+      agent_id: task["agent_id"],
+      timestamp: this.#timestamp++,
+      ...filledIn,
+      ...more,
+    };
+    const earlier = (task["statuses"] as Json[] | undefined) ?? [];
+    // Mesos keeps only the last of consecutive statuses with the same state.
+    const statuses = [...(earlier.at(-1)?.["state"] === state ? earlier.slice(0, -1) : earlier), status];
     const updated = { ...task, state: latest, statuses };
     this.#tasks.delete(key);
     (FINAL.test(latest) ? this.#completed : this.#tasks).set(key, updated);
@@ -95,7 +110,12 @@ export class MasterState {
   /** Marks the agent's tasks as lost, then removes the agent. */
   removeAgent(agentId: string): Json[] {
     const lost = this.#tasksOf(agentId).flatMap((task) =>
-      this.update({ task: idIn(task["task_id"]), framework: idIn(task["framework_id"]), state: "TASK_LOST" }),
+      this.update({
+        task: idIn(task["task_id"]),
+        framework: idIn(task["framework_id"]),
+        state: "TASK_LOST",
+        more: FROM_MASTER,
+      }),
     );
     this.#agents.delete(agentId);
     return [...lost, { type: "AGENT_REMOVED", agent_removed: { agent_id: id(agentId) } }];
@@ -105,7 +125,7 @@ export class MasterState {
   loseAgent(agentId: string): Json[] {
     const events = this.#tasksOf(agentId).flatMap((task) => {
       const [framework, taskId] = [idIn(task["framework_id"]), idIn(task["task_id"])];
-      const update = this.update({ task: taskId, framework, state: "TASK_UNREACHABLE" });
+      const update = this.update({ task: taskId, framework, state: "TASK_UNREACHABLE", more: FROM_MASTER });
       this.#unreachable.set(keyOf(framework, taskId), this.#tasks.get(keyOf(framework, taskId)) ?? {});
       this.#tasks.delete(keyOf(framework, taskId));
       return update;
@@ -128,6 +148,10 @@ export class MasterState {
   /** Returns the tasks that an agent would report when it reregisters. */
   tasksOf(agentId: string): readonly Json[] {
     return this.#tasksOf(agentId);
+  }
+
+  completedOn(agentId: string): readonly Json[] {
+    return [...this.#completed.values()].filter((task) => idIn(task["agent_id"]) === agentId);
   }
 
   /** Returns a new leader's state after failover: frameworks and recovered agents only. */

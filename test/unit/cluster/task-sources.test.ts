@@ -29,14 +29,17 @@ class Observer implements Source {
   #reported: TaskSet | undefined;
   #since: number | undefined;
   #moment = 0;
+  #ended = new Set<string>();
 
   constructor(observer: "node" | "master", agent: string) {
     this.#observer = observer;
     this.#agent = agent;
+    if (observer === "node")
+      Object.assign(this, { isCurrent: () => !this.isBroken, hasEnded: (key: string) => this.#ended.has(key) });
   }
 
   authority(): SourceAuthority {
-    if (this.#observer === "master") return { masterSince: this.#since };
+    if (this.#observer === "master") return { masterSince: this.#since, isStreaming: this.hasAgent() };
     return { agents: this.#reported === undefined ? [] : [this.#agent] };
   }
 
@@ -59,6 +62,7 @@ class Observer implements Source {
     const seen = [...actual.values()].filter(({ agent }) => this.sees(agent.id));
     const tasks = keyed(seen.map((task) => ({ ...task, observer: this.#observer })));
     const before = this.#reported;
+    this.#ended = new Set([...ends].filter(({ at }) => at <= moment).map(taskKey));
     this.#reported = tasks;
     if (this.#observer === "master") this.#since ??= moment / 1000;
     if (before === undefined) this.#sink?.replace([...tasks.values()]);
@@ -290,7 +294,7 @@ describe("task updates from multiple sources", () => {
     });
   });
 
-  it("drop a stale task by audit on a node with two auditing sources", async () => {
+  it("drop the stale task of a broken source after its end has been forgotten", async () => {
     await expectConvergence(
       [[], ["node"], ["node", "master"]],
       [
@@ -299,7 +303,7 @@ describe("task updates from multiple sources", () => {
         { do: "change", task: 1, ends: true },
         { do: "break", observer: 0, isMended: false },
         { do: "observe", observer: 2, age: 0 },
-        // The master's node forgets the end before the stale report arrives, so only the audit can remove the task.
+        // The master's node forgets the end before the stale report arrives, so it publishes no end marker.
         { do: "wait", ms: 31_000 },
       ],
     );

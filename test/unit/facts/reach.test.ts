@@ -1,7 +1,8 @@
 import { expect } from "chai";
-import { taskEndpoints } from "../../../facts/reach.ts";
+import { selectReach } from "../../../facts/reach.ts";
 import type { Task, TaskPort } from "../../../facts/task.ts";
 import { backendName } from "../../../l4lb/service.ts";
+import { parseIp } from "../../../lib/address.ts";
 import { sampleTask } from "../../support/facts.ts";
 
 const NODE = { id: "S0", addresses: ["10.0.0.1", "10.9.0.1", "fd00::1"] };
@@ -9,7 +10,8 @@ const MAPPED: TaskPort = { protocol: "tcp", host: 31_000, container: 80, vips: [
 const CONTAINER: TaskPort = { protocol: "tcp", container: 80, vips: [] };
 
 function endpoints(overrides: Partial<Task>, port: TaskPort, isOwn = false): string[] {
-  return taskEndpoints(sampleTask({ agent: NODE, ...overrides }), port, isOwn).map(backendName);
+  const reach = selectReach(sampleTask({ agent: NODE, ...overrides }), port, { isOwn });
+  return reach.addresses.map((address) => backendName({ ip: parseIp(address), port: reach.port ?? 0 }));
 }
 
 describe("task endpoints", () => {

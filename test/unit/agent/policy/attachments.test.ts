@@ -1,7 +1,9 @@
 import { expect } from "chai";
 import { Attachments, GRACE_MS, type LocalContainer, RUNTIME_GRACE_MS } from "../../../../agent/policy/attachments.ts";
 import { LocalFacts } from "../../../../cluster/local-facts.ts";
+import { containerToEndpoint } from "../../../../facts/sources/docker-endpoint.ts";
 import type { MesosContainer } from "../../../../facts/sources/mesos-containers.ts";
+import { keyOfTask } from "../../../../facts/task.ts";
 import type { NodeState } from "../../../../gossip/state.ts";
 import { parsePrefix } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
@@ -71,6 +73,47 @@ describe("identities of containers that no task source reports", () => {
     expect(facts.view.snapshot().attachments.size).to.equal(0);
   });
 
+  it("gives a Docker container the identity of its Mesos task, and no other, until the address is released", async () => {
+    const { index, clock, facts, attach, containers, attachments } = await start();
+    const inspection = {
+      Id: "cd".repeat(32),
+      Name: `/mesos-${MESOS.id}`,
+      Config: {},
+      State: { Status: "running" },
+      NetworkSettings: { Networks: { dcos: { IPAddress: ADDRESS } } },
+    };
+    const endpoint = containerToEndpoint(inspection as never, { find: () => ({ name: "dcos", closed: false }) }, true);
+    facts.publisher.publish("endpoint", endpoint ?? expect.fail());
+    await attach({ id: "ab".repeat(32), runtime: "docker", addresses: [ADDRESS] }, 5000);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+    const task = sampleTask({ at: 1, identity: { groups: ["prod"] } });
+    facts.publisher.publish("task", task);
+    await clock.advance(200);
+    facts.publisher.remove({ kind: "task", key: keyOfTask(task) });
+    facts.publisher.flush();
+    for (const waitMs of [200, 2 * RUNTIME_GRACE_MS]) {
+      await clock.advance(waitMs);
+      expect(index.at(ADDRESS)).to.deep.include({ framework: "marathon", name: "app", groups: ["prod"] });
+    }
+    containers.pop();
+    attachments.request();
+    await clock.advance(200);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+  });
+
+  it("does not pass the identity of a Mesos task to the next container at its address", async () => {
+    const { index, clock, facts, attach, containers } = await start();
+    const task = sampleTask({ at: 1 });
+    facts.publisher.publish("task", task);
+    await attach(MESOS, 200);
+    containers.pop();
+    await attach(PLAIN, 200);
+    facts.publisher.remove({ kind: "task", key: keyOfTask(task) });
+    facts.publisher.flush();
+    await clock.advance(2 * GRACE_MS);
+    expect(index.at(ADDRESS)).to.include({ framework: "cni", name: "job-7" });
+  });
+
   it("waits longer for a container that Docker should report", async () => {
     const { index, clock, attach } = await start();
     await attach({ id: "ab".repeat(32), runtime: "docker", addresses: [ADDRESS] }, RUNTIME_GRACE_MS - 1);
@@ -81,7 +124,7 @@ describe("identities of containers that no task source reports", () => {
 
   it("takes a starting task's identity from the Mesos agent, with one query", async () => {
     let queries = 0;
-    const known = { id: MESOS.id, addresses: [], framework: "marathon", name: "db", identity: { groups: ["prod"] } };
+    const known = { id: MESOS.id, framework: "marathon", name: "db", identity: { groups: ["prod"] } };
     const listMesosContainers = async () => {
       queries++;
       return [known];
@@ -97,7 +140,7 @@ describe("identities of containers that no task source reports", () => {
     let isUp = false;
     const listMesosContainers = async () => {
       if (!isUp) throw new Error("connection refused");
-      return [{ id: MESOS.id, addresses: [], framework: "marathon", name: "db" }];
+      return [{ id: MESOS.id, framework: "marathon", name: "db" }];
     };
     const { index, clock, attach } = await start({ listMesosContainers });
     await attach(MESOS, RUNTIME_GRACE_MS - 1);

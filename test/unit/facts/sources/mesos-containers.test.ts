@@ -42,8 +42,8 @@ describe("the containers of a Mesos agent", () => {
     const containers = [container("c1", "instance-shop"), container("c2", "db.1"), container("c3", "ended")];
     const get_state = state({ queued_tasks: [podTask, { ...ids, task_id: id("db.1"), name: "db" }] });
     expect(readMesosContainers({ get_containers: { containers } }, { get_state })).to.deep.equal([
-      { id: "c1", framework: "marathon", name: "shop", addresses: ["9.0.1.6"], identity: POD_IDENTITY },
-      { id: "c2", framework: "marathon", name: "db", addresses: ["9.0.1.6"] },
+      { id: "c1", framework: "marathon", name: "shop", identity: POD_IDENTITY },
+      { id: "c2", framework: "marathon", name: "db" },
     ]);
   });
 

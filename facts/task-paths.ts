@@ -1,0 +1,69 @@
+import { contains, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { memoLast } from "../lib/memo.ts";
+import type { AssignmentBody } from "./kinds/assignment.ts";
+import type { NodeBody } from "./kinds/node.ts";
+import type { AddressPath, Task, TaskAddress } from "./task.ts";
+
+/** The properties of a node that decide how it reaches the addresses of other nodes' tasks. */
+export interface Viewpoint {
+  readonly addresses: readonly string[];
+  /** The addresses of its interfaces outside the overlays, with prefix lengths. */
+  readonly interfaces: readonly string[];
+  readonly overlays: readonly Prefix[];
+  readonly requiresEncryption: boolean;
+}
+
+export function buildViewpoint(node: NodeBody, overlays: readonly Prefix[]): Viewpoint {
+  const { addresses, reserved, encryption } = node;
+  const requiresEncryption = encryption?.mode === "required";
+  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption };
+}
+
+export const listAssignedOverlays = memoLast(({ overlays, closed }: AssignmentBody): Prefix[] =>
+  [
+    ...overlays.flatMap(({ range, range6 }) => [range?.subnet, range6?.subnet]),
+    ...(closed?.overlays ?? []).flatMap(({ v4, v6 }) => [v4?.split(" ")[0], v6?.split(" ")[0]]),
+  ].flatMap((text) => (text === undefined ? [] : parsePrefix(text))),
+);
+
+/**
+ * Adds the path to each address of another node's task. To save memory, returns the same object if the paths cannot
+ * affect the choice in reach.ts, which is true of most tasks.
+ */
+export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => NodeBody | undefined): Task {
+  if (task.mode === "host" || task.agent.addresses.some((address) => from.addresses.includes(address))) return task;
+  const isOverlay = ({ address }: TaskAddress): boolean => {
+    const ip = parseIp(address);
+    return from.overlays.some((range) => contains(range, ip));
+  };
+  const onOverlay = task.addresses.filter(isOverlay);
+  const mapped = task.ports.filter(({ host }) => host !== undefined).length;
+  if (onOverlay.length === task.addresses.length && !(from.requiresEncryption && mapped > 0)) return task;
+  if (onOverlay.length === 0 && task.mode === "bridge" && mapped === task.ports.length) return task;
+  const overlayPath: AddressPath = from.requiresEncryption ? "encrypted" : "overlay";
+  const addresses = task.addresses.map((entry): TaskAddress => {
+    const path = onOverlay.includes(entry) ? overlayPath : findLocalPath(entry.address, from, findHost(task));
+    return path === undefined ? entry : { ...entry, path };
+  });
+  return addresses.some(({ path }) => path !== undefined) ? { ...task, addresses } : task;
+}
+
+/** Returns undefined if nothing suggests that the address is confined to its host. */
+function findLocalPath(address: string, from: Viewpoint, host: NodeBody | undefined): AddressPath | undefined {
+  // An older release does not list its interfaces.
+  if (host !== undefined && host.reserved === undefined) return "bridge";
+  const here = listGateways(address, from.interfaces, from.addresses);
+  const there = listGateways(address, host?.reserved?.interfaces ?? [], host?.addresses ?? []);
+  // Two hosts with the same gateway address have separate copies of the network.
+  if (here.some((gateway) => there.includes(gateway))) return "conflict";
+  return here.length + there.length > 0 ? "bridge" : undefined;
+}
+
+/** Returns a node's interfaces in the subnet of an address, unless that subnet connects the node to the cluster. */
+function listGateways(address: string, interfaces: readonly string[], advertised: readonly string[]): string[] {
+  const ip = parseIp(address);
+  return interfaces.filter((text) => {
+    const subnet = parsePrefix(text);
+    return contains(subnet, ip) && !advertised.some((own) => contains(subnet, parseIp(own)));
+  });
+}

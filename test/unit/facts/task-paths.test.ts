@@ -1,0 +1,102 @@
+import { expect } from "chai";
+import { generateRecords } from "../../../dns/naming.ts";
+import { factName } from "../../../facts/fact.ts";
+import { type Route, selectReach } from "../../../facts/reach.ts";
+import type { Task } from "../../../facts/task.ts";
+import { FactView } from "../../../facts/view.ts";
+import { backendName } from "../../../l4lb/service.ts";
+import { VipTable } from "../../../l4lb/table.ts";
+import { parseIp } from "../../../lib/address.ts";
+import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
+
+const OVERLAY = { address: "9.0.1.6", network: "dcos" };
+const BACK = { address: "9.1.1.6", network: "back" };
+const BRIDGE = { address: "10.88.8.2", network: "web" };
+const ROUTED = { address: "172.30.0.2", network: "routed" };
+const LAN = { address: "10.0.0.77", network: "lan" };
+const ports = [{ protocol: "tcp", container: 80, host: 31_000, vips: ["/app:80"] }] as const;
+const discovery = {
+  visibility: "cluster",
+  ports: [{ protocol: "tcp", number: 80, scope: "container", name: "http", network: "back" }],
+} as const;
+const REMOTE = { isOwn: false };
+const MARATHON = { isOwn: false, followsMode: true };
+
+function putNode(view: FactView, number: number, { mode = "preferred", bridges = ["10.88.8.1/24"] } = {}): void {
+  const fact = nodeFact(`n${number}`);
+  const reserved = { interfaces: [`10.0.0.${number}/24`, ...bridges], dns: [], upstreams: [] };
+  const body = { ...fact.body, addresses: [`10.0.0.${number}`], reserved, encryption: { mode } };
+  view.apply([{ type: "put", fact: { ...fact, body } }]);
+}
+
+/** Returns a node's view of a task on node 1. */
+function setUp(overrides: Partial<Task>, self = "n2") {
+  const view = new FactView(self);
+  const fact = taskFact("n1", sampleTask(overrides));
+  view.apply([{ type: "put", fact }]);
+  for (const number of [2, 1]) putNode(view, number);
+  view.apply([{ type: "put", fact: assignmentFact("n1", self, 1) }]);
+  const task = () => view.snapshot().tasks.get(fact.key)?.body as Task;
+  const reach = (route: Route): string => {
+    const { addresses, port } = selectReach(task(), task().ports[0], route);
+    return addresses.map((address) => `${address}:${port}`).join(" ");
+  };
+  return { view, fact, task, reach };
+}
+
+describe("the addresses of a port on another node", () => {
+  for (const [name, task, route, expected] of [
+    ["omit a single-host network", { addresses: [BRIDGE, OVERLAY] }, REMOTE, "9.0.1.6:80"],
+    ["omit it from autoip", { addresses: [BRIDGE, OVERLAY] }, "task", "9.0.1.6:80"],
+    ["omit it from containerip", { addresses: [BRIDGE, OVERLAY] }, "container", "9.0.1.6:80"],
+    ["never lead to a local container", { addresses: [BRIDGE] }, REMOTE, ""],
+    ["include a routed network", { addresses: [ROUTED] }, REMOTE, "172.30.0.2:80"],
+    ["include the LAN", { addresses: [BRIDGE, LAN] }, REMOTE, "10.0.0.77:80"],
+    ["include all overlays", { addresses: [OVERLAY, BACK] }, REMOTE, "9.0.1.6:80 9.1.1.6:80"],
+    ["stay on the port's network", { addresses: [OVERLAY, BACK], discovery }, REMOTE, "9.1.1.6:80"],
+    ["use the host port at layer 4", { addresses: [ROUTED], ports }, REMOTE, "10.0.0.1:31000"],
+    ["skip it for marathon-lb", { addresses: [ROUTED], ports }, MARATHON, "172.30.0.2:80"],
+    ["need it on a single-host network", { addresses: [BRIDGE], ports }, MARATHON, "10.0.0.1:31000"],
+    ["need it in bridge mode", { addresses: [ROUTED], ports, mode: "bridge" }, MARATHON, "10.0.0.1:31000"],
+  ] as const)
+    it(name, () => expect(setUp(task).reach(route)).to.equal(expected));
+
+  it("include the single-host network on the task's own node", () => {
+    expect(setUp({ addresses: [BRIDGE] }, "n1").reach({ isOwn: true })).to.equal("10.88.8.2:80");
+  });
+
+  it("follow the interfaces of both nodes, without changing the published fact", () => {
+    const { view, fact, reach } = setUp({ addresses: [BRIDGE] });
+    for (const number of [1, 2]) {
+      putNode(view, number, { bridges: [] });
+      expect(reach(REMOTE)).to.equal("10.88.8.2:80");
+      putNode(view, number);
+      expect(reach(REMOTE)).to.equal("");
+    }
+    expect(view.getFact("n1", factName(fact))).to.equal(fact);
+    view.apply([{ type: "remove", owner: "n1", name: factName(fact) }]);
+    expect(view.ownedBy("n1", "task")).to.deep.equal([]);
+  });
+
+  it("give an SRV record a target on the port's network", () => {
+    const records = generateRecords({ kind: "task", task: setUp({ addresses: [OVERLAY, BACK], discovery }).task() });
+    const lookUp = (wanted: string) => records.filter(({ name }) => name === wanted).map(({ data }) => data);
+    const [service] = lookUp("_http._app._tcp.marathon.autoip.dcos.thisdcos.directory");
+    expect(lookUp(service?.type === "SRV" ? service.target : "")).to.deep.equal([{ type: "A", address: "9.1.1.6" }]);
+  });
+
+  it("use the tunnel while encryption is required, and keep the connections of the other path", () => {
+    const { view } = setUp({ ports });
+    const pools = { 4: { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.254") }, 6: undefined };
+    const table = new VipTable({ node: "n2", addresses: ["10.0.0.2"], pools, drainMs: 1000, now: () => 0 });
+    table.begin(view.snapshot());
+    view.subscribe((delta) => table.change(delta));
+    const backends = () =>
+      [...table.rows].flatMap(({ service }) => service.backends.map((each) => `${backendName(each)}=${each.weight}`));
+    expect(backends()).to.deep.equal(["10.0.0.1:31000=1"]);
+    putNode(view, 2, { mode: "required" });
+    expect(backends()).to.have.members(["9.0.1.6:80=1", "10.0.0.1:31000=0"]);
+    putNode(view, 2);
+    expect(backends()).to.have.members(["9.0.1.6:80=0", "10.0.0.1:31000=1"]);
+  });
+});
