@@ -182,11 +182,12 @@ function toTransfer(result: number): Transfer {
 
 /** The interval grows to a tenth of the elapsed time, because slow operations rarely succeed. */
 async function poll<T>(limitMs: number, check: () => T | undefined): Promise<T | undefined> {
-  const start = systemClock.monotonic();
-  for (;;) {
-    const elapsedMs = systemClock.monotonic() - start;
+  for (let elapsedMs = 0; ; ) {
     const result = check();
-    if (result !== undefined || elapsedMs > limitMs) return result;
+    if (result !== undefined || elapsedMs >= limitMs) return result;
+    const start = systemClock.monotonic();
     await Bun.sleep(Math.max(MIN_POLL_INTERVAL_MS, elapsedMs / 10));
+    // The servers of self-tests run in this process, so a single pause of the process must not use up the limit.
+    elapsedMs += Math.min(systemClock.monotonic() - start, limitMs / 4);
   }
 }
