@@ -24,9 +24,9 @@ export async function runQueue(
   const running = new Set<Promise<void>>();
   let reserved = 0;
   for (const job of jobs) {
-    while (reserved >= cores) await Promise.race(running);
+    while (reserved >= cores || (job.tier.exclusive && running.size > 0)) await Promise.race(running);
     if (signal.aborted) break;
-    const share = reservedCores(job);
+    const share = job.tier.exclusive ? cores : reservedCores(job);
     reserved += share;
     const finished: Promise<void> = run(job).then(() => {
       reserved -= share;

@@ -20,6 +20,8 @@ export interface Tier {
   readonly shards?: number;
   /** Reserves a whole core for each job instead of half a core. */
   readonly cpuBound?: boolean;
+  /** Runs each job alone. Emulation is so slow that the product's own timeouts expire if the cores are shared. */
+  readonly exclusive?: boolean;
   /** The tier downloads packages, so it keeps the machine's network. */
   readonly fetches?: boolean;
 }
@@ -125,7 +127,7 @@ export const TIERS: readonly Tier[] = [
     needsRoot: true,
     programs: ["ip", "dpkg-deb", "debootstrap", "zstd"],
     level: "full",
-    cpuBound: true,
+    exclusive: true,
   },
   {
     name: "e2e",

@@ -6,11 +6,11 @@ import { makeJob } from "./fixture.ts";
 const JOBS = [makeJob("a", { cpuBound: true }), ...[..."bcdefg"].map((name) => makeJob(name))];
 
 /** Starts a queue on two cores whose jobs finish on demand. */
-function startQueue() {
+function startQueue(jobs = JOBS) {
   const controller = new AbortController();
   const state = { started: "", isDone: false };
   const resolvers = new Map<string, () => void>();
-  void runQueue(JOBS, 2, controller.signal, ({ name }) => {
+  void runQueue(jobs, 2, controller.signal, ({ name }) => {
     state.started += name;
     return new Promise((resolve) => resolvers.set(name, resolve));
   }).then(() => {
@@ -37,6 +37,13 @@ describe("the test job queue", () => {
     expect(await finish("b")).to.include({ started: "abcd" });
     expect(await finish("a")).to.include({ started: "abcdef" });
     expect(await finish("cdefg")).to.deep.equal({ started: "abcdefg", isDone: true });
+  });
+
+  it("runs an exclusive job alone", async () => {
+    const { state, finish } = startQueue([makeJob("a"), makeJob("b", { exclusive: true }), makeJob("c")]);
+    expect(state.started).to.equal("a");
+    expect(await finish("a")).to.include({ started: "ab" });
+    expect(await finish("b")).to.include({ started: "abc" });
   });
 
   it("waits for running jobs after an abort and starts no others", async () => {
