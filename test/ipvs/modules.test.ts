@@ -21,11 +21,9 @@ describe("features that require optional kernel modules", () => {
         const { kernel, path } = bench.fixture.another();
         const env = { CNI_CONTAINERID: `c${index}`, CNI_NETNS: path };
         const ipam = bench.ipam({ subnet: `10.${vlan}.0.0/24` });
-        const runtimeConfig = { portMappings: [{ hostPort: 8000 + index, containerPort: 80 }] };
-        const config = bench.config({ name: `vlan${vlan}`, vlan, preserveDefaultVlan: false, ipam, runtimeConfig });
+        const config = bench.config({ name: `vlan${vlan}`, vlan, preserveDefaultVlan: false, ipam });
         const prevResult = bench.succeed("ADD", config, env);
         bench.succeed("CHECK", { ...config, prevResult }, env);
-        expect(bench.fixture.kernel.sysctl(`net/ipv4/conf/br0.${vlan}/route_localnet`)).to.equal("1");
         const ping = kernel.enter(() =>
           Bun.spawnSync(["ping", "-c", "1", "-w", String(REPLY_SECONDS), `10.${vlan}.0.1`]),
         );

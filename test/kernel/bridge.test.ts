@@ -13,6 +13,20 @@ function fakeFixture(machine: FakeKernel): Fixture {
 describe("bridge plugin on the fake kernel", () => {
   bridgeSuite(() => fakeFixture(openFake()));
 
+  it("lets loopback clients reach a host port through the VLAN's gateway, if there is one", () => {
+    for (const isGateway of [true, false]) {
+      const bench = new BridgeBench(fakeFixture(openFake()));
+      const read = (dev: string) => bench.fixture.kernel.sysctl(`net/ipv4/conf/${dev}/route_localnet`);
+      try {
+        const runtimeConfig = { portMappings: [{ hostPort: 8080, containerPort: 80 }] };
+        bench.succeed("ADD", bench.config({ vlan: 7, isGateway, runtimeConfig }));
+        expect([read("br0"), read("br0.7")]).to.deep.equal(["0", isGateway ? "1" : undefined]);
+      } finally {
+        bench.close();
+      }
+    }
+  });
+
   /** Every kind of change that an ADD makes. */
   const POINTS: readonly FailurePoint[] = [
     "link.add",
