@@ -137,7 +137,7 @@ describeLab(`a host that is upgraded from ${RELEASE}`, function () {
     expect(await listRules())
       .to.include("DCOS-NET")
       .and.not.include("dcos_traffic");
-    expect(readFileSync(cluster.path(2, "registrations/.no-dns-link"), "utf8")).to.equal("");
+    expect(readFileSync(cluster.path(2, "registrations/.no-dns-link"), "utf8")).to.equal("1\n");
     const { address, routes } = await joinInternalNetwork("b");
     expect(address).to.match(/\.131\/25$/);
     expect(routes).to.deep.equal(oldRoutes);
