@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { Evidence } from "../../../diagnosis/evidence/model.ts";
-import { selectFlow } from "../../../diagnosis/evidence/route.ts";
+import type { Evidence } from "../../../../diagnosis/evidence/model.ts";
+import { selectFlow } from "../../../../diagnosis/evidence/route.ts";
 
 const FLOW = { protocol: "tcp", source: "9.0.0.2", destination: "9.0.1.2", destinationPort: 80 };
 const REQUEST = { ...FLOW, direction: "request", sourcePort: 40_000, isTunnel: false };
