@@ -9,7 +9,9 @@ const STARTED_AT = "HAPROXY_DEPLOYMENT_STARTED_AT";
  * of Marathon's response, which a node that reads only tasks cannot know.
  */
 export function findUnorderedColors(group: readonly JsonObject[]): (Finding & { readonly remedy: string })[] {
-  const tied = [...Map.groupBy(group, (app) => readLabels(app)[STARTED_AT] ?? "")].filter(
+  // The inputs can contain one application several times.
+  const distinct = new Map(group.map((app) => [app["id"], app])).values();
+  const tied = [...Map.groupBy(distinct, (app) => readLabels(app)[STARTED_AT] ?? "")].filter(
     ([, apps]) => apps.length > 1,
   );
   return tied.map(([startedAt, apps]) => {

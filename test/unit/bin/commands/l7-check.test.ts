@@ -80,6 +80,10 @@ describe("dcos-net l7 check", () => {
     }
   });
 
+  it("does not take a repeated application for a deployment group", async () => {
+    expect(listVerdicts(await check([SHOP, SHOP]))).to.deep.equal({ "/shop": "equivalent" });
+  });
+
   it("uses the agent's settings, or marathon-lb's defaults and options", async () => {
     const template =
       "backend {backend}\n  balance {balance}\n  mode {mode}\n  timeout server 90s\n  http-request deny if {{ path /admin }}\n";
