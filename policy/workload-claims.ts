@@ -129,7 +129,7 @@ function listTaskAddresses(fact: TaskFact | undefined, isLocal: boolean, { overl
   return addresses.flatMap((entry) => {
     const network = overlayOf(entry.address);
     if (network !== undefined) return { address: entry.address, network };
-    return keepsOthers && !agent.addresses.includes(entry.address) ? entry : [];
+    return keepsOthers && entry.path !== "conflict" && !agent.addresses.includes(entry.address) ? entry : [];
   });
 }
 

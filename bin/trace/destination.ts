@@ -2,6 +2,7 @@ import { findNodeByAddress } from "../../api/nodes.ts";
 import type { TaskEntry } from "../../api/tasks.ts";
 import type { VipTraceBody } from "../../api/vip-trace.ts";
 import { searchHostsFile } from "../../dns/resolv-conf.ts";
+import { selectReach } from "../../facts/reach.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { type Port, type Target, traceTarget } from "./address.ts";
@@ -189,10 +190,10 @@ function selectPerFamily(origin: TraceOrigin, addresses: readonly string[]): Ip[
 
 /** Targets the task's own addresses if it is on an overlay, or else its node's addresses. */
 function buildTaskTargets(search: Search, task: TaskEntry, tasks: readonly TaskEntry[]): Target[] {
-  const { mode, addresses, agent, ports } = task;
+  const { mode, ports } = task;
   const ips = selectPerFamily(
     search.origin,
-    mode === "container" ? addresses.map(({ address }) => address) : agent.addresses,
+    selectReach(task, undefined, mode === "container" ? "container" : "node").addresses,
   );
   return ips.map((ip) => {
     const target = buildAddressTarget(search, ip, tasks);
