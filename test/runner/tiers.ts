@@ -97,6 +97,14 @@ export const TIERS: readonly Tier[] = [
     programs: ["ip", "bridge", "nft", "ping", "curl"],
   },
   {
+    name: "mesos",
+    runner: "mocha",
+    files: ["test/mesos/*.test.ts"],
+    needsRoot: true,
+    programs: ["ip", "nft", "dockerd", "java", "busybox", "curl", "jq", "pgrep", "dnsmasq"],
+    shards: 1,
+  },
+  {
     name: "convergence",
     runner: "mocha",
     files: ["test/convergence/*.test.ts"],

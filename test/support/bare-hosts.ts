@@ -47,6 +47,25 @@ export class BareHost {
   }
 }
 
+/** Starts a host without links or CNI plugins. The directories in `first` are prepended to PATH. */
+export async function startBareHost(name: string, address: string, first: readonly string[] = []): Promise<BareHost> {
+  const nothing = mkdtempSync(join(tmpdir(), "bare-hosts-"));
+  const machine = await Machine.start(nothing, first).finally(() => rmSync(nothing, { recursive: true }));
+  try {
+    await machine.script(`
+      ip link delete up0; ip netns delete internet
+      rm -rf /etc/dcos-net /var/lib/dcos-net /var/log/dcos-net
+      mkdir -p /run/ours; ln -s ${EXECUTABLE} /run/ours/dcos-net
+      # Automatic ranges avoid the name servers, so those of the test machine would change the results.
+      rm -f /etc/resolv.conf; echo "nameserver 192.0.2.53" >/etc/resolv.conf
+    `);
+    return new BareHost(name, address, machine);
+  } catch (error) {
+    await machine.stop();
+    throw error;
+  }
+}
+
 /** Two directly connected hosts: `node-a` at 192.168.7.11 and `node-b` at 192.168.7.12. */
 export interface BareHosts {
   readonly a: BareHost;
@@ -56,23 +75,14 @@ export interface BareHosts {
 
 /** The directories in `first` are prepended to PATH on both hosts. */
 export async function bareHosts(first: readonly string[] = []): Promise<BareHosts> {
-  const nothing = mkdtempSync(join(tmpdir(), "bare-hosts-"));
   const machines: Machine[] = [];
   const stop = async (): Promise<void> => {
     for (const machine of machines) await machine.stop();
-    rmSync(nothing, { recursive: true, force: true });
   };
   const start = async (name: string, address: string): Promise<BareHost> => {
-    const machine = await Machine.start(nothing, first);
-    machines.push(machine);
-    await machine.script(`
-      ip link delete up0; ip netns delete internet
-      rm -rf /etc/dcos-net /var/lib/dcos-net /var/log/dcos-net
-      mkdir -p /run/ours; ln -s ${EXECUTABLE} /run/ours/dcos-net
-      # Automatic ranges avoid the name servers, so those of the test machine would change the results.
-      rm -f /etc/resolv.conf; echo "nameserver 192.0.2.53" >/etc/resolv.conf
-    `);
-    return new BareHost(name, address, machine);
+    const host = await startBareHost(name, address, first);
+    machines.push(host.machine);
+    return host;
   };
   try {
     const [a, b] = [await start("node-a", "192.168.7.11"), await start("node-b", "192.168.7.12")];

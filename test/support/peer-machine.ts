@@ -126,6 +126,11 @@ export class Machine {
     return { firstLine: line, stop };
   }
 
+  /** Starts a program and returns its standard output. */
+  stream(argv: readonly string[]): ReadableStream<Uint8Array> {
+    return Bun.spawn(this.#inside(argv), { stdin: "ignore", stdout: "pipe", stderr: "ignore", env: this.#env }).stdout;
+  }
+
   /** Writes a file in the machine, creating its parent directories. */
   async write(path: string, content: string): Promise<void> {
     await Bun.write(this.path(path), content);

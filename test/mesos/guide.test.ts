@@ -1,0 +1,75 @@
+import { expect } from "chai";
+import { WORK_DIR } from "../support/manual-hosts.ts";
+import { retry } from "../support/wait.ts";
+import { directTarget } from "./client.ts";
+import { quoteGuide } from "./guide.ts";
+import { afterTest, cluster, describeMesos, launchClient, launchEachKind, scheduler } from "./suite.ts";
+import { KINDS } from "./task-info.ts";
+
+describeMesos("the guide", () => {
+  it("runs the mesos-execute example", async () => {
+    const { host } = new URL(await retry(() => cluster.findLeader()));
+    const [server = "", client = ""] = quoteGuide(/^ *(mesos-execute (?:.*\\\n)*.*)/gm).map((command) =>
+      command.replace("10.0.0.1:5050", host).replace("$PWD", WORK_DIR),
+    );
+    await cluster.a.startDaemon("example", [server]);
+    afterTest(() => cluster.a.stopDaemon("example"));
+    await scheduler.withoutOffers(() =>
+      retry(async () => void expect(await cluster.b.must(client)).to.include("TASK_FINISHED")),
+    );
+  });
+
+  for (const kind of KINDS) {
+    it(`resolves names and reaches tasks from inside a ${kind} task`, async () => {
+      const tasks = await launchEachKind(cluster.b, "web");
+      for (const host of cluster.agents) {
+        const client = await launchClient(host, { kind });
+        await client.expectService("web", tasks);
+        for (const task of tasks) await client.expectAnswers(directTarget(task), [task.id]);
+      }
+      for (const host of cluster.hosts) await retry(() => host.must("dcos-net status"));
+    });
+
+    it(`publishes the host port of a ${kind} task`, async () => {
+      const task = await scheduler.launch(cluster.b, { name: "web", kind, hostPort: 31_000 });
+      const client = await launchClient(cluster.a);
+      await client.expectAnswers({ address: cluster.b.address, port: 31_000 }, [task.id]);
+      await client.expectService("web", [task]);
+    });
+
+    it(`reaches a ${kind} task on the host's network`, async () => {
+      const task = await scheduler.launch(cluster.b, { name: "web", kind, networks: [] });
+      await (await launchClient(cluster.a)).expectService("web", [task]);
+    });
+  }
+
+  it("prefers the operator's --default_container_dns", async () => {
+    const dns = { mesos: [{ network_mode: "CNI", dns: { nameservers: [cluster.master.address] } }] };
+    await cluster.restartAgent(cluster.b, [`--default_container_dns='${JSON.stringify(dns)}'`]);
+    afterTest(() => cluster.restartAgent(cluster.b));
+    // dcos-net polls the flag, so the first tasks may start before it is known.
+    await retry(async () => {
+      const text = await (await launchClient(cluster.b)).run(["cat", "/etc/resolv.conf"]);
+      expect(text.match(/(?<=^nameserver ).*/gm)).to.deep.equal([cluster.master.address]);
+    });
+  });
+
+  it("gives the tasks of a pod one address and separate virtual IPs", async () => {
+    const pod = await scheduler.launch(cluster.b, { name: "web", kind: "pod", sidecar: "cache" });
+    const client = await launchClient(cluster.a);
+    await client.expectService("web", [pod]);
+    await client.expectService("cache", [{ ...pod, id: `${pod.id}-cache` }]);
+  });
+
+  it("keeps a task's host-local bridge address from other hosts", async () => {
+    const [bridge = ""] = quoteGuide(/cni config mesos --name (\S+)/g);
+    const task = await scheduler.launch(cluster.b, { name: "web", kind: "mesos", networks: ["dcos", bridge] });
+    const other = await scheduler.launch(cluster.a, { name: "other", kind: "mesos", networks: [bridge] });
+    expect(task.addresses, "both hosts allocate the same address").to.include.members(other.addresses);
+    const addresses = task.addresses.filter((address) => !other.addresses.includes(address));
+    for (const network of ["dcos", bridge]) {
+      const client = await launchClient(cluster.a, { networks: [network] });
+      await client.expectService("web", [{ ...task, addresses }]);
+    }
+  });
+});
