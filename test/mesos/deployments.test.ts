@@ -90,11 +90,9 @@ describeMesos("deployments", () => {
       const [requests, attempts] = [await collect(allowed), await collect(forbidden)];
       const isServed = (answer: string): boolean => listIds(tasks).includes(answer);
       console.log(`${kind}: ${requests.length} allowed requests, ${attempts.length} forbidden attempts`);
-      expect(
-        requests.filter((answer) => !isServed(answer)),
-        "lost requests",
-      ).to.deep.equal([]);
-      expect(attempts.filter(isServed), "admitted attempts").to.deep.equal([]);
+      const lost = requests.filter((answer) => !isServed(answer));
+      if (lost.length > 0) console.log(await cluster.master.must("dcos-net policy denied --json"));
+      expect({ lost, admitted: attempts.filter(isServed) }).to.deep.equal({ lost: [], admitted: [] });
       expect(requests).to.have.length.above(REPLACEMENTS);
       expect(attempts).to.include("refused");
     });
