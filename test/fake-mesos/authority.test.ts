@@ -44,6 +44,7 @@ class Cluster {
   launch(id: string, more: Json = {}, reachesMaster = true): void {
     const events = this.master.launch({ id, framework: "F", agent: "S1", more });
     if (reachesMaster) this.emit(events);
+    this.update(id, "TASK_STARTING", {}, reachesMaster);
     this.update(id, "TASK_RUNNING", { container_status: containerStatus(["9.0.1.2"], "dcos") }, reachesMaster);
   }
 
@@ -136,7 +137,8 @@ class Cluster {
     const server = new URL(url).hostname;
     if (this.down.has(server)) throw new Error("connection refused");
     const body = new PassThrough();
-    if (server === "agent") body.end(JSON.stringify(this.agent.respond(JSON.parse(request).type)));
+    const failure = server === "agent" ? this.agent.failure : undefined;
+    if (server === "agent") body.end(failure?.body ?? JSON.stringify(this.agent.respond(JSON.parse(request).type)));
     else {
       this.#stream = body;
       signal.addEventListener("abort", () => body.end());
@@ -144,7 +146,7 @@ class Cluster {
         { type: "SUBSCRIBED", subscribed: { get_state: this.master.getState(), heartbeat_interval_seconds: 15 } },
       ]);
     }
-    return { status: 200, header: () => "application/json", body };
+    return { status: failure?.status ?? 200, header: () => "application/json", body };
   };
 }
 
@@ -176,6 +178,14 @@ for (const subscriber of ["host", "peer", "nobody"])
       cluster.launch("c", {}, false);
       cluster.down.clear();
       expect([await cluster.after(3), cluster.removed]).to.deep.equal(["a,b,c", []]);
+    });
+
+    it("stay during the agent's recovery, except for one that fails twice", async () => {
+      cluster.agent.failure = { status: 503, body: "Agent has not finished recovery" };
+      expect(await cluster.after(20)).to.equal("a,b");
+      for (const _ of [1, 2]) cluster.update("b", "TASK_FAILED", { container_status: {} });
+      cluster.agent.failure = undefined;
+      expect([await cluster.after(4), cluster.removed]).to.deep.equal(["a", ["b"]]);
     });
 
     it("stay if an ACL hides them all, with a problem that names the permissions", async () => {

@@ -110,6 +110,24 @@ describe("deriveTask", () => {
     ]);
   });
 
+  for (const [name, container, address, network, mode] of [
+    ["a Docker overlay task", docker("USER"), "9.0.1.2", "dcos", "container"],
+    ["a Docker bridge task", docker("BRIDGE"), "172.17.0.2", undefined, "bridge"],
+    ["a pod", { type: "MESOS" }, "9.0.1.2", "dcos", "container"],
+    ["a pod in bridge mode", { type: "MESOS" }, "10.88.8.2", "mesos-bridge", "bridge"],
+  ] as const)
+    it(`ignores the address that the agent adds to the statuses of ${name}`, () => {
+      // The Mesos agent can use another of the host's addresses than dcos-net does.
+      const added = containerStatus(["192.168.7.10"]);
+      const statuses = [
+        { state: "TASK_STARTING", timestamp: 1, container_status: added },
+        { state: "TASK_RUNNING", timestamp: 2, container_status: containerStatus([address], network) },
+        { state: "TASK_KILLING", timestamp: 3, container_status: added },
+      ];
+      const task = derive({ container, state: "TASK_KILLING", statuses });
+      expect([task.mode, task.addresses.map((each) => each.address)]).to.deep.equal([mode, [address]]);
+    });
+
   it("takes a pod's mappings from its status", () => {
     const info = { name: "dcos", ip_addresses: [{ ip_address: "9.0.1.6" }], port_mappings: [mapping(31100, 80)] };
     const statuses = [{ timestamp: 9, container_status: { network_infos: [info] } }];
