@@ -38,7 +38,7 @@ export interface VipRow {
   readonly service: Service;
   /** All member tasks, including those that are not currently backends. */
   readonly members: readonly Member[];
-  /** All backend nodes are unreachable, so the last known backends are kept. */
+  /** No reachable node has a usable backend, so the last known backends are kept. */
   readonly lost: boolean;
   /** Messages about conflicting labels. */
   readonly problems: readonly string[];
@@ -50,14 +50,14 @@ const NO_PROBLEMS: readonly string[] = [];
 
 /**
  * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. Tasks on
- * unreachable nodes get new connections only if no task is on a reachable node. `all` must be sorted by task key, and
+ * unreachable nodes get new connections only as a last resort. `all` must be sorted by task key, and
  * must not change afterward.
  */
 export function buildRow(vip: Vip, ip: Ip, all: readonly Member[]): VipRow | undefined {
   const isInFamily = (member: Member): boolean => hasEndpoint(member, ip.family);
   const members = all.every(isInFamily) ? all : all.filter(isInFamily);
   if (members.length === 0) return undefined;
-  const lost = members.every((member) => member.lost);
+  const lost = needsLostMembers(members);
   const problems: string[] = [];
   const scheduler =
     resolveOption<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
@@ -70,6 +70,16 @@ export function buildRow(vip: Vip, ip: Ip, all: readonly Member[]): VipRow | und
     lost,
     problems: problems.length === 0 ? NO_PROBLEMS : problems,
   };
+}
+
+/**
+ * During a deployment, all reachable tasks can be starting or stopping. A node that has only just become unreachable is
+ * then a better choice than a refusal, because its agent may merely be busy or restarting.
+ */
+function needsLostMembers(members: readonly Member[]): boolean {
+  const isActive = ({ drain, balance }: Member): boolean => drain === undefined && balance.weight > 0;
+  if (members.some((member) => !member.lost && isActive(member))) return false;
+  return members.every(({ lost }) => lost) || members.some((member) => member.keepsConnections && isActive(member));
 }
 
 export function hasEndpoint({ endpoints }: Member, family: Family): boolean {

@@ -146,8 +146,9 @@ export class DocumentTable {
     const members = this.#members.get(name);
     if (members === undefined) return undefined;
     const { backend, tasks, lostTasks } = members;
-    // If every task is on an unreachable node, keep using the last known tasks.
-    const known = [...(tasks.size > 0 ? tasks : lostTasks)];
+    // The tasks of unreachable nodes are the last resort, also while all other tasks start or stop.
+    const isServed = tasks.values().some((servers) => servers.some(({ weight }) => weight > 0));
+    const known = [...tasks, ...(isServed ? [] : lostTasks)];
     const all = known.sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers);
     // If an active and a draining server share an endpoint, the active server is used.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));

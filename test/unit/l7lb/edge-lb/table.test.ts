@@ -64,6 +64,9 @@ describe("DocumentTable", () => {
     };
     expect([...lose(a)]).to.deep.equal(["shop"]);
     expect(listTasks(table)).to.deep.equal(["b"]);
+    const stopping = { ...b, body: { ...b.body, state: "killing" } };
+    change({ tasks: { ...none, changed: [{ key: b.key, before: b, after: stopping }] } });
+    expect(listTasks(table)).to.have.members(["a", "b"]);
     lose(b);
     expect(listTasks(table)).to.deep.equal(["a", "b"]);
     change({ lostTasks: { ...none, removed: [a, b].map((value) => ({ key: value.key, value })) } });
