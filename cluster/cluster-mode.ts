@@ -27,6 +27,7 @@ import { InitialSync } from "./initial-sync.ts";
 import { createJoinServer } from "./join/response.ts";
 import { Masters } from "./masters/masters.ts";
 import { ClusterMember, type KnownMember } from "./member.ts";
+import { checkMesosUrls } from "./mesos-sources.ts";
 import { listNodeFeatures } from "./node-features.ts";
 import { buildL7Field } from "./node-l7.ts";
 import type { OwnAddresses } from "./own-address.ts";
@@ -103,6 +104,8 @@ interface ClusterModeDependencies extends ClusterModeOptions {
  * also runs for overlay leader. Throws a NetError if a setting, a file or the gossip port is unusable.
  */
 export async function startClusterMode(options: ClusterModeOptions): Promise<ClusterMode> {
+  // The task sources are created only after the first background work has started.
+  checkMesosUrls(options.config);
   const { name, config, kernel, files, log } = options;
   const masterList = hasDcosMasters(config) ? new DcosMasterList({ ...options, clock: systemClock }) : undefined;
   const lock = lockStateDir(config, files);

@@ -92,6 +92,8 @@ export class MesosAuthority implements SourceSink {
   /** Compares the published tasks with the masters' reports. Call this every few seconds. */
   review(): void {
     const { source, member } = this.#options;
+    const pollers = (source.authority().agents ?? []).flatMap((agent) => member.view.listPollers(agent));
+    this.#problems.set("shared", pollers.length > 1 ? sharedAgentError(pollers) : undefined);
     const earlier = this.#unconfirmed;
     this.#unconfirmed = new Set();
     const hasStream = member.view.hasMasterStream();
@@ -186,6 +188,15 @@ function hiddenTaskError(side: "agent" | "master", key: string): NetError {
   return new NetError("invalid", {
     tried: `see all tasks of this host at the Mesos ${side}`,
     said: `it omits tasks that the Mesos ${other} reports, such as ${key.slice(0, 200)}, so the ${other}'s list applies`,
-    remedy: `${VIEW_PERMISSIONS} in the ACLs of the Mesos ${side}`,
+    remedy: `check that the agent is registered with the master, and ${VIEW_PERMISSIONS} in the ACLs of the Mesos ${side}`,
+  });
+}
+
+/** Each node gives the tasks its own address, so their host ports can lead to the wrong host. */
+function sharedAgentError(nodes: readonly string[]): NetError {
+  return new NetError("invalid", {
+    tried: "determine the host of the Mesos tasks",
+    said: `several nodes poll the same Mesos agent, such as ${nodes.toSorted().slice(0, 2).join(" and ")}`,
+    remedy: "set mesos_agent on each node to the Mesos agent of that host",
   });
 }

@@ -93,7 +93,7 @@ function parseOrigin(setting: string, text: string): string {
   throw new NetError("invalid", {
     tried: `use the setting ${setting}`,
     said: `${JSON.stringify(text.slice(0, 100))} is not an HTTP or HTTPS URL`,
-    remedy: "use a URL such as http://10.0.0.5:5051",
+    remedy: `use a URL such as ${setting === "mesos_agent" ? "http://10.0.0.5:5051" : "http://10.0.0.1:5050"}`,
   });
 }
 

@@ -152,6 +152,11 @@ export class FactView {
     return this.#authorities.streams.values().some((each) => each === (owner ?? each) && this.#context.isCurrent(each));
   }
 
+  /** Lists the live nodes that poll a Mesos agent. */
+  listPollers(agent: string): string[] {
+    return [...this.#authorities.authoritiesFor(agent)].filter(this.#context.isCurrent);
+  }
+
   /** Returns an owner's fact by `factName`, even if it is not visible. */
   getFact(owner: string, name: string): Fact | undefined {
     const named = parseFactName(name);

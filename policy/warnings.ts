@@ -158,7 +158,7 @@ function* reviewExecutors(
     return !evaluate(deciding, { client: { kind: "workload", workload }, server, protocol: "tcp", port }).allowed;
   };
   const explain = (tasks: string): string =>
-    `no rule lets the executors of ${tasks} reach their Mesos agent; allow "nodes" on tcp/${port}, ${EXECUTOR_REMEDY}`;
+    `no rule lets the executors of ${tasks} reach their Mesos agent; unless they already use domain sockets, allow "nodes" on tcp/${port}, ${EXECUTOR_REMEDY}`;
   const selected = select(policy.tasks);
   if (selected.length === 0) {
     const [node = ""] = addresses.keys();

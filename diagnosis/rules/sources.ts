@@ -3,7 +3,12 @@ import type { DiagnosisRule } from "../rule.ts";
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
   file: "correct the task file; until you do, its last valid version stays in effect",
+  "mesos-agent":
+    "check the Mesos agent and the mesos_agent setting; if you have retired that agent, remove the setting",
 };
+
+const EFFECT = "DNS records and virtual IPs from this source are not updated until it recovers";
+const MESOS_AGENT_EFFECT = "tasks are not updated unless either this Mesos agent or a Mesos master reports them";
 
 export const SOURCE_RULES: readonly DiagnosisRule[] = [
   {
@@ -14,7 +19,7 @@ export const SOURCE_RULES: readonly DiagnosisRule[] = [
         if (problem === undefined) continue;
         yield {
           object: `source ${name}`,
-          cause: `${problem}; DNS records and virtual IPs from this source are not updated until it recovers`,
+          cause: `${problem}; ${name === "mesos-agent" ? MESOS_AGENT_EFFECT : EFFECT}`,
           remedy: SOURCE_REMEDIES[name] ?? "check that the source's service is running, and review its log",
           scope: name,
         };

@@ -173,7 +173,7 @@ export async function readHttpError(answer: HttpResponse, url: string): Promise<
   }
   const remedy =
     answer.status < 500
-      ? "check that the URL points to Mesos"
+      ? "check that the URL points to Mesos: an agent for mesos_agent, or a master for mesos_master"
       : "check the Mesos log on that host; the request is retried automatically";
   return new NetError("unavailable", { tried: `call ${url}`, said: reason, remedy });
 }

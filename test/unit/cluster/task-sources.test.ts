@@ -329,6 +329,23 @@ describe("task updates from multiple sources", () => {
     expect(listReports()).to.deep.equal([]);
   });
 
+  it("report two nodes that poll the same Mesos agent", async () => {
+    const clock = fakeClock();
+    const { view, member, sources: unused } = startNode(clock, 0, []);
+    await unused.stop();
+    const own = new Observer("node", "S0");
+    const sources = new TaskSources({ sources: [own], member, clock, log: { ...SILENT, warn() {} }, claim() {} });
+    sources.start();
+    own.take(keyed([]), 1, []);
+    view.apply(["node-0", "node-1"].map((id) => ({ type: "put", fact: nodeFact(id, { agents: ["S0"] }) })));
+    await clock.advance(4000);
+    expect(sources.reports()[0]?.problem).to.include("node-0 and node-1");
+    view.apply([{ type: "put", fact: nodeFact("node-1", { agents: ["S1"] }) }]);
+    await clock.advance(4000);
+    expect(sources.reports()[0]?.problem).to.equal(undefined);
+    await sources.stop();
+  });
+
   it("do not end a task whose executor reports an earlier timestamp", () => {
     const clock = fakeClock();
     const { view, observers, sources } = startNode(clock, 0, ["node", "master"]);
