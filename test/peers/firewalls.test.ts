@@ -1,7 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { TRACE_TABLES } from "../../agent/evidence/tables.ts";
 import type { Finding } from "../../diagnosis/finding.ts";
 import type { AgentStatus } from "../../host/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
@@ -249,9 +248,7 @@ describePeer("a host firewall", NEEDS, function () {
     await machine.write("/run/policy.yaml", POLICY);
     await command("policy apply /run/policy.yaml");
     await eventuallyEquals(HANG_MS, () => open(allowed), allowed);
-    // The refused requests make the agent start captures. Their tables come and go, and none may remain.
-    const isPermanent = (name: string) => !TRACE_TABLES.includes(name);
-    const before = (await tables())?.filter(isPermanent);
+    const before = await tables();
     expect(before).to.include.members(["dcos_overlay", "dcos_tunnel", "dcos_bind", "dcos_encryption", "dcos_policy"]);
     const changes = {
       reload: () => machine.must(["firewall-cmd", "--reload"]),
@@ -260,9 +257,8 @@ describePeer("a host firewall", NEEDS, function () {
     };
     for (const [name, change] of Object.entries(changes)) {
       await change();
-      expect((await tables())?.filter(isPermanent), name).to.deep.equal(before);
+      expect(await tables(), name).to.deep.equal(before);
       expect(await open(allowed), name).to.equal(allowed);
-      await eventuallyEquals(HANG_MS, () => tables().then(String), String(before));
     }
     expect(await zones())
       .to.contain("dcos-wg")

@@ -123,7 +123,9 @@ describePeer("Debian's stock kernel", NEEDS, function () {
     const clients = [undefined, "client", "backend"];
     for (const client of clients) expect(await vm.retry(request(VIP, client)), client).to.equal(gateway);
     // The kernel sums the statistics of its CPUs only every two seconds.
-    await vm.retry(`test $(ipvsadm -Ln --stats -t ${VIP} | awk '$1 == "TCP" { print $3 }') -ge ${clients.length}`);
+    await vm.must("sleep 3");
+    const connections = await vm.json<number>(`ipvsadm -Ln --stats -t ${VIP} | awk '$1 == "TCP" { print $3 }'`);
+    expect(connections).to.be.at.least(clients.length);
     expect(await vm.retry(request(NEIGHBOR, "client")), "masquerading").to.equal(NODE);
   });
 
