@@ -2,7 +2,7 @@ import { isEndMarker } from "../facts/choose.ts";
 import { VIEW_PERMISSIONS } from "../facts/sources/mesos-http.ts";
 import { Problems } from "../facts/sources/problems.ts";
 import type { PolledSource, SourceSink, TaskDelta, TaskEnd } from "../facts/sources/source.ts";
-import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
+import { keyOfTask, type Task, taskKey, taskRef } from "../facts/task.ts";
 import type { TaskEnds } from "../facts/task-ends.ts";
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
@@ -70,9 +70,7 @@ export class MesosAuthority implements SourceSink {
     this.#hiddenByAgent = this.#track(hidden, this.#hiddenByAgent);
     this.#publishChange(
       [...this.#polled].flatMap(([key, task]) => (published.has(key) ? [] : task)),
-      [...published].flatMap(([key, { framework, id }]) =>
-        this.#polled.has(key) ? [] : { frameworkId: framework.id, taskId: id, at: moment },
-      ),
+      [...published].flatMap(([key, task]) => (this.#polled.has(key) ? [] : { ...taskRef(task), at: moment })),
     );
     for (const agent of agents)
       ends.endMissing(agent, moment, (key) => this.#polled.has(key) || this.#hiddenByAgent.has(key));

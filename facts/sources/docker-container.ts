@@ -53,9 +53,9 @@ export function isMesosContainer({ Config }: ContainerInspection): boolean {
   return Config.Labels?.["MESOS_TASK_ID"] !== undefined;
 }
 
-/** Returns the Mesos container ID in the name that the Docker containerizer gives to a container. */
-export function parseMesosName(name: string): string | undefined {
-  return /^mesos-(?:.+\.)?([0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12})$/.exec(name)?.[1];
+/** Returns true for a name that the Docker containerizer gives to a container. */
+export function isMesosName(name: string): boolean {
+  return /^mesos-(?:.+\.)?[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(name);
 }
 
 /** Returns a container's canonical addresses, sorted by Docker network name. */
