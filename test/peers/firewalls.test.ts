@@ -241,7 +241,8 @@ describePeer("a host firewall", NEEDS, function () {
     const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
     const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
     const allowed = OPEN.replace("from there, ", "");
-    await startAgent();
+    // With the canary, refused requests would start captures, which add temporary tables.
+    await startAgent("DCOS_NET_CANARY=off");
     await retry(() => command("network create red --isolated"));
     await machine.must("dcos-net lab run --node 1 --name red --overlay red -- sleep 1d".split(" "));
     await command("encryption set required");

@@ -4,6 +4,7 @@ import { expect } from "chai";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
 import { type Agreement, agreementOf } from "./agreement.ts";
 import { eventually, Labs } from "./lab.ts";
+import { isProcessAlive } from "./process-state.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "./wait.ts";
 
 /** Debian's libfaketime, which offsets a process's clock. */
@@ -109,7 +110,7 @@ export class ClusterLab {
     if (signal === "SIGSTOP" || signal === "SIGCONT" || signal === "SIGHUP") return;
     await eventually(
       HANG_MS,
-      () => this.#isThere(agent.pid ?? 0),
+      async () => isProcessAlive(agent.pid ?? 0),
       (isThere) => !isThere,
     );
   }
@@ -223,18 +224,6 @@ export class ClusterLab {
     const request = () => this.labs.exec({ node: String(number) }, ...show);
     const { stdout } = await eventually(HANG_MS, request, ({ status }) => status === 0);
     return JSON.parse(stdout) as Explained;
-  }
-
-  /**
-   * Returns true if any thread of the process exists. Sockets and locks stay open until the last thread exits, which
-   * can be after the main thread.
-   */
-  async #isThere(pid: number): Promise<boolean> {
-    try {
-      return !/^State:\s*[ZX][\s\S]*^Threads:\s*1$/m.test(readFileSync(`/proc/${pid}/status`, "utf8"));
-    } catch {
-      return false;
-    }
   }
 }
 

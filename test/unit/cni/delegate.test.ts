@@ -1,13 +1,4 @@
-import {
-  chmodSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from "node:fs";
+import { chmodSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
@@ -16,6 +7,7 @@ import { ipamAdd } from "../../../cni/ipam.ts";
 import type { Plugin } from "../../../cni/protocol.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { callPlugin, cniErrorOf, errorOf, type Outcome, recordingPlugin } from "../../support/cni-host.ts";
+import { isProcessAlive } from "../../support/process-state.ts";
 import { HANG_MS, retrySync } from "../../support/wait.ts";
 
 const CONFIG = '{"cniVersion":"1.0.0", "name":"net", "ipam":{"type":"ours"}, "unknown":[1]}';
@@ -193,10 +185,8 @@ describe("a delegated plugin", () => {
 
 /** Returns true if the process is still running after enough time for SIGKILL to take effect. */
 function isRunning(pid: string): boolean {
-  const path = `/proc/${pid.trim()}/stat`;
   for (let tries = 0; tries < HANG_MS / 10; tries++) {
-    // States Z and X mean that the process has exited but has not been reaped.
-    if (!existsSync(path) || / [ZX] /.test(readFileSync(path, "utf8"))) return false;
+    if (!isProcessAlive(Number(pid))) return false;
     Bun.sleepSync(10);
   }
   return true;
