@@ -1,6 +1,7 @@
 /** Task source settings. All settings in this file are described in docs/configuration.md. */
 export interface TaskSettings {
   readonly task_dir: string;
+  readonly task_reach: "detected" | "declared";
   readonly run_dir: string;
   readonly docker_tasks: "on" | "off";
   readonly docker_socket: string;

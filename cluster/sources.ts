@@ -43,6 +43,7 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
 export function createTaskSources(
   options: Omit<SourceOptions, "hasMasterStream"> & Omit<TaskSourcesOptions, "sources">,
 ): TaskSources {
+  if (options.config.task_reach === "declared") options.member.view.assumeRouted();
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
   return new TaskSources({
     ...options,

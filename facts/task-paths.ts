@@ -11,15 +11,22 @@ export interface Viewpoint {
   readonly interfaces: readonly string[];
   readonly overlays: readonly Prefix[];
   readonly requiresEncryption: boolean;
+  /** True if the operator's networks may span hosts that share a gateway address. */
+  readonly assumesRouted: boolean;
 }
 
-export function buildViewpoint(node: NodeBody, overlays: readonly Prefix[]): Viewpoint {
+export function buildViewpoint(
+  node: NodeBody,
+  assignment: AssignmentBody | undefined,
+  assumesRouted: boolean,
+): Viewpoint {
+  const overlays = assignment === undefined ? [] : listOverlayRanges(assignment);
   const { addresses, reserved, encryption } = node;
   const requiresEncryption = encryption?.mode === "required";
-  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption };
+  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption, assumesRouted };
 }
 
-export const listAssignedOverlays = memoLast(({ overlays, closed }: AssignmentBody): Prefix[] =>
+const listOverlayRanges = memoLast(({ overlays, closed }: AssignmentBody): Prefix[] =>
   [
     ...overlays.flatMap(({ range, range6 }) => [range?.subnet, range6?.subnet]),
     ...(closed?.overlays ?? []).flatMap(({ v4, v6 }) => [v4?.split(" ")[0], v6?.split(" ")[0]]),
@@ -55,7 +62,7 @@ function findLocalPath(address: string, from: Viewpoint, host: NodeBody | undefi
   const here = listGateways(address, from.interfaces, from.addresses);
   const there = listGateways(address, host?.reserved?.interfaces ?? [], host?.addresses ?? []);
   // Two hosts with the same gateway address have separate copies of the network.
-  if (here.some((gateway) => there.includes(gateway))) return "conflict";
+  if (!from.assumesRouted && here.some((gateway) => there.includes(gateway))) return "conflict";
   return here.length + there.length > 0 ? "bridge" : undefined;
 }
 

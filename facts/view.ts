@@ -18,7 +18,7 @@ import type { ChoiceContext, Liveness } from "./kind.ts";
 import type { NodeBody } from "./kinds/node.ts";
 import { Table } from "./table.ts";
 import type { Task, TaskAgent } from "./task.ts";
-import { addPaths, buildViewpoint, listAssignedOverlays, type Viewpoint } from "./task-paths.ts";
+import { addPaths, buildViewpoint, type Viewpoint } from "./task-paths.ts";
 import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
@@ -104,6 +104,7 @@ export class FactView {
   #viewpoint: Viewpoint | undefined;
   /** True if an input of `#viewpoint` may have changed. */
   #hasMoved = false;
+  #assumesRouted = false;
 
   /** With the ID of the view's own node, the addresses of tasks have their paths from that node. */
   constructor(self?: string) {
@@ -193,6 +194,13 @@ export class FactView {
     this.apply([]);
   }
 
+  /** Stops taking a shared gateway address as a sign that each host has its own copy of a network. */
+  assumeRouted(): void {
+    this.#assumesRouted = true;
+    this.#hasMoved = true;
+    this.apply([]);
+  }
+
   /** Stages changes that become visible with the next `apply`. */
   stage(batch: Iterable<FactChange>): void {
     if (this.#isNotifying) throw new Error("a view subscriber must not modify the view");
@@ -237,7 +245,7 @@ export class FactView {
     if (this.#self === undefined) return;
     const node = this.#nodes.shown.get(this.#self)?.fact.body;
     const assignment = this.#byKind.get("assignment")?.shown.get(this.#self) as FactOf<"assignment"> | undefined;
-    const viewpoint = node && buildViewpoint(node, assignment ? listAssignedOverlays(assignment.body) : []);
+    const viewpoint = node && buildViewpoint(node, assignment?.body, this.#assumesRouted);
     if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
     this.#viewpoint = viewpoint;
     this.#tasks.touchAll();

@@ -201,6 +201,7 @@ export function createLabelTable({ config, certificateStore, ...dependencies }: 
     groups: parseGroups(config.l7_groups),
     templates: config.l7_templates === "on",
     ignored: readIgnoredInputs(config),
+    usesHostPorts: config.task_reach === "declared",
     hasPlainNames: config.l7_proxy_names === "plain",
     strict: config.l7_strict === "on",
     standalone,

@@ -68,6 +68,12 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
     keeps: "Mesos tasks keep their name servers unless the agent can rule out a conflict",
     alsoFrom: THIRD_RELEASE,
   },
+  {
+    key: "task_reach",
+    value: "declared",
+    keeps: "the load balancers use host ports, and networks with a shared gateway address count as routed",
+    alsoFrom: THIRD_RELEASE,
+  },
   { key: "isolation_reject", value: "icmp", keeps: "refused TCP clients of isolated overlays get an ICMP error" },
   {
     key: "isolation_vips",

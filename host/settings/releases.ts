@@ -149,6 +149,7 @@ export const NEW_SETTINGS: Readonly<Record<Release, readonly Key[]>> = {
     "l4lb_cni_dns",
     "mesos_agent_access",
     "mesos_task_dns",
+    "task_reach",
     "l7_ignore",
     "l7_check_timing",
     "l7_proxy_names",

@@ -67,6 +67,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   mesos_agent: "restart",
   mesos_agent_access: "live",
   mesos_task_dns: "restart",
+  task_reach: "restart",
   mesos_master: "restart",
   mesos_scheme: "restart",
   mesos_ca_file: "restart",

@@ -14,6 +14,11 @@ export const TASKS_SETTINGS = {
     "on",
     "Give Mesos tasks the node's DNS server; with checked, only if no conflict is possible. Requires short_names.",
   ),
+  task_reach: choice(
+    ["detected", "declared"],
+    "detected",
+    "How tasks are reached. declared uses a host port if there is one, and otherwise assumes that the task's address is routed.",
+  ),
   mesos_master: list("", "Mesos masters, if any, as a list of URLs or zk://[user:password@]host:port,.../mesos.", 4000),
   mesos_scheme: choice(
     ["http", "https"],

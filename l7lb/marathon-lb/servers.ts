@@ -20,6 +20,7 @@ export function buildServers(
   index: number,
   checkIndex: number,
   check: DefinedCheck | undefined,
+  followsMode: boolean,
 ): Server[] | undefined {
   const found = instances.flatMap((instance) => {
     const ports = listTaskPorts(instance.fact.body);
@@ -31,7 +32,7 @@ export function buildServers(
   const servers = new Map<string, Server>();
   for (const { instance, port, checked } of found) {
     const { fact, isOwn } = instance;
-    const route = { isOwn, followsMode: true };
+    const route = { isOwn, followsMode };
     const endpoint = selectEndpoint(fact, port, route);
     if (endpoint === undefined) continue;
     const key = `${endpoint.ip} ${endpoint.port}`;

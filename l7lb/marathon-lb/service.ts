@@ -33,6 +33,8 @@ export interface ServiceOptions {
   /** Allows template labels, which contain raw configuration lines. */
   readonly templates?: boolean;
   readonly ignored?: IgnoredInputs;
+  /** Reaches a task on a container network at its host port, unlike marathon-lb. */
+  readonly usesHostPorts?: boolean;
   /** Set if the load balancer replaces marathon-lb and follows its defaults. */
   readonly standalone?: StandaloneOptions | undefined;
   /** Resolves a certificate's file name to an absolute path. Returns undefined if it does not exist. */
@@ -169,7 +171,7 @@ function buildService(
   report: (problem: LabelProblem) => void,
 ): Service | undefined {
   const port = portLabels.port ?? (definition?.servicePorts[index] || undefined);
-  const servers = buildServers(instances, index, checkIndex, check);
+  const servers = buildServers(instances, index, checkIndex, check, options.usesHostPorts !== true);
   const mode = portLabels.mode ?? inferMode(portLabels, check, checkIndex !== index);
   const modeConflict = findModeConflict(mode, portLabels, index);
   if (modeConflict !== undefined) return void report(modeConflict);

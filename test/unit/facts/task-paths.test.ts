@@ -65,6 +65,17 @@ describe("the addresses of a port on another node", () => {
     expect(setUp({ addresses: [BRIDGE] }, "n1").reach({ isOwn: true })).to.equal("10.88.8.2:80");
   });
 
+  it("include a network with a shared gateway address if it is declared as routed, but prefer an overlay", () => {
+    for (const [addresses, expected] of [
+      [[BRIDGE], "10.88.8.2:80"],
+      [[BRIDGE, OVERLAY], "9.0.1.6:80"],
+    ] as const) {
+      const { view, reach } = setUp({ addresses });
+      view.assumeRouted();
+      expect([reach(REMOTE), reach("task")]).to.deep.equal([expected, expected]);
+    }
+  });
+
   it("follow the interfaces of both nodes, without changing the published fact", () => {
     const { view, fact, reach } = setUp({ addresses: [BRIDGE] });
     for (const number of [1, 2]) {

@@ -59,6 +59,21 @@ class Node {
 }
 
 describe("LabelTable", () => {
+  it("uses the host port of a task on a container network only on request", () => {
+    const node = new Node();
+    node.put(
+      "shop",
+      1,
+      { HAPROXY_0_PORT: "10000" },
+      { ports: [{ protocol: "tcp", container: 80, host: 31_000, vips: [] }] },
+    );
+    const listServers = (usesHostPorts: boolean) =>
+      [...node.createTable(false, { usesHostPorts }).assembled().pool.backends.values()].flatMap(({ servers }) =>
+        servers.map(endpointOf),
+      );
+    expect([listServers(false), listServers(true)]).to.deep.equal([["9.0.1.6:80"], ["10.0.0.1:31000"]]);
+  });
+
   it("routes a pod's ID to its first container, which has the pod's name if names are plain", () => {
     const node = new Node();
     const put = (name: string) =>
