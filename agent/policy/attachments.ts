@@ -175,7 +175,7 @@ export class Attachments {
       this.#published.get(id);
     if (known !== undefined) return { ...known, id, addresses };
     if (this.#options.clock.monotonic() - since < this.#graceMs(container)) return undefined;
-    // A custom executor does not report its address, so Docker's description is the only one.
+    // Mesos has not reported the task, so Docker's description is the only one.
     const endpoint = this.#options.facts.view
       .ownedBy(this.#options.facts.id, "endpoint")
       .find(({ body }) => body.networks.some((network) => network.addresses.some((own) => addresses.includes(own))));

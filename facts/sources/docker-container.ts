@@ -30,6 +30,8 @@ export interface ContainerInspection {
   };
   /** Set if `HostConfig` and `NetworkSettings` come from another container, whose network this container shares. */
   readonly sharesNetwork?: true;
+  /** Set if the container has the environment that Mesos gives to an executor. */
+  readonly isMesosExecutor?: true;
 }
 
 interface NetworkInspection {
@@ -53,9 +55,13 @@ export function isMesosContainer({ Config }: ContainerInspection): boolean {
   return Config.Labels?.["MESOS_TASK_ID"] !== undefined;
 }
 
-/** Returns true for a name that the Docker containerizer gives to a container. */
-export function isMesosName(name: string): boolean {
-  return /^mesos-(?:.+\.)?[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(name);
+/**
+ * Returns true if the Docker containerizer started the container for a task, whose status will have its address. A
+ * custom executor's container is different: it needs the network to register, and Mesos does not learn its address.
+ */
+export function runsMesosTask(container: ContainerInspection): boolean {
+  const hasMesosName = /^mesos-(?:.+\.)?[0-9a-f]{8}(?:-[0-9a-f]{4}){3}-[0-9a-f]{12}$/.test(containerName(container));
+  return hasMesosName && !container.isMesosExecutor;
 }
 
 /** Returns a container's canonical addresses, sorted by Docker network name. */

@@ -5,8 +5,8 @@ import {
   containerAddresses,
   containerName,
   isMesosContainer,
-  isMesosName,
   isRunning,
+  runsMesosTask,
 } from "./docker-container.ts";
 import type { LocalOverlays } from "./overlays.ts";
 
@@ -43,7 +43,7 @@ export function containerToEndpoint(
   }
   if (networks.size === 0) return undefined;
   const identity = extractIdentity(Object.entries(container.Config.Labels ?? {}));
-  const runtime = followsMesos && isMesosName(name) && { runtime: "mesos" };
+  const runtime = followsMesos && runsMesosTask(container) && { runtime: "mesos" };
   return { id, name, networks: [...networks.values()], ...runtime, ...(identity !== undefined && { identity }) };
 }
 

@@ -110,6 +110,7 @@ class SocketEngine implements DockerEngine {
         return {
           Id,
           Name,
+          ...(Config.Env?.some((entry) => entry.startsWith("MESOS_SLAVE_PID=")) && { isMesosExecutor: true as const }),
           State: {
             Status: State.Status,
             Pid: State.Pid,

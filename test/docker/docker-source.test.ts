@@ -85,6 +85,14 @@ describeDocker("the Docker task source with a real engine", [], () => {
     });
   });
 
+  it("recognizes a Mesos executor without keeping its environment", async () => {
+    const engine = createDockerEngine(machine.socket, REPLY_MS);
+    const executor = await engine.inspect(await machine.run("executor", "--env", "MESOS_SLAVE_PID=slave(1)@agent"));
+    const task = await engine.inspect(await machine.run("task", "--env", "MESOS_SANDBOX=/mnt/mesos/sandbox"));
+    expect([executor?.isMesosExecutor, task?.isMesosExecutor]).to.deep.equal([true, undefined]);
+    expect(JSON.stringify(executor)).not.to.include("slave(1)");
+  });
+
   it("detects containers that start and stop", async () => {
     start();
     await retry(() => expect(sink.calls).to.deep.equal(["replace"]));

@@ -47,6 +47,19 @@ async function start({ containers = [], previousState, listMesosContainers }: Se
   return { clock, facts, index, attachments, containers, attach };
 }
 
+function createMesosEndpoint(fields = {}) {
+  const inspection = {
+    Id: "cd".repeat(32),
+    Name: `/mesos-${MESOS.id}`,
+    Config: {},
+    ...fields,
+    State: { Status: "running" },
+    NetworkSettings: { Networks: { dcos: { IPAddress: ADDRESS } } },
+  };
+  const overlays = { find: () => ({ name: "dcos", closed: false }) };
+  return containerToEndpoint(inspection as never, overlays, true) ?? expect.fail();
+}
+
 describe("identities of containers that no task source reports", () => {
   it("identifies the containers that already run in the first pass", async () => {
     const { index } = await start({ containers: [PLAIN] });
@@ -75,15 +88,7 @@ describe("identities of containers that no task source reports", () => {
 
   it("gives a Docker container the identity of its Mesos task, and no other, until the address is released", async () => {
     const { index, clock, facts, attach, containers, attachments } = await start();
-    const inspection = {
-      Id: "cd".repeat(32),
-      Name: `/mesos-${MESOS.id}`,
-      Config: {},
-      State: { Status: "running" },
-      NetworkSettings: { Networks: { dcos: { IPAddress: ADDRESS } } },
-    };
-    const endpoint = containerToEndpoint(inspection as never, { find: () => ({ name: "dcos", closed: false }) }, true);
-    facts.publisher.publish("endpoint", endpoint ?? expect.fail());
+    facts.publisher.publish("endpoint", createMesosEndpoint());
     await attach({ id: "ab".repeat(32), runtime: "docker", addresses: [ADDRESS] }, 5000);
     expect(index.at(ADDRESS)).to.equal(undefined);
     const task = sampleTask({ at: 1, identity: { groups: ["prod"] } });
@@ -99,6 +104,12 @@ describe("identities of containers that no task source reports", () => {
     attachments.request();
     await clock.advance(200);
     expect(index.at(ADDRESS)).to.equal(undefined);
+  });
+
+  it("identifies the Docker container of a custom executor at once", async () => {
+    const { index, facts } = await start();
+    facts.publisher.publish("endpoint", createMesosEndpoint({ isMesosExecutor: true }));
+    expect(index.at(ADDRESS)).to.include({ framework: "docker", name: `mesos-${MESOS.id}` });
   });
 
   it("does not pass the identity of a Mesos task to the next container at its address", async () => {
