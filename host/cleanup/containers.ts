@@ -47,12 +47,13 @@ export function containerResources(host: Host): ManagedResource[] {
  */
 export function pluginResources(host: Host, dir: string): ManagedResource[] {
   if (!isInstalled(dir)) return [];
-  const links = listContainerLinks(host).length;
+  // The alias is "dcos-net NETWORK CONTAINER INTERFACE", and a container has a link for each network.
+  const { size } = new Set(listContainerLinks(host).map(({ alias }) => alias?.split(" ")[2]));
   return [
     {
       since: "eb7dac5",
       what: `CNI plugins in ${dir}`,
-      ...(links === 0 ? {} : { inUse: `needed to disconnect ${formatCount(links, "container")}` }),
+      ...(size === 0 ? {} : { inUse: `needed to disconnect ${formatCount(size, "container")}` }),
       // Another path may lead to the same directory.
       remove: () => void (isInstalled(dir) && uninstallPlugins(dir)),
     },
