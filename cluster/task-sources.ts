@@ -54,7 +54,7 @@ export interface TaskSourcesOptions {
 }
 
 /** Identifies the Mesos agents and master for which this node has a complete task list. */
-export type TaskAuthority = Pick<NodeAuthority, "agents" | "masterSince" | "streaming" | "leading">;
+export type TaskAuthority = Pick<NodeAuthority, "agents" | "masterSince" | "streaming" | "arbitrates" | "leading">;
 
 /** The status of a task source. */
 export interface SourceReport {
@@ -67,7 +67,7 @@ export interface SourceReport {
 const STALE_SCAN_INTERVAL_MS = 5000;
 /** If a network policy still exists, the agent republishes the attachments of its previous run within this time. */
 const ATTACHMENT_GRACE_MS = 120_000;
-/** Interval between audits of other Mesos masters' reports. Must exceed the delay of any Mesos update. */
+/** Interval between audits of other nodes' Mesos reports. Must exceed the delay of any Mesos update. */
 const AUDIT_MS = 30_000;
 /** Tasks per batch. One batch takes a few milliseconds, including the DNS and virtual IP updates. */
 const BATCH_SIZE = 32;
@@ -223,13 +223,14 @@ export class TaskSources {
   #authority(): TaskAuthority {
     const authorities = this.#running.flatMap(({ source }) => source.authority?.() ?? []);
     const leading = authorities.flatMap((authority) => authority.leading ?? []).at(-1);
-    if (this.#options.member.publisher.waiting > 0) return { agents: [], ...(leading && { leading }) };
+    const common = { ...(leading && { leading }), ...(this.#mesos && { arbitrates: true }) };
+    if (this.#options.member.publisher.waiting > 0) return { agents: [], ...common };
     const since = authorities.flatMap(({ masterSince }) => masterSince ?? []);
     return {
       agents: authorities.flatMap(({ agents = [] }) => agents),
       ...(since.length === 0 ? {} : { masterSince: Math.max(...since) }),
       ...(authorities.some(({ isStreaming }) => isStreaming) && { streaming: true }),
-      ...(leading && { leading }),
+      ...common,
     };
   }
 }

@@ -118,16 +118,20 @@ export class TaskEnds {
   }
 
   /**
-   * Ends the tasks that only a master with a broken stream reports, if a working stream lacks them in two consecutive
-   * audits. One audit is not enough, because an update may be in transit. Checks only Mesos agents for which the stream
-   * has every task (`hasAgent`). `before` is the previous result.
+   * Ends the tasks that a working stream lacks in two consecutive audits, if their reporter cannot correct itself: a
+   * master with a broken stream, or a node of an older release. One audit is not enough, because an update may be in
+   * transit. Checks only Mesos agents for which the stream has every task (`hasAgent`). `before` is the previous result.
    */
   audit(before: Suspects, hasAgent: (agent: string) => boolean, has: (key: string) => boolean): Suspects {
     const suspects = new Map<string, number>();
-    for (const [key, fact] of this.#options.view.snapshot().tasks) {
+    const { view } = this.#options;
+    const { tasks, nodes } = view.snapshot();
+    for (const [key, fact] of tasks) {
       const { agent, at, observer } = fact.body;
       if (at === undefined || has(key) || !hasAgent(agent.id)) continue;
-      if (observer === "node" || this.#options.view.hasMasterStream(fact.owner)) continue;
+      const correctsItself =
+        observer === "node" ? nodes.get(fact.owner)?.fact.body.speaks.arbitrates : view.hasMasterStream(fact.owner);
+      if (correctsItself) continue;
       if (before.get(key) === at) this.#end(key, at + 1, "master");
       else suspects.set(key, at);
     }

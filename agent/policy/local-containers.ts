@@ -2,7 +2,7 @@ import { createMesosCaller } from "../../cluster/mesos-sources.ts";
 import { leaseNetwork } from "../../cnm-driver/lease.ts";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import { type MesosContainer, readMesosContainers } from "../../facts/sources/mesos-containers.ts";
-import { callMesos, readBody, readHttpError } from "../../facts/sources/mesos-http.ts";
+import { queryMesosJson } from "../../facts/sources/mesos-query.ts";
 import { RECORD_DIRECTORY } from "../../firewall/records.ts";
 import { NetworkDirectory } from "../../ipam/directory.ts";
 import { contains, formatIp } from "../../lib/address.ts";
@@ -13,7 +13,6 @@ import type { FeatureContext } from "../feature.ts";
 import type { LocalContainer } from "./attachments.ts";
 
 const MESOS_TIMEOUT_MS = 5000;
-const MAX_MESOS_BYTES = 64 * 1024 * 1024;
 
 /** Lists the containers on this node's overlays from their address leases, so that an ADD needs no extra work. */
 export class LocalContainers {
@@ -79,12 +78,7 @@ export function createMesosContainerQuery(context: FeatureContext): (() => Promi
   const { config, files, clock } = context;
   if (config.mesos_agent === "") return undefined;
   const caller = createMesosCaller(config, files, clock);
-  const url = `${new URL(config.mesos_agent).origin}/api/v1`;
-  const call = async (type: string): Promise<unknown> => {
-    const signal = AbortSignal.timeout(MESOS_TIMEOUT_MS);
-    const answer = await callMesos(caller, { url, type, timeoutMs: MESOS_TIMEOUT_MS, signal });
-    if (answer.status !== 200) throw await readHttpError(answer, url);
-    return JSON.parse(new TextDecoder().decode(await readBody(answer, url, MAX_MESOS_BYTES)));
-  };
+  const server = { caller, base: new URL(config.mesos_agent).origin, limits: { callMs: MESOS_TIMEOUT_MS } };
+  const call = (type: string): Promise<unknown> => queryMesosJson(server, type);
   return async () => readMesosContainers(await call("GET_CONTAINERS"), await call("GET_STATE"));
 }

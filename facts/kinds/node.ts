@@ -179,6 +179,8 @@ export interface NodeAuthority {
   readonly masterSince?: number;
   /** Set while the master's event stream keeps that snapshot current. Older releases omit this field. */
   readonly streaming?: boolean;
+  /** Set if the node compares its Mesos agent with the masters itself. Older releases rely on the masters' audit. */
+  readonly arbitrates?: boolean;
   /** The leading Mesos master, as discovered by this node. */
   readonly leading?: LeadingMaster;
   /** Set while this node publishes all assignments up to this epoch. Invalidates assignments from earlier epochs. */
@@ -264,6 +266,7 @@ const nodeBody = object<NodeBody>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),
     streaming: maybe(flag),
+    arbitrates: maybe(flag),
     leading: maybe(object<LeadingMaster>({ address: ipText, since: natural })),
     overlayEpoch: maybe(positive),
   }),

@@ -10,7 +10,15 @@ import {
   readTasks,
 } from "./mesos-cluster.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";
-import { type Caller, callMesos, readBody, readHttpError, VIEW_PERMISSIONS } from "./mesos-http.ts";
+import type { Caller } from "./mesos-http.ts";
+import {
+  checkEmptyTaskList,
+  DEFAULT_QUERY_LIMITS,
+  type MesosServer,
+  parseResponse,
+  type QueryLimits,
+  queryMesos,
+} from "./mesos-query.ts";
 import { Problems } from "./problems.ts";
 import { isEmptyDelta, type PolledSource, type SourceAuthority, type SourceSink } from "./source.ts";
 
@@ -28,19 +36,13 @@ export interface MesosAgentOptions {
   readonly limits?: Partial<AgentLimits>;
 }
 
-export interface AgentLimits {
+export interface AgentLimits extends QueryLimits {
   /** Polling interval while a master stream is available, with ±10% jitter. */
   readonly pollMs: number;
   /** Minimum polling interval. */
   readonly minPollMs: number;
   /** Polling interval without a master stream, as a multiple of the response time. Limits load on the Mesos agent. */
   readonly pollFactor: number;
-  /** Timeout for the response headers. */
-  readonly answerMs: number;
-  /** Timeout for the whole request. */
-  readonly callMs: number;
-  /** Maximum response size. */
-  readonly bodyBytes: number;
 }
 
 /** Number of response times sampled to estimate the cost of a poll. */
@@ -53,9 +55,7 @@ const DEFAULT_AGENT_LIMITS: AgentLimits = {
   pollMs: 2_000,
   minPollMs: 40,
   pollFactor: 10,
-  answerMs: 5_000,
-  callMs: 30_000,
-  bodyBytes: 64 * 1024 * 1024,
+  ...DEFAULT_QUERY_LIMITS,
 };
 
 /** Polls the local Mesos agent for tasks, because its API has no event stream. */
@@ -63,6 +63,7 @@ export class MesosAgentSource implements PolledSource {
   readonly name = "mesos-agent";
   readonly #options: MesosAgentOptions;
   readonly #limits: AgentLimits;
+  readonly #server: MesosServer;
   readonly #cluster: MesosCluster;
   readonly #hostnames: Hostnames;
   #sink: SourceSink | undefined;
@@ -92,6 +93,7 @@ export class MesosAgentSource implements PolledSource {
   constructor(options: MesosAgentOptions) {
     this.#options = options;
     this.#limits = { ...DEFAULT_AGENT_LIMITS, ...options.limits };
+    this.#server = { ...options, signal: this.#stopping.signal };
     this.#hostnames = new Hostnames({
       resolve: options.resolve,
       clock: options.caller.clock,
@@ -176,7 +178,7 @@ export class MesosAgentSource implements PolledSource {
     const { clock } = this.#options.caller;
     const moment = clock.now() * 1000;
     const requestedAt = clock.monotonic();
-    const state = await this.#call("GET_STATE");
+    const state = await queryMesos(this.#server, "GET_STATE");
     this.#responseTimes = [clock.monotonic() - requestedAt, ...this.#responseTimes].slice(0, RESPONSE_TIME_SAMPLES);
     const stateHash = Bun.hash(state);
     const isAgentDue = clock.monotonic() - this.#agentAt >= this.#limits.pollMs / 2;
@@ -189,13 +191,13 @@ export class MesosAgentSource implements PolledSource {
   }
 
   async #read(state: Uint8Array, moment: number): Promise<void> {
-    const agent = await this.#call("GET_AGENT");
+    const agent = await queryMesos(this.#server, "GET_AGENT");
     this.#agentAt = this.#options.caller.clock.monotonic();
     const agentHash = Bun.hash(agent);
     if (Bun.hash(state) === this.#stateHash && agentHash === this.#agentHash) return;
     this.#polledAt = moment;
-    const entry = this.#parseAgentEntry(parse(agent, "GET_AGENT"));
-    const getState = readMember(parse(state, "GET_STATE"), "get_state");
+    const entry = this.#parseAgentEntry(parseResponse(agent, "GET_AGENT"));
+    const getState = readMember(parseResponse(state, "GET_STATE"), "get_state");
     // A task that has ended proves that tasks are visible.
     if (readTasks(getState).next().done && readEndedKeys(getState).next().done) await this.#confirmEmpty();
     else this.#recheckAt = undefined;
@@ -204,21 +206,9 @@ export class MesosAgentSource implements PolledSource {
     this.#agentHash = agentHash;
   }
 
-  /** Throws if the agent runs tasks although it lists none. ACLs filter the list, but not the metrics. */
   async #confirmEmpty(): Promise<void> {
-    const response = await this.#call("GET_METRICS", { get_metrics: {} })
-      .then((body) => parse(body, "GET_METRICS"))
-      // A proxy may not allow this call, and the list is then the only information.
-      .catch(() => undefined);
-    const running = asList(readMember(response, "get_metrics", "metrics")).find(
-      (metric) => readMember(metric, "name") === "slave/tasks_running",
-    );
-    if (Number(readMember(running, "value")) > 0)
-      throw new NetError("invalid", {
-        tried: `see the tasks of ${this.#options.base}`,
-        said: "the Mesos agent runs tasks, but lists none",
-        remedy: `${VIEW_PERMISSIONS} in the ACLs of the Mesos agent`,
-      });
+    const error = await checkEmptyTaskList(this.#server, "agent");
+    if (error !== undefined) throw error;
     this.#recheckAt = this.#options.caller.clock.monotonic() + EMPTY_CHECK_MS;
   }
 
@@ -261,37 +251,6 @@ export class MesosAgentSource implements PolledSource {
       this.#hasReported = true;
       this.#sink.replace(this.#cluster.published());
     }
-  }
-
-  async #call(type: string, fields: object = {}): Promise<Uint8Array> {
-    const { caller, base } = this.#options;
-    const { answerMs, callMs, bodyBytes } = this.#limits;
-    const url = `${base.replace(/\/+$/, "")}/api/v1`;
-    const timeout = new AbortController();
-    const cancel = caller.clock.schedule(callMs, () => timeout.abort(new Error(`timed out after ${callMs} ms`)));
-    const signal = AbortSignal.any([this.#stopping.signal, timeout.signal]);
-    try {
-      const answer = await callMesos(caller, { url, type, fields, timeoutMs: answerMs, signal });
-      if (answer.status !== 200) throw await readHttpError(answer, url);
-      return await readBody(answer, url, bodyBytes);
-    } catch (error) {
-      if (error instanceof NetError) throw error;
-      const reason = messageOf(timeout.signal.aborted ? timeout.signal.reason : error);
-      const remedy = "check that the Mesos agent is running; tasks keep their last known state";
-      throw new NetError("unavailable", { tried: `read the ${type} of ${url}`, said: reason, remedy, cause: error });
-    } finally {
-      cancel();
-    }
-  }
-}
-
-function parse(body: Uint8Array, type: string): unknown {
-  try {
-    return JSON.parse(new TextDecoder().decode(body));
-  } catch (error) {
-    const tried = `read the Mesos agent's response to ${type}`;
-    const remedy = "set mesos_agent to the URL of this node's Mesos agent";
-    throw new NetError("invalid", { tried, said: messageOf(error), remedy, cause: error });
   }
 }
 

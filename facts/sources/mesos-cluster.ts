@@ -76,6 +76,10 @@ export class MesosCluster {
     return this.#touched.size > 0;
   }
 
+  get hasTasks(): boolean {
+    return this.#tasks.size > 0;
+  }
+
   /** Derives the affected tasks, up to the given limit, and returns the changes. */
   publish(maxTasks = Number.POSITIVE_INFINITY): TaskDelta {
     const put: Task[] = [];

@@ -7,6 +7,7 @@ import { type GracePeriods, MesosEvents } from "./mesos-events.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";
 import type { Caller } from "./mesos-http.ts";
 import type { LeaderFinder } from "./mesos-leader.ts";
+import { checkEmptyTaskList } from "./mesos-query.ts";
 import { DEFAULT_LIMITS, type SubscribeLimits, subscribe } from "./mesos-subscribe.ts";
 import { Problems } from "./problems.ts";
 import { isEmptyDelta, type Source, type SourceAuthority, type SourceSink } from "./source.ts";
@@ -63,6 +64,10 @@ export class MesosMasterSource implements Source {
   /** The leader's host and discovery time. Kept after a disconnect. */
   #leader: string | undefined;
   #leaderFoundAt: number | undefined;
+  #leaderUrl = "";
+  #isCheckingVisibility = false;
+  /** True while an ACL hides every task. The stream then says nothing about which tasks exist. */
+  #isBlind = false;
   #lastEvent: number | undefined;
   #eventCount = 0;
   #failures = 0;
@@ -120,13 +125,13 @@ export class MesosMasterSource implements Source {
     const isNonLoopback = address !== undefined && !/^(127\.|::1$)/.test(address);
     return {
       masterSince: this.#complete ? this.#snapshotAt : undefined,
-      isStreaming: this.#since !== undefined && this.#snapshotAt === this.#since,
+      isStreaming: this.#since !== undefined && this.#snapshotAt === this.#since && !this.#isBlind,
       leading: isNonLoopback && this.#leaderFoundAt !== undefined ? { address, since: this.#leaderFoundAt } : undefined,
     };
   }
 
   hasAgent(agent: string): boolean {
-    return this.#since !== undefined && this.#complete && this.#events.isRegistered(agent);
+    return this.#since !== undefined && this.#complete && !this.#isBlind && this.#events.isRegistered(agent);
   }
 
   status(): MesosMasterStatus {
@@ -160,6 +165,7 @@ export class MesosMasterSource implements Source {
         signal,
         limits: { ...DEFAULT_LIMITS, ...limits },
         onOpen: (base) => {
+          this.#leaderUrl = base;
           this.#leader = new URL(base).hostname.replace(/^\[(.*)\]$/, "$1");
           this.#hostnames.lookup(this.#leader);
         },
@@ -171,6 +177,7 @@ export class MesosMasterSource implements Source {
     }
     const subscribed = this.#since !== undefined;
     this.#since = undefined;
+    this.#problems.clear("hidden");
     return subscribed;
   }
 
@@ -180,12 +187,24 @@ export class MesosMasterSource implements Source {
     this.#eventCount += 1;
     this.#lastEvent = now;
     await runSliced(this.#events.apply(event), clock);
+    if (event["type"] === "HEARTBEAT" && !this.#isCheckingVisibility) void this.#checkVisibility();
     if (event["type"] !== "SUBSCRIBED") return;
     this.#since = now;
     this.#leaderFoundAt = now;
     this.#hasSnapshot = true;
     this.#problems.clear("subscribe");
     this.#hostnames.retain(this.#cluster.hostnames().add(this.#leader ?? ""));
+  }
+
+  /** Without `mesos_agent`, nothing else would reveal that an ACL hides every task. */
+  async #checkVisibility(): Promise<void> {
+    const looksEmpty = (): boolean => this.#since !== undefined && !this.#cluster.hasTasks;
+    const server = { caller: this.#options.caller, base: this.#leaderUrl, signal: this.#stream.signal };
+    this.#isCheckingVisibility = true;
+    const error = looksEmpty() ? await checkEmptyTaskList(server, "master") : undefined;
+    this.#isCheckingVisibility = false;
+    this.#isBlind = error !== undefined && looksEmpty();
+    this.#problems.set("hidden", this.#isBlind ? error : undefined);
   }
 
   /**

@@ -94,8 +94,15 @@ class Cluster {
     return [...(this.#nodes.get(node)?.facts.view.snapshot().tasks.values() ?? [])].map(({ body }) => body);
   }
 
-  problem(): string | undefined {
-    return this.#nodes.get("host")?.sources.reports()[0]?.problem;
+  /** Stops the host's sources but keeps its facts, like an older release whose Mesos agent does not respond. */
+  async freezeAsOlderRelease(): Promise<void> {
+    const host = this.#nodes.get("host");
+    await host?.sources.stop();
+    host?.facts.publisher.publish("node", nodeFact("host", { agents: [SPEC.id] }).body);
+  }
+
+  problem(node = "host"): string | undefined {
+    return this.#nodes.get(node)?.sources.reports()[0]?.problem;
   }
 
   async stop(): Promise<void> {
@@ -139,6 +146,7 @@ class Cluster {
     const body = new PassThrough();
     const failure = server === "agent" ? this.agent.failure : undefined;
     if (server === "agent") body.end(failure?.body ?? JSON.stringify(this.agent.respond(JSON.parse(request).type)));
+    else if (JSON.parse(request).type === "GET_METRICS") body.end(JSON.stringify(this.master.getMetrics()));
     else {
       this.#stream = body;
       signal.addEventListener("abort", () => body.end());
@@ -256,3 +264,27 @@ for (const subscriber of ["host", "peer", "nobody"])
       expect([await cluster.after(90), cluster.removed]).to.deep.equal(["b,c", ["a"]]);
     });
   });
+
+describe("a node that follows only the Mesos master", () => {
+  let cluster: Cluster;
+  beforeEach(async () => {
+    cluster = new Cluster("peer");
+    expect([await cluster.after(3), cluster.problem("peer")]).to.deep.equal(["", undefined]);
+    cluster.launch("a", {}, false);
+    expect(await cluster.after(4)).to.equal("a");
+  });
+  afterEach(() => cluster.stop());
+
+  it("reports an ACL while it hides all tasks", async () => {
+    expect(cluster.problem("peer")).to.match(/view_tasks .* ACLs of the Mesos master/);
+    cluster.launch("b");
+    expect([await cluster.after(3), cluster.problem("peer")]).to.deep.equal(["a,b", undefined]);
+  });
+
+  it("ends the stale tasks of an older release", async () => {
+    await cluster.freezeAsOlderRelease();
+    expect(await cluster.after(90), "while the master cannot see tasks").to.equal("a");
+    cluster.update("a", "TASK_FAILED", {}, false);
+    expect([await cluster.after(30), await cluster.after(35)]).to.deep.equal(["a", ""]);
+  });
+});

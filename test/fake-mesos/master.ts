@@ -98,6 +98,7 @@ export class FakeMaster {
     const json = (body: Json) =>
       new Response(JSON.stringify(body), { headers: { "content-type": "application/json" } });
     if (type === "GET_STATE") return json({ type, get_state: this.state.getState() });
+    if (type === "GET_METRICS") return json(this.state.getMetrics());
     if (type === "GET_HEALTH") return json({ type, get_health: { healthy: true } });
     if (type !== "SUBSCRIBE") return refusal(501, "");
     return this.role === "recovering" ? refusal(503, "Master has not finished recovery") : this.#subscribe();

@@ -35,6 +35,11 @@ export class MasterState {
   readonly #completed = new Map<string, Json>();
   #timestamp = 1_700_000_000;
 
+  getMetrics(): Json {
+    const value = [...this.#tasks.values()].filter((task) => task["state"] === "TASK_RUNNING").length;
+    return { type: "GET_METRICS", get_metrics: { metrics: [{ name: "master/tasks_running", value }] } };
+  }
+
   /** Returns the `get_state` field of SUBSCRIBED and GET_STATE. */
   getState(): Json {
     return {

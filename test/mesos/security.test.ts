@@ -10,6 +10,8 @@ const BLOCKED = ["refused", "unreachable", "timeout"];
 const CREDENTIAL = { principal: "dcos-net", secret: "test-secret" };
 const AUTHENTICATION = ["--authenticate_http_readonly", "--authenticate_http_readwrite"];
 const ANY = { type: "ANY" };
+const DENIED = [{ principals: ANY, users: { type: "NONE" } }];
+const HIDE_ALL = { permissive: true, view_frameworks: DENIED, view_tasks: DENIED, view_executors: DENIED };
 /** The text that marked-traffic.pl looks for. */
 const MARKER = "plaintext-payload-marker";
 
@@ -48,12 +50,22 @@ describeMesos("security", () => {
     const tasks = await launchEachKind(cluster.b, "web");
     const vip = await client.expectService("web", tasks);
     const stopLoad = client.startLoad(() => [vip]);
-    const denied = [{ principals: ANY, users: { type: "NONE" } }];
-    const acls = { permissive: true, view_frameworks: denied, view_tasks: denied, view_executors: denied };
-    await cluster.restartAgent(cluster.b, [formatAcls(acls)]);
+    await cluster.restartAgent(cluster.b, [formatAcls(HIDE_ALL)]);
     afterTest(() => cluster.restartAgent(cluster.b));
     await expectFinding(cluster.b, ["view_tasks"]);
     await client.expectService("later", await launchEachKind(cluster.b, "later"));
+    await client.expectService("web", tasks);
+    expect(await stopLoad()).to.have.all.keys(listIds(tasks));
+  });
+
+  it("keeps and reports the tasks that a master's ACL hides", async () => {
+    const client = await launchClient(cluster.a);
+    const tasks = await launchEachKind(cluster.b, "web");
+    const vip = await client.expectService("web", tasks);
+    const stopLoad = client.startLoad(() => [vip]);
+    await cluster.restartMasters([formatAcls(HIDE_ALL)]);
+    afterTest(() => cluster.restartMasters([]));
+    await expectFinding(cluster.master, ["the Mesos master has running tasks, but lists none"]);
     await client.expectService("web", tasks);
     expect(await stopLoad()).to.have.all.keys(listIds(tasks));
   });
