@@ -41,6 +41,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
    * removes the feature's unused `resources`. If the hook throws, `status` reports the error and the agent retries.
    */
   disable?(context: FeatureContext): Promise<void>;
+  /** The names of the feature's inet tables. The agent keeps them absent while the feature does not use them. */
+  readonly tables?: readonly string[];
   /** Lists the feature's objects that outlive the agent, in removal order. Must not change the host. */
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
   /** Lists the effects of a rollback to a release before `since`, apart from removing `resources`. Changes nothing. */
@@ -52,6 +54,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
 export interface RunningFeature {
   /** The state that the feature exposes to routes, metrics, findings and the web UI. */
   readonly state?: Partial<FeatureState>;
+  /** Returns false if one of the `tables` must not exist. By default, a running feature maintains all of them. */
+  usesTable?(name: string): boolean;
   /** Called once, after all features have started. */
   ready?(): void;
   /**

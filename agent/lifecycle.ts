@@ -1,5 +1,7 @@
 import { removeUnused } from "../host/cleanup/resource.ts";
+import { isDcosMode } from "../host/settings/dcos-mode.ts";
 import { keepsResources } from "../host/settings/node.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { createApiState } from "./api-state.ts";
@@ -13,6 +15,7 @@ import type {
   RunningFeature,
   StopReason,
 } from "./feature.ts";
+import { startTableSweeper } from "./table-sweeper.ts";
 
 /**
  * Time limit for stopping one feature. A hung feature must not prevent the other features from stopping. In particular,
@@ -26,6 +29,9 @@ export class Lifecycle {
   readonly #running = new Map<Feature, RunningFeature>();
   /** The latest attempt to disable each disabled feature. */
   readonly #disabling = new Map<Feature, Promise<void>>();
+  /** The disabled features whose resources have been removed. */
+  readonly #removed = new Set<Feature>();
+  #stopSweeper: Cancel | undefined;
   #reloading: Promise<void> = Promise.resolve();
   #overlay: AppliedOverlay | undefined;
 
@@ -60,6 +66,7 @@ export class Lifecycle {
     }
     // Disable features last, so that nothing is removed if an invalid setting makes startup fail.
     for (const feature of features) if (!enabled.includes(feature)) this.#disable(feature);
+    if (!isDcosMode(config)) this.#stopSweeper = startTableSweeper(this.#context, () => this.#listUnusedTables());
   }
 
   /** Rereads the settings and reloads the features. Concurrent calls run in order. Never rejects. */
@@ -76,6 +83,7 @@ export class Lifecycle {
   async stop(reason: StopReason): Promise<void> {
     const { retries, log } = this.#context;
     retries.stop();
+    this.#stopSweeper?.();
     for (const [feature, running] of [...this.#running].reverse()) {
       // A feature must not receive notifications once it begins to stop.
       this.#running.delete(feature);
@@ -133,11 +141,20 @@ export class Lifecycle {
    */
   #disable(feature: Feature): void {
     const context = this.#context;
-    void context.retries.attempt(`disable ${feature.name}`, () => {
+    void context.retries.attempt(`disable ${feature.name}`, async () => {
       const attempt = feature.disable?.(context) ?? removeResources(feature, context);
       this.#disabling.set(feature, attempt);
-      return attempt;
+      await attempt;
+      if (!keepsResources(context.config, feature.name)) this.#removed.add(feature);
     });
+  }
+
+  #listUnusedTables(): string[] {
+    return this.#context.features.flatMap((feature) =>
+      (feature.tables ?? []).filter(
+        (name) => this.#removed.has(feature) || this.#find(feature)?.usesTable?.(name) === false,
+      ),
+    );
   }
 
   #find<Running extends RunningFeature>(feature: Feature<Running>): Running | undefined {

@@ -1,10 +1,10 @@
 import { describeOperation } from "../kernel/encode.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { createTableReader, hasTable } from "../kernel/nft/table-reader.ts";
+import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import { DEVICE_KINDS, type DeviceKind, type DeviceState, listManagedDevices, planDevice } from "./device.ts";
-import { buildNotrackCommands, buildNotrackRemoval, NOTRACK_TABLE } from "./notrack.ts";
+import { buildNotrackCommands, NOTRACK_TABLE } from "./notrack.ts";
 
 export interface DnsReconcilerOptions {
   readonly kernel: Kernel;
@@ -21,12 +21,7 @@ export interface DnsReconcilerOptions {
 /** Reconciles the DNS server's link, addresses and notrack rules with the kernel. */
 export class DnsReconciler {
   readonly #options: DnsReconcilerOptions;
-  /**
-   * The table as read back after the last write. nftables normalizes rules, so drift detection compares with this
-   * listing instead of the commands that were sent.
-   */
-  #listing: string | undefined;
-  readonly #readTableListing: () => string | undefined;
+  readonly #table: ManagedTable;
   #kind: DeviceKind | undefined;
   #mayHaveStaleDevices = true;
   /** The kernel's revision before the link was last found or brought in sync. */
@@ -34,7 +29,7 @@ export class DnsReconciler {
 
   constructor(options: DnsReconcilerOptions) {
     this.#options = options;
-    this.#readTableListing = createTableReader(options.kernel, NOTRACK_TABLE);
+    this.#table = new ManagedTable(options.kernel.nftables, NOTRACK_TABLE);
   }
 
   /** The kind of the DNS interface, or undefined if this reconciler did not create the interface. */
@@ -91,12 +86,12 @@ export class DnsReconciler {
   }
 
   #hasTable(): boolean {
-    return this.#options.avoidsNftables !== true && hasTable(this.#options.kernel, NOTRACK_TABLE);
+    return this.#options.avoidsNftables !== true && this.#table.exists();
   }
 
   #removeTable(): string[] {
     if (!this.#hasTable()) return [];
-    this.#options.kernel.nftables.run(buildNotrackRemoval());
+    this.#table.remove();
     return [`remove table inet ${NOTRACK_TABLE}`];
   }
 
@@ -153,15 +148,13 @@ export class DnsReconciler {
   }
 
   #syncRules(changes: string[]): void {
-    const { kernel, untracked, port } = this.#options;
+    const { untracked, port } = this.#options;
     if (untracked.length === 0) {
       changes.push(...this.#removeTable());
       return;
     }
-    const listing = this.#readTable();
-    if (listing !== undefined && listing === this.#listing) return;
     try {
-      kernel.nftables.run(buildNotrackCommands(untracked, port));
+      if (this.#table.put(buildNotrackCommands(untracked, port)) === "unchanged") return;
     } catch (error) {
       throw new NetError("kernel", {
         tried: "exempt DNS queries from connection tracking",
@@ -170,16 +163,6 @@ export class DnsReconciler {
         cause: error,
       });
     }
-    this.#listing = this.#readTable();
     changes.push(`set up table inet ${NOTRACK_TABLE}`);
-  }
-
-  #readTable(): string | undefined {
-    try {
-      return this.#readTableListing();
-    } catch {
-      // Without nftables, the table cannot exist. If the table is needed, `#syncRules` reports the error.
-      return undefined;
-    }
   }
 }

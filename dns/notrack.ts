@@ -9,7 +9,7 @@ const DIRECTIONS = [
 ] as const;
 
 /**
- * Returns an nft transaction that replaces the table and exempts the server's traffic from connection tracking. glibc
+ * Returns the commands that create the table, which exempts the server's traffic from connection tracking. glibc
  * and musl send A and AAAA queries concurrently from one socket. With tracking, the packets race for one conntrack
  * entry, and the kernel drops the packet that loses the race. The resolver then waits five seconds before it retries.
  * The rules also keep queries from filling the conntrack table.
@@ -20,7 +20,6 @@ export function buildNotrackCommands(addresses: readonly Ip[], port: number): st
     return own.length === 0 ? [] : [{ family, own }];
   });
   return [
-    ...buildNotrackRemoval(),
     `add table inet ${NOTRACK_TABLE}`,
     ...families.map(({ family, own }) => {
       const type = family === 4 ? "ipv4_addr" : "ipv6_addr";
@@ -40,9 +39,4 @@ export function buildNotrackCommands(addresses: readonly Ip[], port: number): st
       ...DIRECTIONS.map((side) => `add rule inet ${NOTRACK_TABLE} ${hook} th ${side.port} ${port} jump ${side.chain}`),
     ]),
   ];
-}
-
-/** Returns nft commands that remove the table and succeed even if it does not exist. */
-export function buildNotrackRemoval(): string[] {
-  return [`add table inet ${NOTRACK_TABLE}`, `delete table inet ${NOTRACK_TABLE}`];
 }

@@ -160,7 +160,8 @@ function hasStructure({ table, outline }: TableState, shared: readonly FirewallC
   const present = new Map(outline.chains.map((chain) => [chain.name, chain]));
   return [...table.chains, ...shared].every((chain) => {
     const found = present.get(chain.name);
-    return found?.rules.length === chain.rules.length && !found.dropping && present.has(chainMarker(chain));
+    const isIntact = found?.rules.length === chain.rules.length && !found.dropping && !found.isAltered;
+    return isIntact && present.has(chainMarker(chain));
   });
 }
 

@@ -1,4 +1,5 @@
 import type { Kernel } from "../kernel/kernel.ts";
+import type { ManagedTable } from "../kernel/nft/managed-table.ts";
 import { extractChainLines } from "./chain-listing.ts";
 import { buildRebuildCommands, type FirewallTable, isRevisionOf, readTable } from "./commands.ts";
 import { Holders } from "./holder.ts";
@@ -7,16 +8,17 @@ import { planRestore, type RestorePlan, type TableState } from "./restore-plan.t
 
 /**
  * Reads a table and its records. If the caller does not hold the firewall lock, the result may show the partial changes
- * of a plugin call that is still in progress.
+ * of a plugin call that is still in progress. Only the agent passes `managed`, which remembers earlier readings.
  */
 export function readTableState(
   kernel: Kernel,
   records: FirewallRecords,
   table: FirewallTable,
   holders = new Holders(kernel),
+  managed?: ManagedTable,
 ): TableState {
   const nft = kernel.nftables;
-  const outline = nft.outline(table.family, table.name);
+  const outline = managed === undefined ? nft.outline(table.family, table.name) : managed.inspect();
   const chainNames = outline?.chains.map(({ name }) => name) ?? [];
   let listing: string | undefined;
   return {
@@ -37,9 +39,15 @@ export function readTableState(
  * Brings a table in sync with its records. A damaged table is replaced in one transaction, so its remaining rules work
  * throughout. The caller must hold the firewall lock, and must pass the result to `flushFlowsAfterRestore`.
  */
-export function restoreTable(kernel: Kernel, records: FirewallRecords, table: FirewallTable): RestorePlan {
-  const plan = planRestore(readTableState(kernel, records, table));
+export function restoreTable(
+  kernel: Kernel,
+  records: FirewallRecords,
+  table: FirewallTable,
+  managed?: ManagedTable,
+): RestorePlan {
+  const plan = planRestore(readTableState(kernel, records, table, new Holders(kernel), managed));
   if (plan.needsRebuild) kernel.nftables.run(buildRebuildCommands(table, plan.chains, plan.elements));
+  managed?.acceptChains();
   for (const owner of plan.obsolete) records.remove(table, owner);
   for (const [owner, record] of plan.adopted) records.write(table, owner, record);
   return plan;

@@ -1,11 +1,5 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import {
-  createProtectedTable,
-  createTableProbe,
-  type ProtectedTable,
-  removeTable,
-} from "../kernel/nft/protected-table.ts";
-import { createTableReader } from "../kernel/nft/table-reader.ts";
+import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Prefix } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
@@ -24,7 +18,7 @@ import type { OverlayMetrics } from "./metric.ts";
 import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
-import { omitServiceSets, type ServiceSets } from "./service-sets.ts";
+import { SERVICE_SETS, type ServiceSets } from "./service-sets.ts";
 import { SysctlDrift } from "./sysctl-drift.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
@@ -97,14 +91,9 @@ export interface OverlayReconciler {
    * false before the first pass.
    */
   hasDrift(): boolean;
-  /**
-   * Turns a protected isolation table into a plain one. Call this before the process exits: the protection ends anyway,
-   * and neither earlier releases nor nft 1.0.6 can handle the table's flags.
-   */
+  /** Turns a protected isolation table into a plain one. Call this before the process exits. */
   releaseTable(): void;
 }
-
-const joinCommands = memoLast((commands: readonly string[]) => commands.join("\n"));
 
 export function createOverlayReconciler(options: OverlayOptions): OverlayReconciler {
   return new Reconciler(options);
@@ -125,20 +114,11 @@ class Reconciler implements OverlayReconciler {
       }
     | undefined;
   /**
-   * The last commands applied to the isolation table, and the table's listing immediately afterward. nft formats rules
-   * differently in each version, so drift detection compares listings instead of commands.
-   */
-  #isolation: { readonly commands: string; readonly listing: string | undefined } | undefined;
-  /**
    * The desired state of the last successful pass. If the desired state has not changed since, any kernel change that a
    * pass makes is counted as a drift repair.
    */
   #lastApplied: DesiredState | undefined;
-  readonly #listIsolationTable: () => string | undefined;
-  readonly #hasIsolationTable: () => boolean;
-  readonly #table: ProtectedTable;
-  /** The value of `protectsTable` when the table was last replaced. */
-  #protectedTable: boolean | undefined;
+  readonly #table: ManagedTable;
   readonly #cniFiles = memoLast(generateCniFiles);
   /** The inputs of the last drift check that found the CNI files in sync. */
   #syncedFileInputs: readonly unknown[] = [];
@@ -147,16 +127,12 @@ class Reconciler implements OverlayReconciler {
   constructor(options: OverlayOptions) {
     this.#options = options;
     this.#sysctlDrift = new SysctlDrift(options.kernel);
-    const listTable = createTableReader(options.kernel, ISOLATION_TABLE);
-    const omitElements = memoLast(omitServiceSets);
-    this.#listIsolationTable = () => omitElements(listTable());
-    this.#hasIsolationTable = createTableProbe(options.kernel.nftables, ISOLATION_TABLE);
-    this.#table = createProtectedTable(options.kernel.nftables, ISOLATION_TABLE, () => this.#protectedTable === true);
+    const protects = (): boolean => options.protectsTable?.() === true;
+    this.#table = new ManagedTable(options.kernel.nftables, ISOLATION_TABLE, { protects, ignoredSets: SERVICE_SETS });
   }
 
   releaseTable(): void {
-    const commands = this.#isolation?.commands ?? "";
-    if (commands !== "" && this.#table.isProtected()) this.#table.release(this.#withServices(commands.split("\n")));
+    this.#table.release(this.#fillServiceSets);
   }
 
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
@@ -252,21 +228,11 @@ class Reconciler implements OverlayReconciler {
     return cni === undefined ? [] : findForeignLeases(files, cni.dataDir, desired);
   }
 
-  /**
-   * Compares the isolation table with the desired state. Loads libnftables only if the table is needed. Otherwise
-   * checks only whether the table exists, because restoring a saved ruleset can recreate the table.
-   */
   #isolationState(desired: DesiredState): KernelState["isolation"] {
     if (desired.scope.isTunnelOnly) return "absent";
-    const wanted = joinCommands(desired.isolation);
-    if (wanted === "") return this.#hasIsolationTable() ? "differs" : "absent";
-    // A listing is expensive with hundreds of overlays, and cannot match if the commands have changed.
-    if (this.#isolation?.commands !== wanted || this.#protectedTable !== this.#options.protectsTable?.())
-      return "differs";
+    if (desired.isolation.length === 0) return this.#table.exists() ? "differs" : "absent";
     try {
-      const listing = this.#listIsolationTable();
-      if (listing === undefined) return "absent";
-      return this.#isolation.listing === listing && !this.#options.serviceSets?.hasDrift() ? "fits" : "differs";
+      return this.#table.matches(desired.isolation) && !this.#options.serviceSets?.hasDrift() ? "fits" : "differs";
     } catch {
       // The attempt to set up the table reports the error.
       return "differs";
@@ -289,8 +255,7 @@ class Reconciler implements OverlayReconciler {
   ): void {
     const { kernel, files: disk, cni } = this.#options;
     if (files !== undefined) attempt(failures, "remove CNI configuration", () => removeCniFiles(disk, files));
-    // If the view is incomplete and no table is needed, an existing table is kept. Skip this step in that case,
-    // because it would record the kept table as matching the desired state.
+    // If the view is incomplete and no table is needed, an existing table is kept.
     if (removing || desired.isolation.length > 0) {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
     }
@@ -312,26 +277,15 @@ class Reconciler implements OverlayReconciler {
   }
 
   #isolate(plan: Plan, desired: DesiredState): void {
-    const { kernel, serviceSets } = this.#options;
-    if (desired.isolation.length === 0) serviceSets?.clear();
-    const commands = desired.isolation.join("\n");
-    if (plan.isolation.length > 0) {
-      // If the replacement fails, the next pass must not mistake the table for being in sync.
-      this.#isolation = undefined;
-      this.#protectedTable = this.#options.protectsTable?.();
-      if (commands === "") removeTable(kernel.nftables, ISOLATION_TABLE);
-      else this.#table.replace(this.#withServices(plan.isolation));
-    }
-    if (plan.isolation.length === 0 && this.#isolation?.commands === commands) return;
-    this.#isolation = {
-      commands,
-      listing: commands === "" ? undefined : this.#listIsolationTable(),
-    };
+    if (desired.isolation.length === 0) this.#options.serviceSets?.clear();
+    if (plan.isolation.length === 0) return;
+    // The table cannot tell whether the service sets differ.
+    this.#table.invalidate();
+    this.#table.put(desired.isolation, this.#fillServiceSets);
   }
 
-  #withServices(commands: readonly string[]): string[] {
-    return [...commands, ...(this.#options.serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) ?? [])];
-  }
+  readonly #fillServiceSets = (): string[] =>
+    this.#options.serviceSets?.fill(this.#desiredCache?.cluster.overlays ?? []) ?? [];
 
   #updateMetrics(cluster: Cluster, desired: DesiredState, plan: Plan, failures: readonly FailedStep[]): void {
     const { metrics } = this.#options;

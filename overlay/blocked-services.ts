@@ -3,7 +3,7 @@ import { type Ip, parseIp } from "../lib/address.ts";
 import { ADDRESS_TYPE, FAMILIES, ISOLATION_TABLE, perFamily } from "./filter-commands.ts";
 
 /** The sets in which the isolation rules record the servers of refused connections. */
-export const BLOCKED_SETS = FAMILIES.map((family) => `blocked${family}`);
+const BLOCKED_SETS = FAMILIES.map((family) => `blocked${family}`);
 const BLOCKED_MINUTES = 10;
 const MAX_BLOCKED = 1024;
 

@@ -1,5 +1,5 @@
 import type { Kernel, Operation } from "../kernel/kernel.ts";
-import { hasTableOrCopy } from "../kernel/nft/protected-table.ts";
+import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Files } from "../lib/files.ts";
 import { planCniFileChanges } from "./cni-files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
@@ -43,7 +43,7 @@ const EMPTY_STATE: DesiredState = {
 /** Finds leftover resources by their ownership markers. Read-only, and needs no cluster data. */
 export function findOverlayLeftovers(kernel: Kernel, files: Files, cniDir: string): OverlayLeftovers {
   const hostNetwork = readHostNetwork(kernel);
-  const isolation = hasTableOrCopy(kernel.nftables, ISOLATION_TABLE);
+  const isolation = new ManagedTable(kernel.nftables, ISOLATION_TABLE).exists();
   const { links, local, peers } = planOverlay(EMPTY_STATE, observe(kernel, hostNetwork, EMPTY_STATE, "absent"));
   const linksToDelete = new Set(links.flatMap((operation) => (operation.do === "link.delete" ? operation.dev : [])));
   return {

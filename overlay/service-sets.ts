@@ -1,6 +1,5 @@
 import type { Nftables } from "../kernel/nft/nftables.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
-import { BLOCKED_SETS } from "./blocked-services.ts";
 import type { Overlay } from "./cluster.ts";
 import { ADDRESS_TYPE, addSet, FAMILIES, ISOLATION_TABLE } from "./filter-commands.ts";
 
@@ -26,11 +25,7 @@ export interface ServiceSource {
   stop(): void;
 }
 
-const SET_NAMES = KINDS.flatMap((kind) => FAMILIES.map((family) => `${kind}${family}`));
-const SET_BLOCK = new RegExp(
-  `\\bset (?:${[...SET_NAMES, ...BLOCKED_SETS].join("|")}) \\{(?:[^{}]|\\{[^{}]*\\})*\\}`,
-  "g",
-);
+export const SERVICE_SETS = KINDS.flatMap((kind) => FAMILIES.map((family) => `${kind}${family}`));
 /** Maximum elements per command. nft parses long commands slowly. */
 const MAX_ELEMENTS = 1000;
 
@@ -40,11 +35,6 @@ export function buildServiceSets(): string[] {
       addSet(`${kind}${family}`, `${ADDRESS_TYPE[family]} . inet_proto . inet_service`, false, []),
     ),
   );
-}
-
-/** Removes the service sets from a listing of the table, so that listings differ only if the rules do. */
-export function omitServiceSets(listing: string | undefined): string | undefined {
-  return listing?.replace(SET_BLOCK, "");
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Request } from "../kernel/netlink.ts";
+import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
-import { createProtectedTable, type ProtectedTable, removeTable } from "../kernel/nft/protected-table.ts";
-import { TableWatcher } from "../kernel/nft/table-watcher.ts";
+import type { ProtectedTable } from "../kernel/nft/protected-table.ts";
 import type { Clock } from "../lib/clock.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import type { Workload } from "./model.ts";
@@ -28,49 +28,40 @@ export interface AppliedChange {
 /** Keeps the kernel's policy table equal to the compiled policies. Each change is one atomic transaction. */
 export class PolicyTable {
   readonly #options: PolicyTableOptions;
-  readonly #table: ProtectedTable;
-  readonly #watcher: TableWatcher;
-  #wasProtectionEnabled = false;
+  readonly #table: ManagedTable;
   #compiler: TableCompiler | undefined;
-  /** The watcher's epoch at which the kernel had the compiled contents. Undefined if the contents are unknown. */
-  #epoch: number | undefined;
+  /** True if the last change reached the kernel. */
+  #isApplied = false;
 
   constructor(options: PolicyTableOptions) {
     this.#options = options;
-    this.#table = createProtectedTable(options.nftables, POLICY_TABLE, options.isProtectionEnabled);
-    this.#watcher = new TableWatcher(options.nftables, POLICY_TABLE);
+    const { nftables, isProtectionEnabled: protects } = options;
+    this.#table = new ManagedTable(nftables, POLICY_TABLE, { protects, isLarge: true });
   }
 
   /** Calls must not overlap. If a call fails, the kernel keeps its previous table and the next call rebuilds it. */
   async apply(site: Site, input: CompilerInput): Promise<AppliedChange> {
-    const { clock, nftables, isProtectionEnabled } = this.#options;
-    if (isProtectionEnabled() !== this.#wasProtectionEnabled) this.#epoch = undefined;
-    this.#wasProtectionEnabled = isProtectionEnabled();
+    const { clock, nftables } = this.#options;
     const isRepair = this.hasDrift();
     const previous = this.#compiler;
     const compiler = previous ?? new TableCompiler(site);
-    const isRebuilt = previous === undefined || this.#epoch === undefined || isRepair;
-    const epoch = this.#epoch;
-    this.#epoch = undefined;
+    const isRebuilt = previous === undefined || !this.#isApplied || !this.#table.isWritten() || isRepair;
+    this.#isApplied = false;
     this.#compiler = undefined;
     await runSliced(compiler.update(input, site), clock);
     this.#compiler = compiler;
     const change = compiler.takeChange(isRebuilt);
     const requests = await runSliced(encodeChange(change), clock);
     const size = change.elements.reduce((sum, { added, removed }) => sum + added.length + removed.length, 0);
-    if (isRebuilt) this.#epoch = this.#rebuild(change, requests);
-    else {
-      if (this.#table.isProtected()) nftables.transaction(requests);
-      else if (requests.length > 0) this.#watcher.change(size + requests.length, () => nftables.transaction(requests));
-      // A foreign change during the computation has advanced the watcher's epoch, which causes a repair.
-      this.#epoch = epoch;
-    }
+    if (isRebuilt) this.#rebuild(change, requests);
+    else if (requests.length > 0) this.#table.change(size + requests.length, () => nftables.transaction(requests));
+    this.#isApplied = true;
     return { change, isRebuilt, isRepair };
   }
 
   /** Returns true if another program has changed the table since the last successful {@link apply}. */
   hasDrift(): boolean {
-    return this.#epoch !== undefined && !this.#table.isProtected() && this.#watcher.epoch() !== this.#epoch;
+    return this.#isApplied && this.#table.hasDrift();
   }
 
   listUnenforced(): Workload[] {
@@ -78,29 +69,27 @@ export class PolicyTable {
   }
 
   remove(): void {
-    this.#epoch = undefined;
-    removeTable(this.#options.nftables, POLICY_TABLE);
+    this.#isApplied = false;
+    this.#table.remove();
   }
 
   /** Leaves the table in the kernel. */
   close(): void {
-    this.#watcher.close();
+    this.#table.close();
   }
 
-  /** Returns the watcher's epoch for the new contents. */
-  #rebuild({ addedSets }: TableChange, requests: readonly Request[]): number {
-    // The kernel would send one notification for each element.
-    this.#watcher.close();
-    if (!this.#refill(addedSets, requests)) this.#table.replaceRaw(requests);
-    return this.#table.isProtected() ? 0 : this.#watcher.epoch();
+  #rebuild({ addedSets }: TableChange, requests: readonly Request[]): void {
+    this.#table.rewrite((writer) => {
+      if (!this.#refill(writer, addedSets, requests)) writer.replaceRaw(requests);
+    });
   }
 
   /** Unlike a new table, a refilled table keeps its denial counts. Foreign objects or flags can prevent the refill. */
-  #refill(sets: TableChange["addedSets"], requests: readonly Request[]): boolean {
+  #refill(writer: ProtectedTable, sets: TableChange["addedSets"], requests: readonly Request[]): boolean {
     const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
     if (outline === undefined || outline.dormant) return false;
     try {
-      this.#table.claim([...encodeClearing(outline, sets), ...requests]);
+      writer.claim([...encodeClearing(outline, sets), ...requests]);
       return true;
     } catch {
       return false;

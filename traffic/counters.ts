@@ -1,8 +1,8 @@
+import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
 import type { TimedSetReader } from "../kernel/nft/timed-set.ts";
 import type { Family } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
-import { memoLast } from "../lib/memo.ts";
 import { forEachSliced } from "../lib/time-slice.ts";
 import { Baseline, type CounterSample } from "./counters-baseline.ts";
 import { EdgeSums } from "./counters-edges.ts";
@@ -14,7 +14,6 @@ import {
   COUNTER_TIMEOUT_MS,
   EDGE_SETS,
   FAMILIES,
-  INPUT_SETS,
   OVERFLOW_SET,
   RESUMED_SETS,
   RESUMED_TIMEOUT_MS,
@@ -24,7 +23,7 @@ import {
 
 export interface CountersOptions {
   readonly nftables: Nftables;
-  readonly sets: Pick<TimedSetReader, "read" | "tableHandle">;
+  readonly sets: Pick<TimedSetReader, "read">;
   readonly file: Pick<CheckpointFile, "load" | "save">;
   readonly clock: Pick<Clock, "now" | "monotonic">;
 }
@@ -32,13 +31,16 @@ export interface CountersOptions {
 /** Maintains the traffic table and reads its counters. Make one call at a time. */
 export class TrafficCounters {
   readonly #options: CountersOptions;
-  readonly #fingerprintAt = memoLast((_generation: number) => this.#readFingerprint());
+  readonly #table: ManagedTable;
+  /** Identifies the layout that this release expects. */
+  readonly #layout = buildDeclarations().join();
   #checkpoint: Checkpoint | undefined;
   #input: TableInput | undefined;
   #isSaved = true;
 
   constructor(options: CountersOptions) {
     this.#options = options;
+    this.#table = new ManagedTable(options.nftables, TRAFFIC_TABLE);
   }
 
   /** The number of counters in the last reading. */
@@ -60,8 +62,9 @@ export class TrafficCounters {
     const { nftables, file, clock } = this.#options;
     const known = this.#checkpoint ?? (await file.load());
     const kept = known?.fingerprint === this.#fingerprint() ? known : undefined;
-    const removal = [`add table inet ${TRAFFIC_TABLE}`, `delete table inet ${TRAFFIC_TABLE}`];
-    nftables.run([...(kept === undefined ? [...removal, ...buildDeclarations()] : []), ...buildContents(input)]);
+    if (kept === undefined)
+      this.#table.rewrite((writer) => writer.replace([...buildDeclarations(), ...buildContents(input)]));
+    else this.#table.rewrite(() => nftables.run(buildContents(input)));
     const values = kept ?? { readAt: clock.monotonic(), overflow: 0, baseline: new Baseline() };
     this.#checkpoint = { ...values, fingerprint: this.#fingerprint() };
     this.#input = input;
@@ -117,19 +120,6 @@ export class TrafficCounters {
   }
 
   #fingerprint(): string {
-    return this.#fingerprintAt(this.#options.nftables.generation());
-  }
-
-  /** Covers the table's identity and structure, and the layout that this release expects. */
-  #readFingerprint(): string {
-    const { nftables, sets } = this.#options;
-    const outline = nftables.outline("inet", TRAFFIC_TABLE);
-    const keys = INPUT_SETS.map((set) =>
-      nftables
-        .rawElements("inet", TRAFFIC_TABLE, set)
-        ?.map(({ key }) => key)
-        .sort(),
-    );
-    return Bun.hash(JSON.stringify([buildDeclarations(), sets.tableHandle(), outline, keys])).toString(16);
+    return Bun.hash(`${this.#layout} ${this.#table.fingerprint()}`).toString(16);
   }
 }

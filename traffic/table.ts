@@ -33,8 +33,6 @@ export const FAMILIES = [4, 6] as const;
 export const EDGE_SETS = { 4: "edges4", 6: "edges6" } as const;
 export const RESUMED_SETS = { 4: "resumed4", 6: "resumed6" } as const;
 export const OVERFLOW_SET = "overflow";
-/** The sets whose elements the agent writes. */
-export const INPUT_SETS = ["containers4", "containers6", "host4", "host6", "agent_ports"] as const;
 
 export interface TableInput {
   /** The addresses of this node's containers. */

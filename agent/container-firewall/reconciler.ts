@@ -7,6 +7,7 @@ import { FirewallRecords } from "../../firewall/records.ts";
 import { readTableState, restoreTable } from "../../firewall/restore.ts";
 import { planRestore, type TableState } from "../../firewall/restore-plan.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -34,6 +35,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
   readonly stop: Cancel;
   readonly #dependencies: Dependencies;
   readonly #records: FirewallRecords;
+  readonly #tables: ReadonlyMap<FirewallTable, ManagedTable>;
   #generation: number | undefined;
   #nextPassAt = 0;
   #isPassPending = false;
@@ -41,6 +43,9 @@ export class ContainerFirewallReconciler implements RunningFeature {
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
     this.#records = new FirewallRecords(dependencies.kernel, dependencies.files);
+    const manage = ({ name, family }: FirewallTable) =>
+      new ManagedTable(dependencies.kernel.nftables, name, { family });
+    this.#tables = new Map(CONTAINER_TABLES.map((table) => [table, manage(table)]));
     this.stop = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
     this.#poll();
   }
@@ -71,7 +76,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
   #reconcile(table: FirewallTable, holders: Holders): readonly string[] {
     let hasMissingRules = false;
     try {
-      const state = readTableState(this.#dependencies.kernel, this.#records, table, holders);
+      const state = readTableState(this.#dependencies.kernel, this.#records, table, holders, this.#tables.get(table));
       const plan = planRestore(state);
       // Count rules as missing only if the ruleset did not change during the comparison. Otherwise, a concurrent plugin
       // call may have caused the difference.
@@ -89,7 +94,11 @@ export class ContainerFirewallReconciler implements RunningFeature {
 
   #restore(table: FirewallTable): readonly string[] {
     const { kernel, files, log } = this.#dependencies;
-    const plan = withFirewallLock(files, () => restoreTable(kernel, this.#records, table), LOCK_WAIT_MS);
+    const plan = withFirewallLock(
+      files,
+      () => restoreTable(kernel, this.#records, table, this.#tables.get(table)),
+      LOCK_WAIT_MS,
+    );
     const summarize = (elements: readonly OwnedElement[]) => ({
       table: tableRef(table),
       count: elements.length,

@@ -1,3 +1,4 @@
+import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
@@ -19,6 +20,7 @@ export const dnsFeature: Feature<RunningDns> = {
     const { RunningDns } = await import("./start.ts");
     return new RunningDns({ ...context, source: context.get(clusterFeature).source });
   },
+  tables: [NOTRACK_TABLE],
   resources: async (host) => (await import("./resources.ts")).dnsResources(host),
   routes: dnsRoutes,
   metrics: DNS_METRICS,

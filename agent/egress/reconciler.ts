@@ -1,7 +1,6 @@
 import { MASQUERADE } from "../../firewall/masquerade.ts";
 import { readTableOutline } from "../../host/cleanup/tables.ts";
-import { removeTable } from "../../kernel/nft/protected-table.ts";
-import { createTableReader, hasTable } from "../../kernel/nft/table-reader.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -17,35 +16,26 @@ type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "retries" | "state
 export class EgressReconciler implements RunningFeature {
   readonly stop: Cancel;
   readonly #dependencies: Dependencies;
-  readonly #listTable: () => string | undefined;
+  readonly #table: ManagedTable;
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
   #commands: readonly string[] | undefined;
-  /** The table's listing after `#commands` were applied. */
-  #listing: string | undefined;
 
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
-    this.#listTable = createTableReader(dependencies.kernel, EGRESS_TABLE);
+    this.#table = new ManagedTable(dependencies.kernel.nftables, EGRESS_TABLE);
     this.stop = every(dependencies.clock, DRIFT_CHECK_INTERVAL_MS, () => this.#reconcile());
   }
 
   overlayApplied(overlay: AppliedOverlay): void {
-    const commands = buildEgressCommands(overlay);
-    if (!Bun.deepEquals(commands, this.#commands)) this.#listing = undefined;
-    this.#commands = commands;
+    this.#commands = buildEgressCommands(overlay);
     this.#reconcile();
   }
 
   #reconcile(): void {
-    const { kernel, retries } = this.#dependencies;
+    const { retries } = this.#dependencies;
     if (this.#commands === undefined) return;
     try {
-      if (this.#commands.length === 0 || !this.#usesNat()) {
-        if (hasTable(kernel, EGRESS_TABLE)) removeTable(kernel.nftables, EGRESS_TABLE);
-      } else if (this.#listing === undefined || this.#listing !== this.#listTable()) {
-        kernel.nftables.run(this.#commands);
-        this.#listing = this.#listTable();
-      }
+      this.#table.put(this.#commands.length > 0 && this.#usesNat() ? this.#commands : []);
       retries.note(OPERATION, undefined);
     } catch (error) {
       retries.note(OPERATION, messageOf(error));

@@ -1,6 +1,5 @@
 import { TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
-import { isDcosMode } from "../../host/settings/dcos-mode.ts";
-import { hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
+import { listTable } from "../../host/cleanup/feature-tables.ts";
 import { TUNNEL_TABLE } from "../../overlay/guard/tunnel-filter.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
@@ -19,17 +18,8 @@ export const guardFeature: Feature<RunningGuard> = {
   name: "guard",
   since: "0.3.0",
   start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
-  async resources({ config, kernel: { nftables } }) {
-    if (isDcosMode(config) || !hasTableOrCopy(nftables, TUNNEL_TABLE)) return [];
-    return [
-      {
-        since: "0.3.0",
-        what: `table inet ${TUNNEL_TABLE}`,
-        isProtection: true,
-        remove: () => removeTable(nftables, TUNNEL_TABLE),
-      },
-    ];
-  },
+  tables: [TUNNEL_TABLE],
+  resources: async (host) => listTable(host, TUNNEL_TABLE, { since: "0.3.0", isProtection: true }),
   findings: FINDINGS,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
 };

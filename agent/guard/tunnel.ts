@@ -4,12 +4,7 @@ import { LIMIT } from "../../facts/limit.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseNetworkPool } from "../../host/settings/overlay.ts";
 import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
-import {
-  createProtectedTable,
-  createTableProbe,
-  type ProtectedTable,
-  removeTable,
-} from "../../kernel/nft/protected-table.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { formatIp, ipFromBytes, parseIp } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -20,7 +15,6 @@ import {
   buildTunnelFilter,
   chooseTunnelSources,
   DROPPED_SETS,
-  SOURCE_SETS,
   TUNNEL_TABLE,
 } from "../../overlay/guard/tunnel-filter.ts";
 import { overlayScopeOf } from "../../overlay/scope.ts";
@@ -46,12 +40,10 @@ export class TunnelGuard {
   droppedSources: readonly string[] = [];
   readonly #dependencies: Dependencies;
   readonly #requests: () => readonly GuardRequest[];
-  readonly #table: ProtectedTable;
-  readonly #hasTable: () => boolean;
+  readonly #table: ManagedTable;
   readonly #loop: Loop;
   readonly #cancellations: readonly Cancel[];
-  /** Undefined while there is no filter. */
-  #applied: { readonly key: string; readonly shape: string; generation: number } | undefined;
+  #hasFilter = false;
   #hasTenants = false;
   /** The number of polls since the filter changed or had dropped sources. */
   #quietPolls = 0;
@@ -63,9 +55,8 @@ export class TunnelGuard {
     this.#dependencies = dependencies;
     this.#requests = requests;
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
-    const isProtected = () => this.#hasTenants && config.protect_tables === "on";
-    this.#table = createProtectedTable(kernel.nftables, TUNNEL_TABLE, isProtected);
-    this.#hasTable = createTableProbe(kernel.nftables, TUNNEL_TABLE);
+    const protects = () => this.#hasTenants && config.protect_tables === "on";
+    this.#table = new ManagedTable(kernel.nftables, TUNNEL_TABLE, { protects });
     this.announceSources(kernel.addresses());
     this.#loop = startLoop({
       run: () => this.#reconcile(),
@@ -100,7 +91,7 @@ export class TunnelGuard {
 
   /** Does not wait for the loop, whose next pass can come after the tunnel or an isolated network exists. */
   installIfMissing(): void {
-    if (this.#applied !== undefined || this.#loop.status().failuresInARow > 0) return;
+    if (this.#hasFilter || this.#loop.status().failuresInARow > 0) return;
     try {
       this.#reconcile();
     } catch {
@@ -131,13 +122,13 @@ export class TunnelGuard {
   async stop(): Promise<void> {
     for (const cancel of this.#cancellations) cancel();
     await this.#loop.stop();
-    if (this.#applied === undefined) return;
-    if (!this.#isRequired()) removeTable(this.#dependencies.kernel.nftables, TUNNEL_TABLE);
-    else if (this.#table.isProtected()) this.#table.release(this.#applied.key.split("\n").slice(1));
+    if (!this.#hasFilter) return;
+    if (this.#isRequired()) this.#table.release();
+    else this.#table.remove();
   }
 
   #reconcile(): void {
-    const { config, kernel, retries, source, log } = this.#dependencies;
+    const { config, retries, source } = this.#dependencies;
     const known = source.current();
     if (known === undefined) return;
     const { cluster, isComplete } = known;
@@ -151,12 +142,7 @@ export class TunnelGuard {
       isComplete: isComplete && !overlayScopeOf(config).isShared,
       hasTenants: this.#hasTenants,
     });
-    if (sources !== undefined) this.#apply(buildTunnelFilter({ port: cluster.port, vni: cluster.vni, sources }));
-    else if (this.#hasTable()) {
-      removeTable(kernel.nftables, TUNNEL_TABLE);
-      log.info("VXLAN filter removed");
-    }
-    if (sources === undefined) [this.#applied, this.droppedSources] = [undefined, []];
+    this.#apply(sources === undefined ? [] : buildTunnelFilter({ port: cluster.port, vni: cluster.vni, sources }));
     retries.note(OPERATION, undefined);
   }
 
@@ -173,34 +159,20 @@ export class TunnelGuard {
   }
 
   #apply(commands: readonly string[]): void {
-    const { config, kernel, log } = this.#dependencies;
-    const key = [`${this.#hasTenants} ${config.protect_tables}`, ...commands].join("\n");
-    const isUnchanged = this.#applied?.key === key;
-    if (isUnchanged && !this.#hasDrift()) return;
-    this.#table.replace(commands);
-    if (isUnchanged) log.warn("VXLAN filter restored");
-    this.#applied = { key, generation: kernel.nftables.generation(), shape: readShape(kernel) };
+    const { log } = this.#dependencies;
+    const outcome = this.#table.put(commands);
+    this.#hasFilter = commands.length > 0;
+    if (outcome === "removed") log.info("VXLAN filter removed");
+    if (outcome === "repaired") log.warn("VXLAN filter restored");
+    if (outcome === "unchanged" && this.#hasFilter) return;
     this.droppedSources = [];
     this.#quietPolls = 0;
   }
 
-  #hasDrift(): boolean {
-    const { kernel } = this.#dependencies;
-    const generation = kernel.nftables.generation();
-    if (this.#applied === undefined || this.#applied.generation === generation) return false;
-    if (!this.#table.isProtected() && this.#applied.shape !== readShape(kernel)) return true;
-    this.#applied.generation = generation;
-    return false;
-  }
-
   #poll(): void {
-    if (this.#applied === undefined) {
-      // A saved ruleset can restore an outdated filter.
-      if (this.#hasTable()) this.request();
-      return;
-    }
     try {
-      if (this.#hasDrift()) this.request();
+      if (this.#table.hasDrift()) this.request();
+      if (!this.#hasFilter) return;
       this.#quietPolls += 1;
       if (this.#quietPolls > POLLS_PER_QUIET_READ && this.#quietPolls % POLLS_PER_QUIET_READ !== 0) return;
       this.droppedSources = readDroppedSources(this.#dependencies.kernel);
@@ -220,10 +192,4 @@ function listAnnouncedSources({ nodes }: Snapshot) {
 function readDroppedSources({ nftables }: Kernel): string[] {
   const elements = Object.values(DROPPED_SETS).flatMap((set) => nftables.rawElements("inet", TUNNEL_TABLE, set) ?? []);
   return elements.map(({ key }) => formatIp(ipFromBytes(Uint8Array.fromHex(key)))).sort();
-}
-
-/** Describes the table without the sets that traffic updates. */
-function readShape({ nftables }: Kernel): string {
-  const sources = Object.values(SOURCE_SETS).flatMap((set) => nftables.rawElements("inet", TUNNEL_TABLE, set) ?? []);
-  return JSON.stringify([nftables.outline("inet", TUNNEL_TABLE), sources.map(({ key }) => key).sort()]);
 }

@@ -1,6 +1,6 @@
 import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
-import { hasTableOrCopy, unprotectTable } from "../../kernel/nft/protected-table.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 
 export function listRollbackEffects({ config, kernel: { nftables }, overlays }: RollbackContext): RollbackEffect[] {
@@ -11,9 +11,10 @@ export function listRollbackEffects({ config, kernel: { nftables }, overlays }: 
       loss: `full isolation (${names.join(", ")}): virtual IPs, single-host networks and the underlay can reach isolated containers`,
     });
   // An earlier release cannot replace the table of a killed agent. Removing the table would suspend the isolation.
-  if (!isDcosMode(config) && hasTableOrCopy(nftables, ISOLATION_TABLE)) {
+  const table = new ManagedTable(nftables, ISOLATION_TABLE);
+  if (!isDcosMode(config) && table.exists()) {
     const what = `flush protection of table inet ${ISOLATION_TABLE}`;
-    effects.push({ resource: { what, since: "0.3.0", remove: () => unprotectTable(nftables, ISOLATION_TABLE) } });
+    effects.push({ resource: { what, since: "0.3.0", remove: () => table.unprotect() } });
   }
   return effects;
 }

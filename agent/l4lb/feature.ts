@@ -1,3 +1,4 @@
+import { IPVS_TABLE, L4LB_TABLE } from "../../l4lb/dataplanes/table-names.ts";
 import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
 import { bindingsFeature } from "../bindings/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
@@ -31,6 +32,7 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
     dns?.expectNames(vips.named);
     return {
       state: { vips: () => vips },
+      usesTable: (name) => vips.mayUse(name === IPVS_TABLE ? "ipvs" : "nftables"),
       reload: (config) => vips.reload(config),
       setLocalService: (service) => vips.setLocalService(service),
       stop: () => vips.stop(),
@@ -42,6 +44,7 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
     if (new UsedDataplanes(context.files, context.config.state_dir).others(undefined).length === 0) return;
     (await import("./start.ts")).removeVips(context);
   },
+  tables: [L4LB_TABLE, IPVS_TABLE],
   resources: async (host) => (await import("./resources.ts")).vipResources(host),
   routes: vipRoutes,
   metrics: VIP_METRICS,

@@ -135,6 +135,11 @@ export class RunningVips implements VipState {
     return stopped;
   }
 
+  /** A previous data plane stays recorded, and serves traffic, until the chosen one has all services. */
+  mayUse(kind: DataplaneKind): boolean {
+    return this.#vips === undefined || this.#usedDataplanes.others(undefined).includes(kind);
+  }
+
   /** Calls `onChange` whenever the state may have changed. */
   watch(onChange: () => void): void {
     this.#onChange = onChange;

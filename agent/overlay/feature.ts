@@ -1,4 +1,5 @@
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
+import { ISOLATION_TABLE } from "../../overlay/filter-commands.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { guardFeature } from "../guard/feature.ts";
@@ -30,6 +31,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
       upstreams: () => context.state.dns()?.upstreams() ?? [],
     });
   },
+  tables: [ISOLATION_TABLE],
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),
   routes: overlayRoutes,
   metrics: [...OVERLAY_METRICS, ...LEADER_METRICS],

@@ -1,10 +1,10 @@
 import { rmSync } from "node:fs";
+import { listTable } from "../../host/cleanup/feature-tables.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { describeOperation } from "../../kernel/encode.ts";
 import type { Operation } from "../../kernel/kernel.ts";
-import { removeTable } from "../../kernel/nft/protected-table.ts";
 import { recordDirectory } from "../../lib/container-records.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
@@ -39,16 +39,7 @@ export function overlayResources({ config, kernel, files }: Host): ManagedResour
         remove: () => kernel.apply([operation]),
       }),
     ),
-    ...(isolation
-      ? [
-          {
-            since: "eb7dac5" as const,
-            what: `table inet ${ISOLATION_TABLE}`,
-            isProtection: true,
-            remove: () => removeTable(kernel.nftables, ISOLATION_TABLE),
-          },
-        ]
-      : []),
+    ...(isolation ? listTable({ config, kernel }, ISOLATION_TABLE, { since: "eb7dac5", isProtection: true }) : []),
   ];
 }
 

@@ -1,5 +1,5 @@
 import type { Enforcement } from "../../facts/kinds/node.ts";
-import { hasTable } from "../../kernel/nft/table-reader.ts";
+import { hasTable } from "../../host/cleanup/feature-tables.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { PolicyReconciler } from "./reconciler.ts";
@@ -23,10 +23,11 @@ export function startEnforcer(
     if (policies.current().policies.length > 0) reconciler ??= start();
     reconciler?.request();
   };
-  if (hasTable(context.kernel, POLICY_TABLE)) reconciler = start();
+  if (hasTable(context, POLICY_TABLE)) reconciler = start();
   const unsubscribe = policies.subscribe(update);
   update();
   return {
+    usesTable: () => reconciler !== undefined,
     reload: () => reconciler?.request(),
     overlayApplied: () => reconciler?.overlayApplied(),
     stateChanged: () => reconciler?.followCluster(),

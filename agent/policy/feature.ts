@@ -1,16 +1,17 @@
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
 import { POLICY_RULES, type PolicyObservations } from "../../diagnosis/rules/policy.ts";
 import { POLICY_LABEL_RULES, type PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
+import { listTable } from "../../host/cleanup/feature-tables.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import { NetError } from "../../lib/error.ts";
+import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureContext, FeatureFindings, RunningFeature } from "../feature.ts";
 import { AUDIT_METRICS } from "./audit/metrics.ts";
 import { auditRoutes } from "./audit/routes.ts";
 import { POLICY_METRICS } from "./metrics.ts";
-import { listPolicyResources } from "./resources.ts";
 import { policyRoutes } from "./routes.ts";
 import type { RunningPolicies } from "./start.ts";
 
@@ -31,6 +32,7 @@ export const policyFeature: Feature<PolicyLoader> = {
   start: startOnDemand,
   routes: (state) => [...policyRoutes(state), ...auditRoutes(state)],
   metrics: [...POLICY_METRICS, ...AUDIT_METRICS],
+  tables: [POLICY_TABLE],
   resources: async (host) => listResources(host),
   findings,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
@@ -41,6 +43,7 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
   const { definition } = source;
   let running: RunningPolicies | undefined;
   let isStopped = false;
+  let isUpdating = false;
   const load = async (): Promise<RunningPolicies> => {
     if (context.isStatic) throw staticClusterError();
     const { RunningPolicies } = await import("./start.ts");
@@ -48,7 +51,12 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
     running ??= new RunningPolicies(context, source);
     return running;
   };
-  const update = () => context.retries.attempt("load the network policies", async () => (await load()).update());
+  const update = () =>
+    context.retries.attempt("load the network policies", async () => {
+      isUpdating = true;
+      (await load()).update();
+      isUpdating = false;
+    });
   const cancel = definition.subscribe(policyKind, () => void update());
   // Stored policies must be known before the overlay and the CNI plugins start.
   const canEnforce = !context.isStatic && !isDcosMode(context.config);
@@ -61,6 +69,8 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
     state: {
       policy: () => ({ observe: () => running?.observe(), observeAudit: () => running?.audit.observe(), load }),
     },
+    // The rules of the previous run must stay if the policies cannot be loaded.
+    usesTable: (name) => isUpdating || running?.usesTable(name) === true,
     reload: (config) => running?.reload(config),
     overlayApplied: (overlay) => running?.overlayApplied(overlay),
     stateChanged: () => running?.stateChanged(),
@@ -72,9 +82,8 @@ async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {
   };
 }
 
-/** In the DC/OS mode, even a query must not make the kernel load nf_tables. */
 function listResources(host: Host): ManagedResource[] {
-  return isDcosMode(host.config) ? [] : listPolicyResources(host);
+  return listTable(host, POLICY_TABLE, { since: "0.3.0", isProtection: true });
 }
 
 function staticClusterError(): NetError {

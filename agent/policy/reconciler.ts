@@ -1,7 +1,7 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import { snapshotPath } from "../../cluster/state-paths.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
-import { hasTable } from "../../kernel/nft/table-reader.ts";
+import { hasTable } from "../../host/cleanup/feature-tables.ts";
 import { MAX_WAIT_MS } from "../../l4lb/view-readiness.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -81,7 +81,7 @@ export class PolicyReconciler {
     this.#startedAt = clock.monotonic();
     this.#hasSavedView = files.stat(snapshotPath(config.state_dir)) !== undefined;
     this.#isAgentStarting = context.find(overlayFeature) === undefined;
-    this.#isInherited = hasTable(kernel, POLICY_TABLE);
+    this.#isInherited = hasTable(context, POLICY_TABLE);
     this.#table = new PolicyTable({
       nftables: kernel.nftables,
       clock,
@@ -198,7 +198,7 @@ export class PolicyReconciler {
   #canReplaceTable(): boolean {
     const { context, policies } = this.#options;
     // After a reboot or a flush, any table is better than none, and containers cannot start without one.
-    this.#isInherited &&= hasTable(context.kernel, POLICY_TABLE);
+    this.#isInherited &&= hasTable(context, POLICY_TABLE);
     const isKnown = policies.isComplete() && this.#source.current()?.isComplete === true;
     if (!this.#isInherited)
       return this.#isAgentStarting || this.#lease.index.isComplete || this.#isOverdue || !this.#isWaiting;

@@ -138,6 +138,10 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     };
   }
 
+  usesTable(name: string): boolean {
+    return this.#enforcer?.usesTable?.(name) === true;
+  }
+
   reload(config: Config): void {
     this.#enforcer?.reload?.(config);
   }

@@ -3,6 +3,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { TrafficFeed } from "../../traffic/counters-feed.ts";
 import type { Edge, TrafficSource } from "../../traffic/edge.ts";
+import { TRAFFIC_TABLE } from "../../traffic/table.ts";
 import type { AppliedOverlay, Feature, FeatureContext, RunningFeature } from "../feature.ts";
 import { TRAFFIC_METRICS } from "./metrics.ts";
 import { listTrafficResources } from "./resources.ts";
@@ -25,6 +26,7 @@ export const trafficFeature: Feature<RunningTraffic> = {
   since: "0.3.0",
   start: startTraffic,
   metrics: TRAFFIC_METRICS,
+  tables: [TRAFFIC_TABLE],
   resources: async (host) => listTrafficResources(host),
 };
 
@@ -62,6 +64,7 @@ async function startTraffic(context: FeatureContext): Promise<RunningTraffic> {
     },
     sample: async () => counting?.sample(),
     state: { trafficCounters: () => feed.report() },
+    usesTable: () => config.traffic_counters !== "off",
     reload: () => void update(),
     overlayApplied(applied) {
       const isFirst = overlay === undefined;

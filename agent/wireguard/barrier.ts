@@ -1,6 +1,5 @@
 import type { Kernel, Link } from "../../kernel/kernel.ts";
-import { createProtectedTable, hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
-import { createTableReader } from "../../kernel/nft/table-reader.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { findFilteredLinks, setRangeFilter } from "../../kernel/range-filter/range-filter.ts";
 import { equalIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -22,15 +21,18 @@ export class PlaintextBarrier {
   readonly #kernel: Kernel;
   readonly #log: Log;
   readonly #usesIpvs: () => boolean;
-  readonly #readTable: () => string | undefined;
-  #table: { readonly commands: string; readonly listing: string | undefined } | undefined;
+  readonly #table: ManagedTable;
   #isRemoved = false;
 
   constructor(kernel: Kernel, log: Log, usesIpvs: () => boolean) {
     this.#usesIpvs = usesIpvs;
     this.#kernel = kernel;
     this.#log = log;
-    this.#readTable = createTableReader(kernel, ENCRYPTION_TABLE);
+    this.#table = new ManagedTable(kernel.nftables, ENCRYPTION_TABLE);
+  }
+
+  get isRemoved(): boolean {
+    return this.#isRemoved;
   }
 
   /** Sets up or repairs the barrier. Call this only after the overlay has added the routes for the cluster. */
@@ -47,19 +49,16 @@ export class PlaintextBarrier {
         uplinks: uplinks.map(({ name }) => name),
         usesIpvs: this.#usesIpvs(),
       });
-      const text = commands.join("\n");
-      if (this.#table?.commands === text && this.#table.listing === this.#readTable()) return;
-      createProtectedTable(this.#kernel.nftables, ENCRYPTION_TABLE, () => false).replace(commands);
-      this.#table = { commands: text, listing: this.#readTable() };
+      this.#table.put(commands);
     });
   }
 
   remove(): void {
     if (this.#isRemoved) return;
     this.problem = undefined;
-    this.#table = undefined;
     this.#attempt("check the agent's log; the agent retries automatically", () => {
-      for (const { remove } of listBarrierResources(this.#kernel)) remove();
+      this.#table.put([]);
+      for (const { remove } of listUplinkFilters(this.#kernel)) remove();
       this.#isRemoved = true;
     });
   }
@@ -85,19 +84,12 @@ export function filterUplinks(
   if (changed.length > 0) log.info("traffic filter set", { links: changed.map(({ name }) => name) });
 }
 
-/** Lists the table and the traffic filters, including the filters of former uplinks. */
-export function listBarrierResources(kernel: Kernel): { readonly what: string; readonly remove: () => void }[] {
-  const table = {
-    what: `table inet ${ENCRYPTION_TABLE}`,
-    remove: () => removeTable(kernel.nftables, ENCRYPTION_TABLE),
-  };
-  return [
-    ...(hasTableOrCopy(kernel.nftables, ENCRYPTION_TABLE) ? [table] : []),
-    ...findFilteredLinks(kernel, kernel.links()).map((link) => ({
-      what: `traffic filter of ${link.name}`,
-      remove: () => void setRangeFilter(kernel, link, []),
-    })),
-  ];
+/** Lists the traffic filters, including those of former uplinks. */
+export function listUplinkFilters(kernel: Kernel): { readonly what: string; readonly remove: () => void }[] {
+  return findFilteredLinks(kernel, kernel.links()).map((link) => ({
+    what: `traffic filter of ${link.name}`,
+    remove: () => void setRangeFilter(kernel, link, []),
+  }));
 }
 
 /** Returns the links that have one of the node's addresses, and the physical links that have any address. */

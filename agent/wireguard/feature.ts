@@ -1,5 +1,5 @@
+import { hasTable } from "../../host/cleanup/feature-tables.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
-import { hasTable } from "../../kernel/nft/table-reader.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { ENCRYPTION_TABLE, WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
@@ -45,10 +45,10 @@ export const wireguardFeature: Feature<RunningWireguard> = {
     };
     control.useReport(() => tunnel?.report());
     const hasResources = files.stat(markerPath(config.run_dir)) ?? kernel.link(WIREGUARD_DEVICE);
-    // In the DC/OS mode, even a query must not make the kernel load nf_tables.
-    const hasBarrier = !isDcosMode(config) && hasTable(kernel, ENCRYPTION_TABLE);
+    const hasBarrier = hasTable(context, ENCRYPTION_TABLE);
     if (control.input() !== undefined || hasResources !== undefined || hasBarrier) startTunnel();
     return {
+      usesTable: () => tunnel?.mayHaveBarrier === true,
       routing: () => tunnel?.routing,
       preserveConnections: (destinations) => tunnel?.preserveConnections(destinations),
       overlayApplied: (overlay) => tunnel?.overlayApplied(overlay),
@@ -59,5 +59,6 @@ export const wireguardFeature: Feature<RunningWireguard> = {
       stop: () => tunnel?.stop(),
     };
   },
+  tables: [ENCRYPTION_TABLE],
   resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).wireguardResources(host)),
 };

@@ -1,8 +1,9 @@
+import { listTable } from "../../host/cleanup/feature-tables.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import type { ManagedResource } from "../../host/cleanup/resource.ts";
 import { WireguardDevice } from "../../host/wireguard/device.ts";
-import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
-import { listBarrierResources } from "./barrier.ts";
+import { ENCRYPTION_TABLE, WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import { listUplinkFilters } from "./barrier.ts";
 import { markerPath } from "./marker.ts";
 
 /** Lists the managed resources of the encrypted tunnel. The overlay lists the routes. */
@@ -13,7 +14,8 @@ export function wireguardResources({ config, kernel, files }: Host): ManagedReso
     ...(device.exists()
       ? [{ since: "0.3.0" as const, what: `link ${WIREGUARD_DEVICE}`, remove: () => device.remove() }]
       : []),
-    ...listBarrierResources(kernel).map((barrier) => ({ ...barrier, since: "0.3.0" as const, isProtection: true })),
+    ...listTable({ config, kernel }, ENCRYPTION_TABLE, { since: "0.3.0", isProtection: true }),
+    ...listUplinkFilters(kernel).map((barrier) => ({ ...barrier, since: "0.3.0" as const, isProtection: true })),
     ...(files.stat(marker) === undefined
       ? []
       : [{ since: "0.3.0" as const, what: marker, isProtection: true, remove: () => void files.remove(marker) }]),

@@ -116,6 +116,11 @@ export class EncryptedTunnel {
   }
 
   /** Follows changes of the input and the cluster. Call it first before the overlay's next pass. */
+  /** False once the applied mode is known to need no barrier. */
+  get mayHaveBarrier(): boolean {
+    return !this.#barrier.isRemoved;
+  }
+
   stateChanged(): void {
     const [input, known] = [this.#options.input(), this.#options.source.current()];
     if (input === this.#input && known === this.#known) return;

@@ -10,7 +10,7 @@ import {
 } from "../attribute.ts";
 import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { SetTypes } from "./batch.ts";
-import { readBigEndian64, readRawElements } from "./elements.ts";
+import { readRawElements } from "./elements.ts";
 import { decodeFieldTypes, formatValue, valueLength } from "./fields.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
 
@@ -21,7 +21,6 @@ const NFT_MSG_GETCHAIN = SUBSYSTEM | 4;
 const NFT_MSG_GETSET = SUBSYSTEM | 10;
 const NFT_MSG_GETSETELEM = SUBSYSTEM | 13;
 const NFTA_TABLE_NAME = 1;
-const NFTA_TABLE_HANDLE = 4;
 const NFTA_CHAIN_TABLE = 1;
 const NFTA_CHAIN_NAME = 3;
 const NFTA_SET_TABLE = 1;
@@ -116,14 +115,6 @@ export function dumpUntilStable<T>(dump: () => T[], keyOf: (element: T) => strin
     for (const element of elements) seen.set(keyOf(element), element);
   }
   return [...seen.values()];
-}
-
-/** Reads the number that distinguishes a table from earlier ones with its name. Throws ENOENT if it is missing. */
-export function readTableHandle(socket: Netlink, family: string, table: string): number | undefined {
-  const message = request(NFT_MSG_GETTABLE, family).attributeText(NFTA_TABLE_NAME, table).finish();
-  return socket.get({ message, tried: () => `find table ${family} ${table}` }, (reply) =>
-    readBigEndian64(messageAttributes(reply).get(NFTA_TABLE_HANDLE)),
-  );
 }
 
 /** Lists a table's chain names. Throws ENOENT if the table is missing. */

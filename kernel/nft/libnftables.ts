@@ -16,7 +16,7 @@ import {
 import { buildElementRequests, readRawElements } from "./elements.ts";
 import { readListing } from "./json.ts";
 import type { Nftables, NftElement, NftElementsChange } from "./nftables.ts";
-import { readGeneration, readOutline } from "./outline.ts";
+import { readDigest, readGeneration, readOutline } from "./outline.ts";
 import { openTableWatch } from "./watch.ts";
 
 /**
@@ -131,6 +131,7 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
     rules: (family, table, chain) =>
       ignoreMissing(() => readChainRules(getSocket(), familyNumber(family), table, chain)) ?? [],
     outline: (family, table) => ignoreMissing(() => readOutline(getSocket(), familyNumber(family), table)),
+    digest: (family, table) => ignoreMissing(() => readDigest(getSocket(), familyNumber(family), table)),
     close,
   };
 }

@@ -38,6 +38,8 @@ export interface Nftables {
   generation(): number;
   /** Returns a table's structure, or undefined if the table is missing. The cost is independent of set sizes. */
   outline(family: string, table: string): NftOutline | undefined;
+  /** Summarizes a table without its set elements, or returns undefined if the table is missing. */
+  digest(family: string, table: string): NftDigest | undefined;
   /** Lists a chain's rules in order. Returns an empty array if the table or chain is missing. */
   rules(family: string, table: string, chain: string): NftRule[];
 }
@@ -92,10 +94,22 @@ export interface NftOutline {
     readonly name: string;
     /** True if the chain's policy is drop. */
     readonly dropping: boolean;
+    /** Set by `ManagedTable.inspect` if the rules differ from those that had the same comments before. */
+    readonly isAltered?: boolean;
     /** Each rule's comment, in rule order. */
     readonly rules: readonly (string | undefined)[];
   }[];
   readonly sets: readonly string[];
+}
+
+/** Opaque values that change when a program changes a table, but not when packets pass through it. */
+export interface NftDigest {
+  /** Covers the identity and flags of the table and its sets, and the hooks and policies of its chains. */
+  readonly frame: string;
+  /** Covers the rules of each chain that has any. */
+  readonly rules: ReadonlyMap<string, string>;
+  /** The named sets whose elements neither expire nor come from packets. */
+  readonly staticSets: readonly string[];
 }
 
 /** An element in nft's text form. */

@@ -1,7 +1,14 @@
 import { fromCString } from "../../lib/bytes.ts";
-import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "../attribute.ts";
+import {
+  type Attributes,
+  forEachAttribute,
+  MessageWriter,
+  readAttributes,
+  readU8,
+  readU16Network,
+} from "../attribute.ts";
 import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
-import type { NftOutline } from "./nftables.ts";
+import type { NftDigest, NftOutline } from "./nftables.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const SUBSYSTEM = 10 << 8;
@@ -17,12 +24,22 @@ const GENERATION = 1;
 const TABLE = 1;
 const TABLE_FLAGS = 2;
 const TABLE_DORMANT = 1;
+const TABLE_HANDLE = 4;
 const CHAIN_NAME = 3;
+const CHAIN_HOOK = 4;
 const CHAIN_POLICY = 5;
 const POLICY_DROP = 0;
 const RULE_CHAIN = 2;
+const RULE_EXPRESSIONS = 4;
 const RULE_USERDATA = 7;
+const EXPRESSION_NAME = 1;
 const SET_NAME = 2;
+const SET_FLAGS = 3;
+const SET_HANDLE = 16;
+/** NFT_SET_ANONYMOUS, NFT_SET_TIMEOUT and NFT_SET_EVAL. */
+const SET_IS_NOT_STATIC = 0x1 | 0x10 | 0x20;
+/** The expressions whose attributes change with traffic. */
+const STATEFUL_EXPRESSIONS = ["counter", "last", "quota"];
 /** struct nfgenmsg. */
 const FAMILY_HEADER = 4;
 
@@ -48,8 +65,8 @@ export function decodeTableName(message: Message): string {
   return textAt(messageAttributes(message), TABLE);
 }
 
-/** Reads a table's structure without its set elements. Throws ENOENT if the table is missing. */
-export function readOutline(socket: Netlink, family: number, table: string): NftOutline {
+/** Returns functions that read a table and its objects. They must decode a reply before its buffer is reused. */
+function createReader(socket: Netlink, family: number, table: string) {
   const message = (type: number) =>
     new MessageWriter(type, NLM_F_REQUEST).u8(family).u8(0).u16(0).attributeText(TABLE, table).finish();
   const tried = () => `list table ${table}`;
@@ -58,10 +75,15 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
       const attributes = messageAttributes(reply);
       return textAt(attributes, TABLE) === table ? decode(attributes) : undefined;
     });
-  const dormant = socket.get(
-    { message: message(GETTABLE), tried },
-    (reply) => ((numberAt(messageAttributes(reply), TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0,
-  );
+  const get = <T>(decode: (attributes: Attributes) => T): T =>
+    socket.get({ message: message(GETTABLE), tried }, (reply) => decode(messageAttributes(reply)));
+  return { get, dump };
+}
+
+/** Reads a table's structure without its set elements. Throws ENOENT if the table is missing. */
+export function readOutline(socket: Netlink, family: number, table: string): NftOutline {
+  const { get, dump } = createReader(socket, family, table);
+  const dormant = get((attributes) => ((numberAt(attributes, TABLE_FLAGS) ?? 0) & TABLE_DORMANT) !== 0);
   const chains = dump(GETCHAIN, (chain) => ({
     name: textAt(chain, CHAIN_NAME),
     dropping: numberAt(chain, CHAIN_POLICY) === POLICY_DROP,
@@ -70,6 +92,35 @@ export function readOutline(socket: Netlink, family: number, table: string): Nft
   const rulesByChain = new Map(chains.map(({ name, rules }) => [name, rules]));
   for (const { chain, comment } of dump(GETRULE, decodeRule)) rulesByChain.get(chain)?.push(comment);
   return { dormant, chains, sets: dump(GETSET, (set) => textAt(set, SET_NAME)) };
+}
+
+/** Throws ENOENT if the table is missing. */
+export function readDigest(socket: Netlink, family: number, table: string): NftDigest {
+  const { get, dump } = createReader(socket, family, table);
+  const pick = (attributes: Attributes, ...types: number[]) =>
+    types.map((type) => attributes.get(type)?.toHex()).join();
+  const head = get((attributes) => pick(attributes, TABLE_HANDLE, TABLE_FLAGS));
+  const chains = dump(GETCHAIN, (chain) => pick(chain, CHAIN_NAME, CHAIN_HOOK, CHAIN_POLICY));
+  const sets = dump(GETSET, (set) => ({
+    name: textAt(set, SET_NAME),
+    handle: pick(set, SET_HANDLE),
+    isStatic: ((numberAt(set, SET_FLAGS) ?? 0) & SET_IS_NOT_STATIC) === 0,
+  }));
+  const rules = new Map<string, string>();
+  for (const [chain, hash] of dump(GETRULE, (rule) => [textAt(rule, RULE_CHAIN), hashExpressions(rule)] as const))
+    rules.set(chain, `${rules.get(chain) ?? ""}${hash.toString(16)} `);
+  const staticSets = sets.flatMap(({ name, isStatic }) => (isStatic ? name : []));
+  return { frame: JSON.stringify([head, chains, sets]), rules, staticSets };
+}
+
+/** A rule's handle cannot stand for its contents, because `nft replace rule` keeps the handle. */
+function hashExpressions(rule: Attributes): bigint {
+  let hash = 0n;
+  forEachAttribute(rule.get(RULE_EXPRESSIONS) ?? new Uint8Array(), 0, (_type, expression) => {
+    const name = textAt(readAttributes(expression), EXPRESSION_NAME);
+    hash = Bun.hash.wyhash(STATEFUL_EXPRESSIONS.includes(name) ? name : expression, hash);
+  });
+  return hash;
 }
 
 function decodeRule(rule: Attributes): { readonly chain: string; readonly comment: string | undefined } {

@@ -6,7 +6,7 @@ import type { Nftables, NftWatch } from "./nftables.ts";
  */
 const MIN_UNWATCHED_ELEMENTS = 1000;
 
-/** Detects changes that other programs make to a table of the inet family. Ignores other tables. */
+/** Detects changes that other programs make to a table. Ignores other tables. */
 export class TableWatcher {
   #epoch = 0;
   #watch: NftWatch | undefined;
@@ -15,6 +15,7 @@ export class TableWatcher {
 
   constructor(
     private readonly nftables: Nftables,
+    private readonly family: string,
     private readonly table: string,
   ) {}
 
@@ -24,7 +25,7 @@ export class TableWatcher {
    */
   epoch(): number {
     const isNew = this.#watch === undefined;
-    this.#watch ??= this.nftables.watch("inet", this.table);
+    this.#watch ??= this.nftables.watch(this.family, this.table);
     const generation = this.nftables.generation();
     const isTouched = isNew ? generation !== this.#lastGeneration : this.#watch.changed()?.length !== 0;
     if (isTouched) this.#epoch++;

@@ -1,6 +1,6 @@
 import { hasErrno, NetError } from "../../lib/error.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
-import { buildElementsRequest, readTableHandle } from "./dump.ts";
+import { buildElementsRequest } from "./dump.ts";
 import { type NftTimedElement, readTimedElements } from "./elements.ts";
 
 /**
@@ -14,16 +14,6 @@ export class TimedSetReader {
     private readonly family: string,
     private readonly table: string,
   ) {}
-
-  /** Returns undefined if the table is missing. A table that was deleted and created again has another handle. */
-  tableHandle(): number | undefined {
-    try {
-      return readTableHandle(this.#socket, this.family, this.table);
-    } catch (error) {
-      if (hasErrno(error, "ENOENT")) return undefined;
-      throw error;
-    }
-  }
 
   /**
    * Passes each element to `visit` as it arrives, and returns false if the set is missing. If the set or the ruleset

@@ -1,12 +1,12 @@
 import type { Kernel } from "../../kernel/kernel.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
+import { IPVS_TABLE } from "./table-names.ts";
 
-/** The nftables table (family inet) that this data plane owns exclusively. */
-export const IPVS_TABLE = "dcos_l4lb_ipvs";
 const TABLE = `inet ${IPVS_TABLE}`;
 const NAME = ["inet", IPVS_TABLE] as const;
 const SET = { 4: "vips4", 6: "vips6" } as const;
@@ -90,10 +90,8 @@ function perFamily(rules: (family: Family) => Readonly<Record<string, string>>):
   return Object.fromEntries(named);
 }
 
-/** Recreates the table with empty address sets. */
+/** The table's contents, with empty address sets. */
 const TABLE_COMMANDS: readonly string[] = [
-  `delete table ${TABLE}`,
-  `add table ${TABLE}`,
   ...Object.entries(SETS).map(([name, definition]) => `add set ${TABLE} ${name} { ${definition} }`),
   ...CHAINS.flatMap(({ name, hook, rules }) => [
     `add chain ${TABLE} ${name}${hook === undefined ? "" : ` { ${hook} }`}`,
@@ -136,8 +134,11 @@ export const NO_FIREWALL: IpvsFirewall = {
 
 class Firewall implements IpvsFirewall {
   unavailableReason: string | undefined;
+  readonly #table: ManagedTable;
 
-  constructor(private readonly kernel: Kernel) {}
+  constructor(private readonly kernel: Kernel) {
+    this.#table = new ManagedTable(kernel.nftables, IPVS_TABLE, { ignoredSets: Object.keys(SETS) });
+  }
 
   prepare(addresses: readonly Ip[]): string[] {
     // Do not retry after nftables was found unavailable. Every retry would make the kernel search for modules.
@@ -182,28 +183,25 @@ class Firewall implements IpvsFirewall {
   remove(): void {
     if (this.unavailableReason !== undefined) return;
     try {
-      if (this.#readOutline() !== undefined) this.kernel.nftables.run([`delete table ${TABLE}`]);
+      this.#table.remove();
     } catch (error) {
       if (!isUnsupported(error)) throw error;
     }
   }
 
   #prepare(addresses: readonly Ip[]): string[] {
-    const outline = this.#readOutline();
+    const outline = this.#table.inspect();
     if (outline === undefined || !isIntact(outline)) {
       // Use a separate transaction to get a single clear error if the kernel lacks inet tables.
       if (outline === undefined) this.kernel.nftables.run([`add table ${TABLE}`]);
-      this.kernel.nftables.run([...TABLE_COMMANDS, ...buildElementCommands("add", addresses)]);
+      this.#table.rewrite((writer) => writer.replace([...TABLE_COMMANDS, ...buildElementCommands("add", addresses)]));
+      this.#table.acceptChains();
       return [`table ${TABLE}`];
     }
     const present = new Set(this.#readAddresses());
     const missing = addresses.filter((ip) => !present.delete(formatIp(ip)));
     this.change(missing, [...present].map(parseIp));
     return missing.map((ip) => `${formatIp(ip)} in table ${TABLE}`);
-  }
-
-  #readOutline(): NftOutline | undefined {
-    return this.kernel.nftables.outline(...NAME);
   }
 
   #readAddresses(): string[] {
@@ -221,6 +219,7 @@ function isIntact({ dormant, chains, sets }: NftOutline): boolean {
     const names = Object.keys(rules);
     return (
       found?.dropping === false &&
+      !found.isAltered &&
       found.rules.length === names.length &&
       names.every((rule, at) => found.rules[at] === rule)
     );

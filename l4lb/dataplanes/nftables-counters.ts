@@ -3,7 +3,7 @@ import { forEachSliced, mapSliced } from "../../lib/time-slice.ts";
 import type { BackendCounters, ServiceCounters } from "../dataplane.ts";
 import { backendName, type Service } from "../service.ts";
 import { decodeBackend, encodeServiceKey, extractServiceKey } from "./nftables-elements.ts";
-import { L4LB_TABLE } from "./nftables-table.ts";
+import { L4LB_TABLE } from "./table-names.ts";
 import { keyOfFlow, keyOfService } from "./vip-flows.ts";
 
 /**

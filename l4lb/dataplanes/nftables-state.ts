@@ -19,7 +19,8 @@ import {
 } from "./nftables-elements.ts";
 import { recoverSlots } from "./nftables-large.ts";
 import { isLarge } from "./nftables-slots.ts";
-import { L4LB_TABLE, parseMapName } from "./nftables-table.ts";
+import { parseMapName } from "./nftables-table.ts";
+import { L4LB_TABLE } from "./table-names.ts";
 import { readVipRoutes } from "./vip-device.ts";
 
 /** Cached kernel state, indexed by service key (`encodeServiceKey`) and address key (`addressKey`). */

@@ -4,7 +4,7 @@ import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Service, ServiceKey } from "../service.ts";
 import { addressDigits, encodeServiceKey, encodeTarget } from "./nftables-elements.ts";
-import { L4LB_TABLE } from "./nftables-table.ts";
+import { L4LB_TABLE } from "./table-names.ts";
 
 /** A service change. `before` is undefined if unknown; `after` is undefined if the service was deleted. */
 export interface ServiceTransition {

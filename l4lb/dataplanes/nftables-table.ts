@@ -2,9 +2,7 @@ import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import type { Family } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
-
-/** The table that this data plane owns exclusively. */
-export const L4LB_TABLE = "dcos_l4lb";
+import { L4LB_TABLE } from "./table-names.ts";
 
 /** Each rule's name is stored as its comment, so drift detection need not parse rules. */
 interface Chain {
@@ -289,7 +287,7 @@ function findOutdatedChains(outline: NftOutline | undefined, wanted: readonly Ch
   return wanted.filter(({ name, rules }) => {
     const chain = present.get(name);
     const names = rules.map((rule) => rule.name).join("\n");
-    return chain === undefined || chain.dropping || chain.rules.join("\n") !== names;
+    return chain === undefined || chain.dropping || chain.isAltered || chain.rules.join("\n") !== names;
   });
 }
 
@@ -300,6 +298,3 @@ function buildChainCommands({ name, rules }: Chain): string[] {
     ...rules.map((rule) => `add rule ${chainPath} ${rule.text} comment "${rule.name}"`),
   ];
 }
-
-/** Removes the table idempotently. `delete` alone fails if the table does not exist. */
-export const TABLE_REMOVAL: readonly string[] = [`add table inet ${L4LB_TABLE}`, `delete table inet ${L4LB_TABLE}`];

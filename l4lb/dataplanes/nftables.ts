@@ -1,6 +1,6 @@
 import type { Kernel, Watch } from "../../kernel/kernel.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
-import { TableWatcher } from "../../kernel/nft/table-watcher.ts";
 import type { Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
@@ -22,15 +22,8 @@ import {
 import { assignSlots } from "./nftables-large.ts";
 import { SharedAddresses } from "./nftables-shared.ts";
 import { type NftablesState, readState } from "./nftables-state.ts";
-import {
-  findForeignChains,
-  L4LB_TABLE,
-  type MapSpec,
-  parseMapName,
-  planTableRepair,
-  type SlotType,
-  TABLE_REMOVAL,
-} from "./nftables-table.ts";
+import { findForeignChains, type MapSpec, parseMapName, planTableRepair, type SlotType } from "./nftables-table.ts";
+import { L4LB_TABLE } from "./table-names.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipDevice, removeVipRoutes } from "./vip-device.ts";
 import { deleteFlows } from "./vip-flows.ts";
 
@@ -95,7 +88,7 @@ class NftablesDataplane implements Dataplane {
   readonly kind = "nftables";
   /** The kernel state as last read, plus the changes applied since. Undefined before the first read. */
   #state: NftablesState | undefined;
-  /** The `TableWatcher` epoch in which `#state` was read. */
+  /** The table's epoch in which `#state` was read. */
   #stateEpoch: number | undefined;
   /** The last epoch in which the table was intact. */
   #intactEpoch: number | undefined;
@@ -106,7 +99,7 @@ class NftablesDataplane implements Dataplane {
   /** The routes in `#state` may be stale. */
   #mayRoutesBeStale = true;
   readonly #cleanups: PendingCleanups;
-  readonly #tableWatcher: TableWatcher;
+  readonly #table: ManagedTable;
 
   constructor(
     private readonly kernel: Kernel,
@@ -114,11 +107,11 @@ class NftablesDataplane implements Dataplane {
     private readonly shared: SharedAddresses,
   ) {
     this.#cleanups = new PendingCleanups(clock);
-    this.#tableWatcher = new TableWatcher(kernel.nftables, L4LB_TABLE);
+    this.#table = new ManagedTable(kernel.nftables, L4LB_TABLE, { isLarge: true });
   }
 
   prepare(): PrepareResult {
-    const epoch = this.#tableWatcher.epoch();
+    const epoch = this.#table.epoch();
     const table =
       this.#intactEpoch === epoch ? [] : [...this.#ensureTable([PROBE_MAP]), ...this.#removeForeignChains()];
     this.#intactEpoch = table.length === 0 ? epoch : undefined;
@@ -129,7 +122,7 @@ class NftablesDataplane implements Dataplane {
   }
 
   read(expected?: Iterable<Service>): Service[] {
-    const isKnown = this.#state !== undefined && this.#stateEpoch === this.#tableWatcher.epoch();
+    const isKnown = this.#state !== undefined && this.#stateEpoch === this.#table.epoch();
     this.#pollRouteWatch();
     const state = isKnown && this.#verifyRoutes() ? this.#state : undefined;
     const current = state ?? this.#readAll(expected);
@@ -138,7 +131,7 @@ class NftablesDataplane implements Dataplane {
   }
 
   isQuiet(): boolean {
-    const epoch = this.#tableWatcher.epoch();
+    const epoch = this.#table.epoch();
     this.#pollRouteWatch();
     const isSame = this.#stateEpoch === epoch && this.#intactEpoch === epoch;
     return (
@@ -180,7 +173,7 @@ class NftablesDataplane implements Dataplane {
 
   remove(): void {
     const services = this.read();
-    this.kernel.nftables.run(TABLE_REMOVAL);
+    this.#table.remove();
     removeVipRoutes(this.kernel);
     removeVipDevice(this.kernel);
     deleteFlows(this.kernel.conntrack, services);
@@ -191,7 +184,7 @@ class NftablesDataplane implements Dataplane {
   /** Leaves `kernel` open, because the caller owns it. */
   close(): void {
     this.#cleanups.close();
-    this.#tableWatcher.close();
+    this.#table.close();
     this.#routeWatch?.close();
     this.#routeWatch = undefined;
     this.#mayRoutesBeStale = true;
@@ -199,7 +192,7 @@ class NftablesDataplane implements Dataplane {
   }
 
   #readAll(expected: Iterable<Service> = []): NftablesState {
-    const epoch = this.#tableWatcher.epoch();
+    const epoch = this.#table.epoch();
     this.#pollRouteWatch();
     const state = readState(this.kernel, this.#state, expected);
     this.#state = state;
@@ -317,14 +310,15 @@ class NftablesDataplane implements Dataplane {
   /** Returns descriptions of the created objects. */
   #ensureTable(requiredMaps: readonly MapSpec[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
-    const { created, transactions } = planTableRepair(nftables.outline("inet", L4LB_TABLE), requiredMaps, slots);
+    const { created, transactions } = planTableRepair(this.#table.inspect(), requiredMaps, slots);
     try {
-      for (const commands of transactions) this.#tableWatcher.change(0, () => nftables.run(commands));
+      for (const commands of transactions) this.#table.change(0, () => nftables.run(commands));
     } catch (error) {
       // An error without an errno comes from libnftables, not the kernel.
       if (slots === "mark" || !(error instanceof NetError) || error.errno !== undefined) throw error;
       return this.#ensureTable(requiredMaps, "mark");
     }
+    if (transactions.length > 0) this.#table.acceptChains();
     return [...created];
   }
 
@@ -342,7 +336,7 @@ class NftablesDataplane implements Dataplane {
     const areNamesSafe = names.every((name) => /^[\w.-]+$/.test(name));
     if (!areNamesSafe || attempt(() => nftables.run(commands)) !== undefined) {
       // Deletion fails if a foreign map refers to the chain. Rebuild the table; the same pass restores the services.
-      nftables.run(TABLE_REMOVAL);
+      this.#table.remove();
       this.#state = undefined;
       this.#ensureTable([PROBE_MAP]);
     }
@@ -353,7 +347,7 @@ class NftablesDataplane implements Dataplane {
     if (changes.length === 0) return;
     const { nftables } = this.kernel;
     const count = changes.reduce((sum, { elements }) => sum + elements.length, 0);
-    this.#tableWatcher.change(count, () => nftables.changeElements("inet", L4LB_TABLE, changes));
+    this.#table.change(count, () => nftables.changeElements("inet", L4LB_TABLE, changes));
   }
 
   /** Adds routes for new services, and deletes the affinity and conntrack entries of removed backends. */

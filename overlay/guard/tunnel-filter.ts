@@ -4,7 +4,7 @@ import { ADDRESS_TYPE } from "../filter-commands.ts";
 
 export const TUNNEL_TABLE = "dcos_tunnel";
 export const DROPPED_SETS = { 4: "dropped4", 6: "dropped6" } as const;
-export const SOURCE_SETS = { 4: "sources4", 6: "sources6" } as const;
+const SOURCE_SETS = { 4: "sources4", 6: "sources6" } as const;
 /** The number of recently dropped source addresses that the kernel remembers for each family. */
 const MAX_DROPPED = 64;
 const DROPPED_TIMEOUT = "2m";

@@ -111,6 +111,7 @@ export class FakeKernel implements Kernel {
       rawElementsAsync: async (family, table, set) => stack.nftables.rawElements(family, table, set),
       watch: (family, table) => stack.nftables.watch(family, table),
       generation: () => stack.nftables.generation,
+      digest: (family, table) => stack.nftables.digest(family, table),
       outline: (family, table) => stack.nftables.outline(family, table),
       rules: (family, table, chain) => stack.nftables.chainRules(family, table, chain),
     };

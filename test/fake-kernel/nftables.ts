@@ -1,4 +1,5 @@
 import type {
+  NftDigest,
   NftElement,
   NftElementsChange,
   NftOutline,
@@ -117,6 +118,18 @@ export class FakeNftables {
       rules: rules.map(commentOf),
     }));
     return { dormant: false, chains, sets: [...table.sets.keys()] };
+  }
+
+  /** Unlike the kernel's digest, this one is the same for an exact copy of the table. */
+  digest(family: string, name: string): NftDigest | undefined {
+    const table = this.tables.get(`${family} ${name}`);
+    if (table === undefined) return undefined;
+    const chains = [...table.chains];
+    return {
+      frame: JSON.stringify([chains.map(([chain, { base, policy }]) => [chain, base, policy]), [...table.sets.keys()]]),
+      rules: new Map(chains.map(([chain, { rules }]) => [chain, rules.map(({ text }) => text).join("\n")])),
+      staticSets: [...table.sets].flatMap(([set, { definition }]) => (/dynamic|timeout/.test(definition) ? [] : set)),
+    };
   }
 
   chainRules(family: string, table: string, chain: string): NftRule[] {

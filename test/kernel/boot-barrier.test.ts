@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { FEATURES } from "../../agent/features.ts";
 import { bootBarrierFeature } from "../../agent/wireguard/boot-barrier.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { hasTable } from "../../kernel/nft/table-reader.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { findFilteredLinks } from "../../kernel/range-filter/range-filter.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { ENCRYPTION_TABLE } from "../../overlay/encryption/model.ts";
@@ -52,7 +52,7 @@ describe("the barrier at the agent's start", () => {
     expect((await start("required")).isRaised()).to.equal(true);
     expect(findRoute().stderr.toString()).to.include("No route to host");
     expect(findFilteredLinks(kernel, kernel.links()).map(({ name }) => name)).to.deep.equal(["eth0"]);
-    expect(hasTable(kernel, ENCRYPTION_TABLE)).to.equal(false);
+    expect(new ManagedTable(kernel.nftables, ENCRYPTION_TABLE).exists()).to.equal(false);
     expect(network.node(1).ping("10.0.0.2")).to.equal(true);
   });
 

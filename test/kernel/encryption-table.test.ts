@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { createProtectedTable } from "../../kernel/nft/protected-table.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { ClusterNode } from "../../overlay/cluster.ts";
 import { buildBarrierTable } from "../../overlay/encryption/barrier-table.ts";
 import { ENCRYPTION_TABLE } from "../../overlay/encryption/model.ts";
@@ -40,7 +40,7 @@ for (const [form, count] of [
     const load = (usesIpvs: boolean) => {
       const uplinks = numbers.map((n) => `eth${n - 1}`);
       const commands = buildBarrierTable(cluster, cluster.nodes[0] as ClusterNode, { uplinks, usesIpvs });
-      createProtectedTable(host.kernel.nftables, ENCRYPTION_TABLE, () => false).replace(commands);
+      new ManagedTable(host.kernel.nftables, ENCRYPTION_TABLE).put(commands);
       return run(host, "nft list ruleset").output;
     };
     const ping = (from: TestNamespace, source: string, target: string, seconds: number) =>

@@ -5,7 +5,8 @@ import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
-import { createProtectedTable, hasTableOrCopy, removeTable } from "../../kernel/nft/protected-table.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { createProtectedTable } from "../../kernel/nft/protected-table.ts";
 import { openFake } from "../fake-kernel/kernel.ts";
 import { hasProtectedTables } from "../support/kernel-release.ts";
 import { type Namespace, Namespaces } from "../support/namespaces.ts";
@@ -18,7 +19,7 @@ describe("a protected table", () => {
   /** Stands for the agent. Closing it closes the owning socket. */
   let agent: Kernel;
   let close = () => {};
-  const open = (isEnabled = true) => createProtectedTable(agent.nftables, "t", () => isEnabled);
+  const open = (isEnabled = true) => createProtectedTable(agent.nftables, "inet", "t", () => isEnabled);
   const shell = (script: string) => host.kernel.enter(() => Bun.spawnSync(["sh", "-ec", script]));
   const tables = () => shell("nft list tables").stdout.toString().trim();
   const chains = () => host.kernel.nftables.chains("inet", "t");
@@ -105,8 +106,8 @@ describe("a protected table", () => {
   it("is removed after its owner has crashed, together with a leftover copy", () => {
     shell("nft add table inet t_next");
     restart();
-    expect(hasTableOrCopy(host.kernel.nftables, "t")).to.equal(true);
-    removeTable(host.kernel.nftables, "t");
+    expect(new ManagedTable(host.kernel.nftables, "t").exists()).to.equal(true);
+    new ManagedTable(host.kernel.nftables, "t").remove();
     expect(tables()).to.equal("");
   });
 });
@@ -114,7 +115,7 @@ describe("a protected table", () => {
 describe("a protected table on a kernel without the flags", () => {
   it("is a plain table", () => {
     const { nftables } = openFake();
-    const table = createProtectedTable(nftables, "t", () => true);
+    const table = createProtectedTable(nftables, "inet", "t", () => true);
     for (const chain of ["first", "second"]) table.replace(contents(chain));
     expect([table.isProtected(), nftables.chains("inet", "t")]).to.deep.equal([false, ["second"]]);
   });

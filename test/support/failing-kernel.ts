@@ -75,6 +75,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),
     outline: (...table) => withFailure(decide, () => nftables.outline(...table)),
+    digest: (...table) => withFailure(decide, () => nftables.digest(...table)),
     rules: (...chain) => withFailure(decide, () => nftables.rules(...chain)),
   };
 }

@@ -1,0 +1,32 @@
+import { ManagedTable } from "../kernel/nft/managed-table.ts";
+import type { Cancel } from "../lib/clock.ts";
+import { messageOf } from "../lib/error.ts";
+import { every } from "../lib/every.ts";
+import type { AgentEnvironment } from "./feature.ts";
+
+const POLL_INTERVAL_MS = 2000;
+const OPERATION = "remove unused nftables tables";
+
+/**
+ * Keeps the unused tables absent. A firewall that reloads a saved ruleset brings back the tables of that time, which
+ * may enforce a deleted policy or lead to backends that no longer exist.
+ */
+export function startTableSweeper(
+  { kernel, clock, log, retries }: Pick<AgentEnvironment, "kernel" | "clock" | "log" | "retries">,
+  listUnused: () => readonly string[],
+): Cancel {
+  const tables = new Map<string, ManagedTable>();
+  const sweep = (name: string): string[] => {
+    try {
+      const table = tables.getOrInsertComputed(name, () => new ManagedTable(kernel.nftables, name));
+      if (table.put([]) === "removed") log.warn("unused table removed", { table: `inet ${name}` });
+      return [];
+    } catch (error) {
+      return [messageOf(error)];
+    }
+  };
+  return every(clock, POLL_INTERVAL_MS, () => {
+    const [problem] = listUnused().flatMap(sweep);
+    retries.note(OPERATION, problem, "outdated rules may block or redirect traffic");
+  });
+}

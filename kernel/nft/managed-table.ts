@@ -1,0 +1,188 @@
+import { memoLast } from "../../lib/memo.ts";
+import { ChainLedger } from "./chain-ledger.ts";
+import { ContentWatcher } from "./content-watcher.ts";
+import type { Nftables, NftOutline } from "./nftables.ts";
+import { createProtectedTable, listTableAndCopy, type ProtectedTable, unprotectTable } from "./protected-table.ts";
+import { TableWatcher } from "./table-watcher.ts";
+
+export interface ManagedTableOptions {
+  /** Default: `inet`. */
+  readonly family?: string;
+  /** Returns true if other programs must not change the table, on kernels that can prevent it. */
+  readonly protects?: () => boolean;
+  /** Sets whose elements the caller writes and verifies. Sets that traffic updates are always ignored. */
+  readonly ignoredSets?: readonly string[];
+  /**
+   * Detects changes by notifications, because the table is too large to read after every change of the ruleset. This
+   * is not the default, because a listener slows down all large transactions.
+   */
+  readonly isLarge?: boolean;
+}
+
+/** `repaired` means that only another program's change made the write necessary. */
+export type TableOutcome = "unchanged" | "written" | "repaired" | "removed";
+
+const ABSENT: readonly string[] = [];
+
+/**
+ * An nftables table of dcos-net: protects it, detects changes by other programs, repairs it and removes it.
+ * - Most owners declare all contents with {@link put}, and repeat the call if {@link hasDrift} is true.
+ * - An incremental writer wraps its transactions in {@link rewrite} and {@link change}.
+ * - An owner that adopts the table from another process compares {@link inspect} with what it needs.
+ */
+export class ManagedTable {
+  readonly #nftables: Nftables;
+  readonly #family: string;
+  readonly #name: string;
+  readonly #protects: () => boolean;
+  readonly #writer: ProtectedTable;
+  readonly #contents: ContentWatcher;
+  readonly #watcher: Pick<TableWatcher, "epoch" | "change" | "close">;
+  readonly #ledger = new ChainLedger();
+  readonly #listPresentAt = memoLast((_generation: number) =>
+    listTableAndCopy(this.#nftables, this.#family, this.#name),
+  );
+  /** The commands of the last successful {@link put}. */
+  #declared: readonly string[] | undefined;
+  /** Undefined unless the last write of all contents has succeeded. */
+  #written: { readonly epoch: number | undefined; readonly protects: boolean } | undefined;
+
+  constructor(nftables: Nftables, name: string, options: ManagedTableOptions = {}) {
+    const { family = "inet", protects = () => false, ignoredSets = [], isLarge } = options;
+    this.#nftables = nftables;
+    this.#family = family;
+    this.#name = name;
+    this.#protects = protects;
+    this.#writer = createProtectedTable(nftables, family, name, protects);
+    this.#contents = new ContentWatcher(nftables, family, name, ignoredSets);
+    this.#watcher = isLarge ? new TableWatcher(nftables, family, name) : this.#contents;
+  }
+
+  /** Also counts the copy that an interrupted replacement leaves behind. A host without nftables has no tables. */
+  exists(): boolean {
+    try {
+      return this.#listPresent().length > 0;
+    } catch {
+      return false;
+    }
+  }
+
+  /**
+   * Makes the table consist of what `commands` add, without a moment in which no rules apply. Without commands, the
+   * table must be absent. `fill` supplies the elements of the ignored sets.
+   */
+  put(commands: readonly string[], fill: () => readonly string[] = () => []): TableOutcome {
+    if (commands.length === 0) return this.#keepAbsent();
+    const isSame = this.#isDeclared(commands);
+    if (isSame && !this.hasDrift()) return "unchanged";
+    this.rewrite(() => this.#writer.replace([...commands, ...fill()]));
+    this.#declared = commands;
+    return isSame ? "repaired" : "written";
+  }
+
+  /** Returns true if {@link put} would change nothing. */
+  matches(commands: readonly string[]): boolean {
+    return commands.length === 0 ? !this.exists() : this.#isDeclared(commands) && !this.hasDrift();
+  }
+
+  /** Returns true if another program has changed or removed the table, or has restored one that must be absent. */
+  hasDrift(): boolean {
+    if (this.#declared === ABSENT) return this.exists();
+    const epoch = this.#written?.epoch;
+    return epoch !== undefined && (this.#watcher.epoch() !== epoch || this.#listPresent().length === 0);
+  }
+
+  /** Returns true if this process has written all contents, with the protection that is wanted now. */
+  isWritten(): boolean {
+    return this.#written?.protects === this.#protects();
+  }
+
+  /** Forgets the contents, so that the next {@link put} writes them. */
+  invalidate(): void {
+    this.#declared = undefined;
+    this.#written = undefined;
+  }
+
+  /** Runs a write after which all contents are correct. */
+  rewrite(write: (writer: ProtectedTable) => void): void {
+    this.invalidate();
+    // The kernel would send one notification for each element.
+    this.#watcher.close();
+    write(this.#writer);
+    const epoch = this.#writer.isProtected() ? undefined : this.#watcher.epoch();
+    this.#written = { epoch, protects: this.#protects() };
+  }
+
+  /** Runs one of the owner's transactions, which changes about `size` objects, without counting it as drift. */
+  change(size: number, write: () => void): void {
+    if (this.#writer.isProtected()) write();
+    else this.#watcher.change(size, write);
+  }
+
+  /** Returns a number that increases whenever another program may have changed the table. */
+  epoch(): number {
+    return this.#watcher.epoch();
+  }
+
+  /** Identifies the table and its contents across processes. A copy from a saved ruleset has another fingerprint. */
+  fingerprint(): string | undefined {
+    return this.#contents.fingerprint();
+  }
+
+  /** Returns the table's structure, and marks the chains whose rules have been replaced by similar ones. */
+  inspect(): NftOutline | undefined {
+    const outline = this.#nftables.outline(this.#family, this.#name);
+    return this.#ledger.review(outline, outline && this.#nftables.digest(this.#family, this.#name));
+  }
+
+  /** Accepts the current rules as correct. Call this after repairing the chains that {@link inspect} has marked. */
+  acceptChains(): void {
+    this.#ledger.clear();
+    this.inspect();
+  }
+
+  /** Does nothing if the table is missing. Fails with EPERM if another running process protects it. */
+  remove(): void {
+    this.invalidate();
+    this.#ledger.clear();
+    this.#writer.remove();
+    this.#declared = ABSENT;
+  }
+
+  /**
+   * Ends the protection of declared contents. Call this before the process exits: the protection ends anyway, and
+   * neither earlier releases nor nft 1.0.6 can handle the table's flags.
+   */
+  release(fill: () => readonly string[] = () => []): void {
+    const commands = this.#declared;
+    if (commands === undefined || !this.#writer.isProtected()) return;
+    this.invalidate();
+    this.#writer.release([...commands, ...fill()]);
+  }
+
+  /** Ends the protection that a dead process has left behind. */
+  unprotect(): void {
+    unprotectTable(this.#nftables, this.#family, this.#name);
+  }
+
+  /** Leaves the table in the kernel. Needed only for a large table. */
+  close(): void {
+    this.#watcher.close();
+  }
+
+  #keepAbsent(): TableOutcome {
+    const isPresent = this.exists();
+    if (isPresent) this.remove();
+    this.#written = undefined;
+    this.#declared = ABSENT;
+    return isPresent ? "removed" : "unchanged";
+  }
+
+  #isDeclared(commands: readonly string[]): boolean {
+    return this.isWritten() && Bun.deepEquals(commands, this.#declared);
+  }
+
+  #listPresent(): readonly string[] {
+    return this.#listPresentAt(this.#nftables.generation());
+  }
+}

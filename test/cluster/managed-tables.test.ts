@@ -1,0 +1,127 @@
+import { expect } from "chai";
+import { FEATURES } from "../../agent/features.ts";
+import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
+import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { describeLab, sweepLabs } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
+import type { Conversation } from "../support/policy-traffic.ts";
+import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
+import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const VIP = { address: "198.18.5.5", port: 80 };
+const POLICY = { name: "web", tasks: { name: "web" }, ingress: [{ from: [{ name: "friend" }] }] };
+const CONTAINER_TABLES = ["dcos_bind", "dcos_host_ports", "dcos_masquerade"];
+
+restAtFullLevel();
+
+describeLab("the nftables tables of an agent", function () {
+  this.timeout(TEST_LIMIT_MS);
+  this.bail(true);
+  let lab: PolicyLab;
+  let ruleset: Ruleset;
+  let web: LabContainer;
+  let stranger: LabContainer;
+  let connections: Conversation[];
+  const damaged = new Set<string>();
+
+  const waitForTables = (present: string[], absent: string[] = []) =>
+    retry(() => {
+      const names = Object.keys(ruleset.describe()).map((table) => table.split(" ")[1]);
+      expect(names).to.include.members(present);
+      expect(absent.filter((name) => names.includes(name))).to.deep.equal([]);
+    });
+
+  const expectStranger = (expected: "passes" | "refused") =>
+    lab.traffic.expect([{ from: stranger, address: web.addresses[0] ?? "", protocol: "tcp", port: 9000, expected }]);
+
+  async function expectRepair(damage: string): Promise<void> {
+    const before = ruleset.describe();
+    ruleset.load(damage);
+    await retry(() => expect(ruleset.describe()).to.deep.equal(before));
+    for (const table of Object.keys(before)) damaged.add(table.split(" ")[1] ?? "");
+    for (const connection of connections)
+      for (const end of ["client", "server"] as const) expect(await connection.carries(end, true), end).to.equal(true);
+  }
+
+  before(async () => {
+    await sweepLabs();
+    lab = new PolicyLab();
+    await lab.up("--nodes", "2");
+    ruleset = new Ruleset(lab.host(1));
+    await lab.reload(1, { protect_tables: "off" });
+    await lab.command(1, "network", "create", "red", "--isolated");
+    await retry(() => lab.attach(1, [], { overlay: "red" }));
+    const portMappings = [{ hostPort: 8080, containerPort: 9000, protocol: "tcp" }];
+    web = await lab.attach(1, [], { capabilities: { portMappings } });
+    const [near, far] = [await lab.attach(1), await lab.attach(2)];
+    stranger = await lab.attach(2);
+    const ports = [{ protocol: "tcp", container: 80, vips: [`${VIP.address}:${VIP.port}`] }];
+    const task = (id: string, name: string, { addresses }: LabContainer) => ({ id, name, addresses });
+    lab.setTasks(1, "shop", [{ ...task("web", "web", web), ports }, task("near", "friend", near)]);
+    lab.setTasks(2, "shop", [task("far", "friend", far), task("stranger", "stranger", stranger)]);
+    await retry(async () =>
+      expect(await lab.command(1, "task", "ls"))
+        .to.include("stranger")
+        .and.include("web"),
+    );
+    await lab.enforce([POLICY]);
+    await lab.traffic.serve(web, [9000]);
+    await retry(() => expect(ruleset.save()).to.include(VIP.address));
+    await waitForTables(["dcos_egress", "dcos_traffic", "dcos_tunnel", ...CONTAINER_TABLES]);
+    const at = (port: number) => ({ kernel: web.kernel, address: web.addresses[0] ?? "", port });
+    connections = [
+      await lab.traffic.converse("tcp", far, at(81)),
+      await lab.traffic.converse("tcp", near, at(80), VIP),
+    ];
+  });
+  printsLogsOfFailures(() => lab.labs.logs());
+  after(() => lab.close());
+
+  for (const mode of ["off", "required"])
+    describe(`with encryption ${mode}`, () => {
+      before(async () => {
+        if (mode === "off") return;
+        await lab.command(1, "encryption", "set", mode);
+        await waitForTables(["dcos_encryption"], ["dcos_egress"]);
+      });
+
+      for (const [name, buildCommands] of Object.entries(RULESET_DAMAGE))
+        it(`are repaired after ${name}, and connections stay open`, async () => {
+          await expectRepair(buildCommands(ruleset));
+          await expectStranger("refused");
+        });
+    });
+
+  describe("after a reload of an outdated ruleset", () => {
+    let saved: string;
+
+    it("follow the current settings and policies", async () => {
+      saved = ruleset.save();
+      await lab.command(1, "encryption", "set", "off");
+      await lab.enforce([]);
+      await lab.reload(1, { traffic_counters: "off" });
+      await lab.command(1, "config", "set", "vxlan_port", "64002");
+      await waitForTables(["dcos_egress"], ["dcos_encryption", "dcos_policy", "dcos_traffic"]);
+      await retry(() => expect(JSON.stringify(ruleset.describe())).to.include("64002").and.not.include("64000"));
+      await retry(() => expectStranger("passes"));
+      await expectRepair(`${saved}\nadd table inet ${IPVS_TABLE}`);
+      await expectStranger("passes");
+    });
+
+    it("stay absent for disabled features", async () => {
+      connections.pop();
+      await lab.signal(1, "SIGTERM");
+      await lab.start(1, "DCOS_NET_DNS=off", "DCOS_NET_L4LB=off");
+      await lab.agree([1, 2], 2);
+      await waitForTables(["dcos_tunnel"], ["dcos_dns", "dcos_l4lb"]);
+      await expectRepair(saved);
+    });
+
+    // test/kernel/managed-table.test.ts applies the same damage to the table of IPVS, which this kernel may lack.
+    it("have all been covered", () => {
+      const declared = FEATURES.flatMap(({ tables = [] }) => tables);
+      expect([...damaged, IPVS_TABLE]).to.have.members([...declared, ...CONTAINER_TABLES]);
+    });
+  });
+});

@@ -1,0 +1,95 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { createIpvsFirewall } from "../../l4lb/dataplanes/ipvs-firewall.ts";
+import { probe } from "../../l4lb/probe.ts";
+import { parseIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { Namespaces } from "../support/namespaces.ts";
+import { needsRoot } from "../support/needs-root.ts";
+import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
+import { REPLY_MS } from "../support/wait.ts";
+
+const buildContents = (port: number) => [
+  "add set inet t fixed { type ipv4_addr ; elements = { 192.0.2.1 } ; }",
+  "add set inet t seen { type ipv4_addr ; flags dynamic ; }",
+  "add chain inet t out { type filter hook output priority 0 ; }",
+  `add rule inet t out tcp dport ${port} counter add @seen { ip daddr }`,
+];
+const CONTENTS = buildContents(80);
+
+describe("a managed table", () => {
+  let kernel: Kernel;
+  let ruleset: Ruleset;
+  let close = () => {};
+
+  beforeEach(function () {
+    needsRoot.call(this);
+    const [machine, directory] = [openLinux(), mkdtempSync(join(tmpdir(), "managed-"))];
+    const namespaces = new Namespaces(machine, directory);
+    kernel = namespaces.open("host").kernel;
+    ruleset = new Ruleset(kernel);
+    close = () => {
+      namespaces.close();
+      machine.close();
+      rmSync(directory, { recursive: true });
+    };
+  });
+  afterEach(() => close());
+
+  it("repairs the rules that support IPVS", () => {
+    const firewall = createIpvsFirewall(kernel);
+    firewall.prepare([]);
+    const before = ruleset.describe();
+    for (const [name, damage] of Object.entries(RULESET_DAMAGE)) {
+      ruleset.load(damage(ruleset));
+      firewall.prepare([]);
+      expect([ruleset.describe(), firewall.prepare([])], name).to.deep.equal([before, []]);
+    }
+  });
+
+  for (const isLarge of [false, true])
+    describe(isLarge ? "that is large" : "that is small", () => {
+      let table: ManagedTable;
+      beforeEach(() => {
+        table = new ManagedTable(kernel.nftables, "t", { isLarge });
+        expect(table.put(CONTENTS)).to.equal("written");
+      });
+      afterEach(() => table.close());
+
+      it("repairs each kind of damage once", () => {
+        const before = ruleset.save();
+        const damages = { ...RULESET_DAMAGE, "a new element": () => "add element inet t fixed { 192.0.2.2 }" };
+        for (const [name, damage] of Object.entries<(ruleset: Ruleset) => string>(damages)) {
+          ruleset.load(damage(ruleset));
+          const outcomes = [table.hasDrift(), table.put(CONTENTS), table.put(CONTENTS), ruleset.save()];
+          expect(outcomes, name).to.deep.equal([true, "repaired", "unchanged", before]);
+        }
+      });
+
+      it("undoes the reload of an outdated ruleset", () => {
+        const saved = ruleset.save();
+        for (const contents of [buildContents(81), []]) {
+          table.put(contents);
+          const wanted = ruleset.save();
+          ruleset.load(saved);
+          expect(table.hasDrift()).to.equal(true);
+          table.put(contents);
+          expect([table.hasDrift(), ruleset.save()]).to.deep.equal([false, wanted]);
+        }
+      });
+
+      it("ignores traffic, other tables and its owner's changes", async () => {
+        table.change(1, () => kernel.nftables.run(["add element inet t fixed { 192.0.2.2 }"]));
+        kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+        await probe({ kernel, clock: systemClock }, parseIp("127.0.0.1"), 80, REPLY_MS);
+        ruleset.load("add table inet other");
+        expect(ruleset.save()).to.include("packets 1 ").and.include("127.0.0.1");
+        expect(table.hasDrift()).to.equal(false);
+      });
+    });
+});
