@@ -46,6 +46,10 @@ export class Path {
   #fullLostInRow = 0;
   #fullPassed: boolean | undefined;
   #pathMtu: number | undefined;
+  /** Consecutive lost probes of the size `#pathMtu`. */
+  #narrowLostInRow = 0;
+  /** True if `#pathMtu` has stopped working. It stays in effect until a search finds a smaller size. */
+  #isPathMtuStale = false;
   #searches = 0;
   #lastPeerProbe: { readonly at: number; readonly clockMs: number } | undefined;
 
@@ -59,15 +63,21 @@ export class Path {
     return this.#tunnelMtu;
   }
 
+  /** The sizes of a regular MTU check. A narrow path can widen, or narrow further. */
+  get checkedSizes(): readonly number[] {
+    return this.#pathMtu === undefined ? [this.#tunnelMtu] : [this.#tunnelMtu, this.#pathMtu];
+  }
+
   /** True if extra probes are needed to confirm packet loss or recovery. */
   get needsExtraProbes(): boolean {
     const lacksSamples = this.#isUrgent && this.#smallOutcomes.length < LOSS_WINDOW;
     return (lacksSamples || this.#smallOutcomes.includes(false)) && this.#lostInRow < 3 * OUTAGE_THRESHOLD;
   }
 
-  /** True if small probes succeed and the full-size result is still unknown. */
+  /** True if small probes succeed and the result for large ones is uncertain. */
   get needsMtuProbe(): boolean {
-    return this.#lostInRow === 0 && this.#smallOutcomes.length > 0 && this.#fullPassed === undefined;
+    const isUncertain = this.#fullPassed === undefined || (this.#narrowLostInRow > 0 && !this.#isPathMtuStale);
+    return this.#lostInRow === 0 && this.#smallOutcomes.length > 0 && isUncertain;
   }
 
   /** True if the path needs no work until its next scheduled probe. */
@@ -86,7 +96,8 @@ export class Path {
 
   /** Returns the sizes to probe after full-size packets have failed. Each call uses up one search attempt. */
   takeSizes(): readonly number[] {
-    if (this.#fullPassed !== false || this.#pathMtu !== undefined || this.#searches === MAX_SEARCHES) return [];
+    const isKnown = this.#pathMtu !== undefined && !this.#isPathMtuStale;
+    if (this.#fullPassed !== false || isKnown || this.#searches === MAX_SEARCHES) return [];
     this.#searches += 1;
     return COMMON_MTUS.filter((size) => size < this.#tunnelMtu);
   }
@@ -104,9 +115,8 @@ export class Path {
     if (bytes === this.#tunnelMtu) {
       this.#fullLostInRow = 0;
       this.#fullPassed = true;
-      this.#pathMtu = undefined;
-      this.#searches = 0;
-    } else if (bytes >= MIN_SIZE) this.#pathMtu = Math.max(this.#pathMtu ?? 0, bytes);
+      this.#setPathMtu(undefined);
+    } else if (bytes >= MIN_SIZE) this.#setPathMtu(this.#isPathMtuStale ? bytes : Math.max(this.#pathMtu ?? 0, bytes));
     else {
       this.#forgetOutage(sequence);
       this.#lastReturned = Math.max(this.#lastReturned, sequence);
@@ -128,6 +138,7 @@ export class Path {
       if (now - at < PROBE_TIMEOUT_MS) return;
       this.#pending.delete(sequence);
       if (bytes === this.#tunnelMtu) this.#recordFullSizeLoss();
+      else if (bytes === this.#pathMtu) this.#recordNarrowLoss();
       else if (bytes < MIN_SIZE) this.#recordSmallLoss(sequence, at);
     }
   }
@@ -182,9 +193,25 @@ export class Path {
   #recordFullSizeLoss(): void {
     if (this.#lostInRow > 0) return;
     this.#fullLostInRow += 1;
-    const threshold = this.#smallOutcomes.includes(false) ? LOSSY_MTU_LOSS_THRESHOLD : MTU_LOSS_THRESHOLD;
-    if (this.#fullLostInRow >= threshold) this.#fullPassed = false;
+    if (this.#fullLostInRow >= this.#mtuLossThreshold) this.#fullPassed = false;
     else if (this.#fullPassed === true) this.#fullPassed = undefined;
+  }
+
+  #recordNarrowLoss(): void {
+    if (this.#lostInRow > 0) return;
+    this.#narrowLostInRow += 1;
+    this.#isPathMtuStale ||= this.#narrowLostInRow >= this.#mtuLossThreshold;
+  }
+
+  #setPathMtu(bytes: number | undefined): void {
+    this.#pathMtu = bytes;
+    this.#isPathMtuStale = false;
+    this.#narrowLostInRow = 0;
+    this.#searches = 0;
+  }
+
+  get #mtuLossThreshold(): number {
+    return this.#smallOutcomes.includes(false) ? LOSSY_MTU_LOSS_THRESHOLD : MTU_LOSS_THRESHOLD;
   }
 
   #recordOutcome(replied: boolean): void {

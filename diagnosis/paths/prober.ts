@@ -147,7 +147,7 @@ export class PathProber {
     const regular = this.#ticks % MTU_PROBE_TICKS === 0 ? all[(this.#ticks / MTU_PROBE_TICKS) % all.length] : undefined;
     const unknownMtuTargets = activeTargets.filter(({ path }) => path.needsMtuProbe).slice(0, EXTRA_PROBES.peers);
     for (const each of new Set(regular === undefined ? unknownMtuTargets : [regular, ...unknownMtuTargets])) {
-      this.#send(each, each.path.full);
+      for (const bytes of each.path.checkedSizes) this.#send(each, bytes);
     }
     for (const each of activeTargets) {
       // Send each size twice so that a random loss does not lower the MTU estimate.

@@ -143,6 +143,19 @@ describe("tunnel probes", () => {
     expect(prober.report()[0]?.full).to.deep.equal({ bytes: FULL, passes: true });
   });
 
+  it("follow a path that narrows twice, and keep the first limit until the second is known", async () => {
+    const { clock, network, prober } = started();
+    network.passes = (bytes) => bytes <= 1350;
+    await clock.advance(8000);
+    network.passes = (bytes) => bytes <= 1200;
+    const seen = new Set<number | undefined>();
+    for (let second = 0; second < 60; second++) {
+      await clock.advance(1000);
+      seen.add(prober.report()[0]?.full?.pathMtu);
+    }
+    expect([...seen]).to.deep.equal([1350, 1200]);
+  });
+
   it("report the peer's last probe and clock skew", async () => {
     const { clock, network, prober } = started();
     network.request("44.128.0.3", 86_400_000);
