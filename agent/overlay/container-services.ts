@@ -1,14 +1,11 @@
 import type { Config } from "../../host/config.ts";
+import { listUsableNameServers } from "../../host/settings/name-servers.ts";
 import { recordDirectory } from "../../lib/container-records.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
-import { splitWords } from "../../lib/words.ts";
 import type { ContainerServices } from "../../overlay/cni-config.ts";
 import { listServiceRanges } from "../docker/service-ranges.ts";
-
-/** resolv.conf cannot name another port. */
-const DNS_PORT = 53;
 
 /** Returns a function that describes the node's services for the CNI files and the isolation rules. */
 export function followContainerServices(config: Config): () => ContainerServices {
@@ -25,6 +22,5 @@ export function followContainerServices(config: Config): () => ContainerServices
 
 /** Lists the name servers that the CNI plugin can give to containers. */
 export function listNameservers(config: Config): string[] {
-  const hasShortNames = config.short_names === "on" && config.dns === "on" && config.dns_port === DNS_PORT;
-  return hasShortNames ? splitWords(config.dns_addresses) : [];
+  return config.short_names === "on" ? listUsableNameServers(config) : [];
 }

@@ -1,11 +1,11 @@
 import { parseObject } from "../../cni/config.ts";
 import { type Config, inspectConfig } from "../../host/config.ts";
 import { readConfigSources } from "../../host/config-sources.ts";
+import { listUsableNameServers } from "../../host/settings/name-servers.ts";
 import { readAll, writeAll } from "../../kernel/file.ts";
 import { formatIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
-import { splitWords } from "../../lib/words.ts";
 import { type Attachment, attach, detach } from "./attach.ts";
 import { createNetwork } from "./create.ts";
 import { openPluginHost, type PluginHost } from "./host.ts";
@@ -87,8 +87,7 @@ function readInput<T extends object>(what: string): T {
 }
 
 /** Returns the first DNS server address that is currently assigned to this node. */
-function findNameServer({ kernel }: PluginHost, { dns, dns_addresses: addresses }: Config): string | undefined {
-  if (dns === "off") return undefined;
+function findNameServer({ kernel }: PluginHost, config: Config): string | undefined {
   const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
-  return splitWords(addresses).find((address) => present.has(address));
+  return listUsableNameServers(config).find((address) => present.has(address));
 }
