@@ -24,6 +24,7 @@ import { addNetwork } from "./commands/network.ts";
 import { addNode } from "./commands/node.ts";
 import { addNodeIdentity } from "./commands/node-identity.ts";
 import { addOverlay } from "./commands/overlay.ts";
+import { addBackupCommands } from "./commands/overlay-backup.ts";
 import { addPing } from "./commands/ping.ts";
 import { addPolicy } from "./commands/policy.ts";
 import { addPolicyAudit } from "./commands/policy-audit.ts";
@@ -42,6 +43,7 @@ import { addUi } from "./commands/ui.ts";
 import { addVersion } from "./commands/version.ts";
 import { addVip } from "./commands/vip.ts";
 import { addExamples } from "./examples.ts";
+import { groupCommands } from "./help-groups.ts";
 import { createProgram, runProcess, runProgram } from "./program.ts";
 import { addCommonAliases } from "./verbs.ts";
 
@@ -101,6 +103,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addCni(program, app);
   addMigrate(program, app);
   addMigrateCluster(program, app);
+  addBackupCommands(program, app);
   addCleanup(program, app);
   addRollback(program, app);
   addPreflight(program, app);
@@ -111,6 +114,7 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addVersion(program, app);
   addExamples(program);
   addCommonAliases(program);
+  groupCommands(program);
   return program;
 }
 

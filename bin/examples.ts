@@ -30,6 +30,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "overlay show": ["dcos-net overlay show", "dcos-net overlay show --nodes nodes.json --node node-a"],
   "overlay peers": ["dcos-net overlay peers", "dcos-net overlay peers --json | jq '.[] | select(.missing != [])'"],
   "overlay explain": ["dcos-net overlay explain 9.0.2.5", "dcos-net overlay explain fd01:b::2:0:0:5 --json"],
+  backup: ["dcos-net backup /root/allocations.json"],
+  restore: ["dcos-net restore /root/allocations.json"],
   "overlay backup": ["dcos-net overlay backup /root/allocations.json", "dcos-net overlay backup - | jq .nodes[].id"],
   "overlay restore": ["dcos-net overlay restore /root/allocations.json"],
   node: ["dcos-net node ls", "dcos-net node forget node-c"],

@@ -1,20 +1,23 @@
 import { type Command, Option } from "commander";
 
-/** Other tools use different verbs for listing, so every command group accepts all of these verbs. */
-const VERBS = ["ls", "list", "show"];
-/** If a group lacks one of `VERBS`, the verb becomes an alias for the first of these subcommands that the group has. */
-const ALIAS_TARGETS = [...VERBS, "zones"];
+/** Other tools use different verbs, so every command group accepts all of these synonyms. */
+const LIST_VERBS = ["ls", "list", "show"];
+const REMOVE_VERBS = ["rm", "remove", "delete"];
 
-/** Adds the listing aliases to every command group, and `-o json` to every command that has `--json`. */
+/** Adds the synonyms to every command group, and `-o json` to every command that has `--json`. */
 export function addCommonAliases(program: Command): void {
   for (const group of program.commands) {
-    const listCommand = ALIAS_TARGETS.map((verb) => group.commands.find((command) => command.name() === verb)).find(
-      Boolean,
-    );
-    const existingNames = new Set(group.commands.flatMap((command) => [command.name(), ...command.aliases()]));
-    for (const verb of VERBS) if (!existingNames.has(verb)) listCommand?.alias(verb);
+    addSynonyms(group, LIST_VERBS, [...LIST_VERBS, "zones"]);
+    addSynonyms(group, REMOVE_VERBS);
   }
   addOutputOption(program);
+}
+
+/** Makes each verb that the group lacks an alias for the first of `targets` that it has. */
+function addSynonyms({ commands }: Command, verbs: readonly string[], targets = verbs): void {
+  const [target] = targets.flatMap((name) => commands.filter((command) => command.name() === name));
+  const taken = new Set(commands.flatMap((command) => [command.name(), ...command.aliases()]));
+  for (const verb of verbs) if (!taken.has(verb)) target?.alias(verb);
 }
 
 function addOutputOption(command: Command): void {

@@ -46,7 +46,6 @@ export function addCompose(program: Command, app: App): void {
       print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
     });
   withProjectOptions(compose.command("remove"))
-    .alias("rm")
     .description("undo `compose prepare`; fails if a host still uses the project's networks")
     .option("--keep-networks", "undo only the file changes, because other hosts still run the project")
     .option("--force", "remove the networks even if a host still has them as empty Docker networks")

@@ -66,7 +66,6 @@ export function addNetwork(program: Command, app: App): void {
       throw new UsageError("invalid", { tried: "update the network", said: "no change was specified", remedy });
     });
   withApi(network.command("rm"))
-    .alias("remove")
     .description("remove a network from all nodes; fails if containers are attached")
     .argument("<name>", "network name")
     .option("--force", "remove a project's network even if nodes still have its Docker network")

@@ -19,7 +19,6 @@ interface RemoveOptions extends ApiOptions {
 /** Adds the subcommands of `node` that change identities. */
 export function addNodeIdentity(node: Command, app: App): void {
   withApi(node.command("remove"))
-    .alias("rm")
     .description("remove a node permanently: revoke its identity, rotate the secret and release its subnets")
     .argument("<node>", "node ID or name from `secret ls`")
     .option("--force", "remove the node even if it is alive, which disconnects its containers")

@@ -24,19 +24,20 @@ interface Options {
   readonly json?: boolean;
 }
 
-export function addBackupCommands(overlay: Command, app: App): void {
-  overlay
+/** The commands exist at the top level and, under their first names, below `overlay`. */
+export function addBackupCommands(parent: Command, app: App): void {
+  parent
     .command("backup")
     .description("save the allocations, overlays, cluster-wide settings and pools to a file; works on any node")
     .argument("<file>", "file to create, or - for standard output")
     .option("--json", "print JSON")
     .action((file: string, options: Options) => backUp(app, file, options));
-  overlay
+  parent
     .command("restore")
     .description(
       "restore lost allocations, overlays, cluster-wide settings and pools; keeps changes made after the backup",
     )
-    .argument("<file>", "file created by `overlay backup`")
+    .argument("<file>", "file created by `dcos-net backup`")
     .option("--json", "print JSON")
     .action((file: string, options: Options) => restore(app, file, options));
 }

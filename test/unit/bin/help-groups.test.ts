@@ -1,0 +1,23 @@
+import { expect } from "chai";
+import { createApp } from "../../../bin/app.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
+
+describe("the list of commands", () => {
+  const build = () => buildCommandTree(createApp({ line() {}, note() {} }, {}));
+
+  it("starts with the everyday commands, and has each command once", () => {
+    const program = build();
+    const help = program.helpInformation();
+    expect(help).to.match(/show help\n\nEveryday commands:\n {2}status /);
+    const visible = program.createHelp().visibleCommands(program);
+    expect(help.match(/(?<=^ {2})[a-z][\w-]*/gm)).to.have.members(visible.map((command) => command.name()));
+  });
+
+  it("accepts rm, remove and delete for the same command", () => {
+    const groups = new Map(build().commands.map((group) => [group.name(), group.commands]));
+    for (const group of ["binding", "compose", "network", "node", "policy", "pool"]) {
+      const names = groups.get(group)?.map((command) => [command.name(), ...command.aliases()].sort().join());
+      expect(names, group).to.include("delete,remove,rm");
+    }
+  });
+});
