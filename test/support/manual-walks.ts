@@ -188,7 +188,7 @@ export const WALKS: readonly Walk[] = [
     on: ["a"],
     replace: { "/root/": "./" },
     steps: {
-      "dcos-net overlay restore": { before: "rm /var/lib/dcos-net/overlay.store" },
+      "dcos-net restore": { before: "rm /var/lib/dcos-net/overlay.store" },
       "dcos-net node ls": { verify: CLUSTER_INTACT },
     },
   },
