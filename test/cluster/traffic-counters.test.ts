@@ -12,6 +12,7 @@ describeLab("traffic counters in a running cluster", function () {
   const lab = new VipLab();
   const { cluster } = lab;
   let client: VipContainer;
+  let web: VipContainer;
   let target: { address: string; port: number };
 
   const metric = async (host: number, name: string): Promise<number> => {
@@ -30,16 +31,17 @@ describeLab("traffic counters in a running cluster", function () {
     await sweepLabs();
     await lab.up(2);
     client = await lab.container("client", 1);
-    lab.declare(await lab.container("web", 2), { vips: { tcp: ["11.200.0.1:80"] } });
+    web = await lab.container("web", 2);
+    lab.declare(web, { vips: { tcp: ["11.200.0.1:80"] } });
     target = { address: "11.200.0.1", port: 80 };
-    await retry(async () => expect(Object.values(lab.inKernel(1)).flatMap(Object.keys)).not.to.deep.equal([]));
+    await lab.has(1, "tcp 11.200.0.1:80", { [web.address]: 1 });
     await retry(async () => expect(await listObjects()).to.include("traffic-counters"));
   });
   printsLogsOfFailures(() => cluster.labs.logs());
   after(() => lab.clear());
 
   it("counts connections on the client's node only, and reports only the open ones as open", async () => {
-    await client.peer.probe(target, 20);
+    expect(await client.peer.probe(target, 20)).to.deep.equal({ [web.address]: 20 });
     const connection = await client.peer.open("tcp", target);
     await reaches("l4lb_connections{", 1);
     await connection.close();
