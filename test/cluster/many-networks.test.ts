@@ -6,9 +6,6 @@ import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** Networks per command. The time limit of a command is meant for hangs, and all networks together can take minutes. */
-const BATCH = 20;
-
 restAtFullLevel();
 
 for (const count of [200]) {
@@ -40,13 +37,11 @@ for (const count of [200]) {
     }
 
     it("confirms each new network on all nodes, and stays healthy", async () => {
-      const script = `for n in $(seq $0 $(($0 + ${BATCH} - 1))); do
+      const script = `for n in $(seq ${count}); do
         curl -sS -H 'Content-Type: application/json' 127.0.0.1:62080/v1/networks \\
           -d '{"action": "create", "name": "project'$n'_default", "project": "project'$n'"}' | tr -d '\\n'; echo
       done`;
-      const lines: string[] = [];
-      for (let first = 1; first <= count; first += BATCH)
-        lines.push(...(await lab.onHost(2, "sh", "-ec", script, String(first))).trim().split("\n"));
+      const lines = (await lab.onHost(2, "sh", "-ec", script)).trim().split("\n");
       const results = lines.map((line): NetworkResult => JSON.parse(line));
       expect(results.map(({ pendingOn }) => pendingOn)).to.deep.equal(Array(count).fill([]));
       await expectHealthy();
