@@ -88,19 +88,19 @@ export class PolicyTable {
   }
 
   /** Returns the watcher's epoch for the new contents. */
-  #rebuild({ addedSets }: TableChange, requests: readonly Request[]): number {
+  #rebuild(change: TableChange, requests: readonly Request[]): number {
     // The kernel would send one notification for each element.
     this.#watcher.close();
-    if (!this.#refill(addedSets, requests)) this.#table.replaceRaw(requests);
+    if (!this.#refill(change, requests)) this.#table.replaceRaw(requests);
     return this.#table.isProtected() ? 0 : this.#watcher.epoch();
   }
 
-  /** Unlike a new table, a refilled table keeps its denial counts. Foreign objects or flags can prevent the refill. */
-  #refill(sets: TableChange["addedSets"], requests: readonly Request[]): boolean {
+  /** Unlike a new table, a refill loses no packets or denial counts. Foreign objects or flags can prevent it. */
+  #refill(change: TableChange, requests: readonly Request[]): boolean {
     const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
     if (outline === undefined || outline.dormant) return false;
     try {
-      this.#table.claim([...encodeClearing(outline, sets), ...requests]);
+      this.#table.claim([...encodeClearing(outline, change), ...requests]);
       return true;
     } catch {
       return false;

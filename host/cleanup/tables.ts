@@ -4,6 +4,7 @@ import { FirewallRecords } from "../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import { deleteTable } from "../../kernel/nft/protected-table.ts";
 import { formatCount } from "../output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
@@ -41,7 +42,7 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
       ...(entries === 0 ? {} : { inUse: `contains ${formatCount(entries, "container rule")}` }),
       remove() {
         removeRecords();
-        kernel.nftables.run([`delete table ${family} ${name}`]);
+        deleteTable(kernel.nftables, family, name);
       },
     };
   });

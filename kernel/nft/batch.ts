@@ -85,6 +85,7 @@ function encodeCommand(context: Context, command: string): Uint8Array | undefine
 
 const ENCODERS: Readonly<Record<string, Encoder>> = {
   "add table": (_, ref) => encodeTableCommand(NEWTABLE, ref, [u32(2, 0)]),
+  "flush table": (_, ref) => encodeTableCommand(DELRULE, ref, []),
   "delete table": (_, ref) => encodeTableCommand(DELTABLE, ref, []),
   "add chain": (_, ref, rest) => addChain(ref, rest),
   "flush chain": (_, ref, rest) => encodeChainCommand(DELRULE, ref, rest, 2),

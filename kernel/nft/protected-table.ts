@@ -77,7 +77,15 @@ export function createProtectedTable(nftables: Nftables, name: string, isEnabled
 
 /** Removes an inet table that may be protected or missing. Fails with EPERM if another running process owns it. */
 export function removeTable(nftables: Nftables, name: string): void {
-  nftables.run(buildRemoval(nftables, name));
+  for (const each of listExisting(nftables, name)) deleteTable(nftables, "inet", each);
+}
+
+/**
+ * Deletes an existing table without dropping a packet. The rules go first, because packets that are still inside them
+ * would find the maps of a deleted table empty.
+ */
+export function deleteTable(nftables: Nftables, family: string, name: string): void {
+  for (const verb of ["flush", "delete"]) nftables.run([`${verb} table ${family} ${name}`]);
 }
 
 /** Atomically turns a table that a dead process protected into a plain table with the same contents. */
@@ -91,7 +99,7 @@ export function unprotectTable(nftables: Nftables, name: string): void {
 /** Returns true if the table exists, or the temporary copy that an interrupted replacement has left behind. */
 export function hasTableOrCopy(nftables: Nftables, name: string): boolean {
   try {
-    return buildRemoval(nftables, name).length > 0;
+    return listExisting(nftables, name).length > 0;
   } catch {
     // A host without nftables has no tables.
     return false;
@@ -100,7 +108,7 @@ export function hasTableOrCopy(nftables: Nftables, name: string): boolean {
 
 /** Like {@link hasTableOrCopy}, for polling. Repeats the queries only after the ruleset has changed. */
 export function createTableProbe(nftables: Nftables, name: string): () => boolean {
-  const probeAtGeneration = memoLast((_generation: number) => buildRemoval(nftables, name).length > 0);
+  const probeAtGeneration = memoLast((_generation: number) => listExisting(nftables, name).length > 0);
   return () => {
     try {
       return probeAtGeneration(nftables.generation());
@@ -112,7 +120,11 @@ export function createTableProbe(nftables: Nftables, name: string): () => boolea
 
 /** The usual `add table` before `delete table` does not work, because the kernel refuses to clear the flags. */
 function buildRemoval(nftables: Nftables, name: string): string[] {
-  return [name, copyName(name)].filter((each) => exists(nftables, each)).map((each) => `delete table inet ${each}`);
+  return listExisting(nftables, name).map((each) => `delete table inet ${each}`);
+}
+
+function listExisting(nftables: Nftables, name: string): string[] {
+  return [name, copyName(name)].filter((each) => exists(nftables, each));
 }
 
 function copyName(name: string): string {

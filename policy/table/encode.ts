@@ -14,7 +14,7 @@ import { ACCEPT, type Chain, type ElementChanges, POLICY_TABLE, type TableChange
 // Constants are from linux/netfilter/nf_tables.h.
 
 const SUBSYSTEM = 10 << 8;
-const MESSAGE = { deleteRules: 8, newSet: 9, deleteSet: 11, newElements: 12, deleteElements: 14 } as const;
+const MESSAGE = { newSet: 9, deleteSet: 11, newElements: 12, deleteElements: 14 } as const;
 const SET_FLAG = { timeout: 0x10, dynamic: 0x20 } as const;
 const TABLE = `inet ${POLICY_TABLE}`;
 /** Keeps a message within the buffer of MessageWriter. */
@@ -45,19 +45,22 @@ export function* encodeChange(change: TableChange): Generator<void, Request[]> {
   return [...requests, ...encode(removals), ...change.removedSets.map(encodeSetRemoval)];
 }
 
-/** Encodes the removal of all chains and sets, except for the dynamic sets in `next`, whose counts must survive. */
-export function encodeClearing({ chains, sets }: NftOutline, next: readonly TableSet[]): Request[] {
-  const namesOf = (kind: TableSet["kind"]) => new Set(next.flatMap((set) => (set.kind === kind ? set.name : [])));
-  const [kept, maps] = [namesOf("dynamic"), namesOf("map")];
+/**
+ * Empties the table for the complete contents `next`. Dynamic sets stay, so that their counts survive. Maps and chains
+ * are reused, because a packet that is inside the old rules during the commit would find a deleted map empty.
+ */
+export function encodeClearing({ chains, sets }: NftOutline, next: TableChange): Request[] {
+  const kinds = new Map(next.addedSets.map(({ name, kind }) => [name, kind]));
+  const wanted = new Set(next.addedChains.map(({ name }) => name));
   // The kernel removes an anonymous set together with its rule.
-  const removed = sets.filter((name) => !kept.has(name) && !name.startsWith("__"));
+  const removedSets = sets.filter((name) => (kinds.get(name) ?? "set") === "set" && !name.startsWith("__"));
+  const removedChains = chains.filter(({ name, dropping }) => dropping || !wanted.has(name));
   const flush = (name: string) => request(MESSAGE.deleteElements, 0, `flush map ${name}`, [text(2, name)]);
   return [
-    request(MESSAGE.deleteRules, 0, "flush all chains", []),
-    // Before Linux 6.4, a deleted map keeps its chains in use until the transaction ends.
-    ...removed.filter((name) => maps.has(name)).map(flush),
-    ...removed.map(encodeSetRemoval),
-    ...encode(chains.map(({ name }) => `delete chain ${TABLE} ${name}`)),
+    ...encode([`flush table ${TABLE}`]),
+    ...sets.filter((name) => kinds.get(name) === "map").map(flush),
+    ...removedSets.map(encodeSetRemoval),
+    ...encode(removedChains.map(({ name }) => `delete chain ${TABLE} ${name}`)),
   ];
 }
 

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { onForwardingChange } from "../../kernel/changes.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
@@ -371,6 +372,29 @@ describe("the policy table", () => {
       await expectAlive(kept);
     });
 
+    // The packet loss that these two cases prevent is a race, so they check its precondition.
+    it("keeps its maps and chains through a restart", async () => {
+      const listHandles = () => nft(1, "--handle", "list", "table", "inet", POLICY_TABLE).match(/^\t(map|chain) .*/gm);
+      await network.enforce([FROM_WEB], all);
+      const before = listHandles();
+      expect(before?.join()).to.match(/map local_ingress4 \{ # handle \d+/);
+      network.restart(1);
+      expect((await network.enforce([FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(true);
+      expect(listHandles()).to.deep.equal(before);
+    });
+
+    it("has no rules left when its maps are deleted", async () => {
+      await network.enforce([FROM_WEB], all);
+      const ruleCounts: (number | undefined)[] = [];
+      const { nftables } = network.node(1).kernel;
+      const unsubscribe = onForwardingChange(() =>
+        ruleCounts.push(nftables.outline("inet", POLICY_TABLE)?.chains.flatMap(({ rules }) => rules).length),
+      );
+      network.table(1).remove();
+      unsubscribe();
+      expect(ruleCounts).to.deep.equal([0, undefined]);
+    });
+
     it("keeps connections and counts through a restart, and repairs foreign changes", async () => {
       await network.enforce([FROM_WEB], all);
       const kept = await converseAll(webs, db);
@@ -385,6 +409,8 @@ describe("the policy table", () => {
       for (const damage of [
         `flush map ${table} local_ingress4`,
         `insert rule ${table} forward_ingress ip saddr { 10.0.0.0/8, 11.0.0.1 } accept`,
+        `add chain ${table} forward_ingress { policy drop; }`,
+        `flush table ${table}; delete map ${table} local_ingress4; add set ${table} local_ingress4 { type mark; }`,
         `add table ${table} { flags dormant; }`,
         `flush table ${table}; delete set ${table} refused_egress4; add set ${table} refused_egress4 { type mark; }`,
         `delete table ${table}`,
