@@ -315,6 +315,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
       const verb = (await run(host, "test -e /var/lib/dcos-net/migration.json && echo undo || echo apply")).trim();
       const moment = (next() * KILLED_WITHIN).toFixed(2);
       await cluster.machine(host).run(["timeout", "-s", "KILL", moment, "dcos-net", "migrate", verb]);
+      // `timeout` kills itself too, so it can return before the command has exited and released its lock.
+      await run(host, `flock --timeout ${REPLY_SECONDS} /run/dcos-net-migrate.lock true`);
       const { code, stderr } = await cluster.machine(host).run(["dcos-net", "migrate", verb]);
       // Two errors are expected: the undo finished before the kill, or an agent is waiting for a master.
       const refusals = /this host has not been migrated|no migrated master is running/;

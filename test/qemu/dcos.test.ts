@@ -28,7 +28,9 @@ import { INSTALLED, ROOT, UPGRADE } from "../hosts/dcos/packages.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { EXTERNAL_RECORD } from "../hosts/systemd-lan.ts";
+import { eventually } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
+import { HANG_MS } from "../support/wait.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
@@ -151,7 +153,10 @@ describePeer("a DC/OS agent with Linux 5.10, systemd and iptables-legacy", NEEDS
   });
 
   it("stops the publisher after migrate finish", async () => {
-    await hosts().master.host.must("dcos-net migrate finish");
+    // The emulated host can miss gossip probes, and the command rightly refuses while a host is unreachable.
+    const finish = () => hosts().master.host.run("dcos-net migrate finish");
+    const { code, stderr } = await eventually(HANG_MS, finish, (result) => !result.stderr.includes("(unreachable)"));
+    expect(code, stderr).to.equal(0);
     for (const { host } of [hosts().master, ...hosts().agents]) {
       await host.retry(`test "$(systemctl is-active ${PUBLISHER})" = inactive; test -z "$(ss -Hltn sport = 62081)"`);
     }
