@@ -1,6 +1,6 @@
 import { closeProgram, programInfoById } from "./bpf/program.ts";
 import { bpf, encodeBpfAttribute, tryBpf } from "./bpf/syscall.ts";
-import type { Direction, LinkId } from "./clsact.ts";
+import { DIRECTIONS, type Direction, type LinkId } from "./clsact.ts";
 import { bufferAddress } from "./ffi.ts";
 import type { Kernel } from "./kernel.ts";
 
@@ -16,6 +16,11 @@ export interface TcxHook {
   readonly kernel: Kernel;
   readonly link: LinkId;
   readonly direction: Direction;
+}
+
+/** Returns true if the kernel has tcx (Linux 6.6) and this process may use it. */
+export function hasTcx(kernel: Kernel, link: LinkId): boolean {
+  return DIRECTIONS.every((direction) => listTcxPrograms({ kernel, link, direction }) !== undefined);
 }
 
 /** Lists the programs in the order in which they run. Returns undefined if tcx or the link is unavailable. */

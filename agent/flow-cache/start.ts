@@ -9,6 +9,7 @@ import { WatchFile } from "../../flow-cache/watch-file.ts";
 import type { Host } from "../../host/cleanup/host.ts";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import { openConntrackEntries } from "../../kernel/conntrack-entry.ts";
+import { hasTcx } from "../../kernel/tcx.ts";
 import { hasXfrmPolicies } from "../../kernel/xfrm-policy.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
@@ -24,6 +25,7 @@ import { markerPath, watchFilePath } from "./marker.ts";
 import { indexPeers } from "./peers.ts";
 
 const TCP = 6;
+const NEEDS_QDISC = "attaching would briefly drop packets on this kernel; to accept that, set flow_cache_qdisc to on";
 
 export interface RunningFlowCache {
   readonly cache: FlowCache;
@@ -95,6 +97,7 @@ function findTarget({ config, kernel }: Host, overlay: AppliedOverlay | undefine
   if (overlay.encryption !== undefined) return { suspended: "tunnel encryption is enabled" };
   const link = kernel.link(vtepName(overlay.cluster.vni));
   if (link?.vxlan === undefined) return { suspended: "the node has no VXLAN link" };
+  if (config.flow_cache_qdisc === "off" && !hasTcx(kernel, link)) return { suspended: NEEDS_QDISC };
   return link.vxlan.local?.family === 6 ? { suspended: "the tunnel runs over IPv6" } : { tunnel: link.index };
 }
 

@@ -1,6 +1,6 @@
 import { DIRECTIONS, type Direction, type LinkId } from "../../kernel/clsact.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { attachTcx, detachTcx, listTcxPrograms } from "../../kernel/tcx.ts";
+import { attachTcx, detachTcx, hasTcx, listTcxPrograms } from "../../kernel/tcx.ts";
 import { hasErrno } from "../../lib/error.ts";
 
 // The kernel drops a link's output for about 2 ms while it adds or deletes a clsact qdisc. A link without that qdisc
@@ -12,7 +12,7 @@ const isOurs = ({ name }: { readonly name: string }): boolean => name.startsWith
 
 /** Adds or replaces our programs, after all others. Returns false if the kernel has no tcx. */
 export function attachTcxPrograms(kernel: Kernel, link: LinkId, programs: Programs): boolean {
-  if (listTcxPrograms({ kernel, link, direction: "egress" }) === undefined) return false;
+  if (!hasTcx(kernel, link)) return false;
   detachTcxPrograms(kernel, link);
   // The learn program goes first, so that every noted packet loses its token again.
   for (const direction of DIRECTIONS.toReversed()) {

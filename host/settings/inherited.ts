@@ -83,6 +83,12 @@ export const INHERITED_SETTINGS: readonly InheritedSetting[] = [
   { key: "blocked_services", value: "fail", keeps: "status fails if a security fix stops a service" },
   { key: "traffic_counters", value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
   { key: "flow_cache", value: "off", keeps: "firewall rules, counters and captures see every packet" },
+  {
+    key: "flow_cache_qdisc",
+    value: "on",
+    keeps: "the flow cache, if enabled, also runs on kernels before 6.6",
+    alsoFrom: THIRD_RELEASE,
+  },
   { key: "api_proxy_routes", value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },
   { key: "health_scope", value: "all", keeps: "a failing application counts in /health and dcos_net_findings" },
   {

@@ -70,6 +70,11 @@ export const OVERLAY_SETTINGS = {
     "auto",
     "Forward busy connections between nodes with eBPF. auto does so if a trial with real traffic succeeds.",
   ),
+  flow_cache_qdisc: choice(
+    ["on", "off"],
+    "off",
+    "Run the flow cache on kernels before 6.6, where each link drops its output for about 2 ms when it gets a qdisc.",
+  ),
   direct_routing: choice(
     ["on", "off"],
     "off",

@@ -150,6 +150,7 @@ export const NEW_SETTINGS: Readonly<Record<Release, readonly Key[]>> = {
     "mesos_agent_access",
     "mesos_task_dns",
     "task_reach",
+    "flow_cache_qdisc",
     "l7_ignore",
     "l7_check_timing",
     "l7_proxy_names",

@@ -52,6 +52,7 @@ export const RELOAD_CLASSES: Readonly<Record<Key, ReloadClass>> = {
   vxlan_filter: "live",
   vxlan_extra_sources: "live",
   flow_cache: "live",
+  flow_cache_qdisc: "live",
   isolation_reject: "live",
   isolation_vips: "live",
   blocked_services: "live",

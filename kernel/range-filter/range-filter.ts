@@ -1,7 +1,8 @@
 import type { Prefix } from "../../lib/address.ts";
 import type { Kernel, Link } from "../kernel.ts";
+import { hasTcx } from "../tcx.ts";
 import { findClsactFilters, setClsactFilter } from "./clsact.ts";
-import { hasTcx, hasTcxFilter, setTcxFilter } from "./tcx.ts";
+import { hasTcxFilter, setTcxFilter } from "./tcx.ts";
 
 /**
  * Makes the link drop every packet, sent or received, whose source or destination is in one of the ranges. An empty

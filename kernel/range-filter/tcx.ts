@@ -8,11 +8,6 @@ import { compileExtended } from "./program.ts";
 /** The rest of a managed program's name is a hash of its instructions. */
 const NAME_PREFIX = "dcos_rf_";
 
-/** Returns true if the kernel has tcx (Linux 6.6) and this process may use it. */
-export function hasTcx(kernel: Kernel, link: LinkId): boolean {
-  return DIRECTIONS.every((direction) => listTcxPrograms({ kernel, link, direction }) !== undefined);
-}
-
 export function hasTcxFilter(kernel: Kernel, link: LinkId): boolean {
   return DIRECTIONS.some((direction) => listManaged({ kernel, link, direction }).length > 0);
 }

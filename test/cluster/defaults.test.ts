@@ -44,8 +44,7 @@ describeLab("a cluster without isolation, encryption or policy", function () {
     const kinds = details.map(({ info_kind }) => info_kind);
     expect(kinds).to.include("vxlan").and.include("bridge").and.not.include("wireguard").and.not.include("tun");
     expect(details.filter(({ info_data }) => info_data?.["nf_call_iptables"] === 1)).to.deep.equal([]);
-    // Before Linux 6.6, the flow cache watches the tunnel with a tc filter.
-    expect(await shell("tc qdisc")).not.to.match(/clsact \S+ dev (?!vtep1024 )/);
+    expect(await shell("tc qdisc")).not.to.include("clsact");
     expect(await lab.inContainer("web", "ip", "rule")).not.to.include("32171");
   });
 

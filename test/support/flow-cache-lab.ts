@@ -71,6 +71,20 @@ export class FlowCacheLab extends PolicyLab {
     for (const family of FAMILIES) await this.waitForPath(this.vipPath(family));
   }
 
+  override async up(...options: string[]): Promise<void> {
+    await super.up(...options);
+    if (isKernelAtLeast(6, 6)) return;
+    for (const node of NODES) {
+      await retry(async () =>
+        expect(await this.tryCommand(node, "status").then(({ stdout }) => stdout)).to.include(
+          "set flow_cache_qdisc to on",
+        ),
+      );
+      expect(await runIn(this.host(node), "tc qdisc show")).to.not.include("clsact");
+      await this.reload(node, { flow_cache_qdisc: "on" });
+    }
+  }
+
   /** Returns a path between two containers, with a port that no other test uses. */
   newPath(family: Family, client = this.client, server = this.server): FlowPath {
     return { client: client.kernel, server: server.kernel, address: selectAddress(server, family), port: this.#port++ };
