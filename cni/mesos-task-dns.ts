@@ -14,6 +14,11 @@ const RESOLVED_UPSTREAMS = "/run/systemd/resolve/resolv.conf";
 /** In a container, these addresses do not lead to the servers that they stand for on the host. */
 const HOST_ONLY_RANGES = ["127.0.0.0/8", "0.0.0.0/32", "::/127", "fe80::/10"].map(parsePrefix);
 
+interface NodeDns {
+  readonly servers: readonly Ip[];
+  readonly isExclusive: boolean;
+}
+
 /**
  * Gives a Mesos task the node's DNS server, unless the operator has chosen name servers. Mesos prefers a result with
  * name servers to both `--default_container_dns` and the host's resolv.conf. `path` is the agent's settings file.
@@ -21,29 +26,33 @@ const HOST_ONLY_RANGES = ["127.0.0.0/8", "0.0.0.0/32", "::/127", "fe80::/10"].ma
 export function withMesosTaskDns(call: Call, host: Host, path: string, result: Result): Result {
   if ((result.dns.nameservers ?? []).length > 0 || readMesosNetworkInfo(call.config) === undefined) return result;
   try {
-    const servers = selectReachableServers(readNodeServers(call, host, path), result);
-    return { ...result, dns: extendHostDns(host.files, servers, result.dns) };
+    const node = readNodeDns(call, host, path);
+    if (node === undefined) return result;
+    const servers = selectReachableServers(node.servers, result);
+    return { ...result, dns: extendHostDns(host.files, { ...node, servers }, result.dns) };
   } catch (error) {
     call.note(`the task does not get the node's DNS server: ${messageOf(error)}`);
     return result;
   }
 }
 
-function readNodeServers({ network }: Call, host: Host, path: string): readonly Ip[] {
+function readNodeDns({ network }: Call, host: Host, path: string): NodeDns | undefined {
   const bytes = host.files.read(path, MAX_TASK_DNS_BYTES);
-  if (bytes === undefined) return [];
+  if (bytes === undefined) return undefined;
   const settings = { at: path, fields: parseObject(new TextDecoder().decode(bytes), path) };
-  if (readList(settings, "exceptNetworks", asText).some((name) => name === network || name === ALL_NETWORKS)) return [];
+  if (readList(settings, "exceptNetworks", asText).some((name) => name === network || name === ALL_NETWORKS))
+    return undefined;
   // After a cleanup, or a boot without the agent, queries would leave the host and time out.
   const device = optional(settings, "device", asText);
-  return device && host.kernel().link(device) === undefined ? [] : readList(settings, "nameservers", asIp);
+  if (device && host.kernel().link(device) === undefined) return undefined;
+  return { servers: readList(settings, "nameservers", asIp), isExclusive: settings.fields["isExclusive"] === true };
 }
 
-/** The host's servers follow the node's, so that running tasks resolve external names while the agent is down. */
-function extendHostDns(files: Files, nodeServers: readonly Ip[], configured: ResultDns): ResultDns {
-  const [server] = nodeServers;
+/** The host's servers can follow the node's, so that running tasks resolve external names while the agent is down. */
+function extendHostDns(files: Files, { servers, isExclusive }: NodeDns, configured: ResultDns): ResultDns {
+  const [server] = servers;
   if (server === undefined) return configured;
-  const isNodeServer = (ip: Ip): boolean => nodeServers.some((each) => equalIp(each, ip));
+  const isNodeServer = (ip: Ip): boolean => servers.some((each) => equalIp(each, ip));
   const hostDns = readResolvConf(files, HOST_RESOLV_CONF);
   const hostServers = listUsableServers(hostDns);
   if (hostServers.some(isNodeServer)) return configured;
@@ -51,8 +60,9 @@ function extendHostDns(files: Files, nodeServers: readonly Ip[], configured: Res
   const fallbacks = usesResolved ? listUsableServers(readResolvConf(files, RESOLVED_UPSTREAMS)) : hostServers;
   const { domain, search } = configured.domain !== undefined || configured.search?.length ? configured : hostDns;
   const { options } = configured.options?.length ? configured : hostDns;
+  const chosen = isExclusive ? servers : [server, ...fallbacks.filter((ip) => !isNodeServer(ip))];
   return {
-    nameservers: [server, ...fallbacks.filter((ip) => !isNodeServer(ip))].slice(0, MAX_NAMESERVERS).map(formatIp),
+    nameservers: chosen.slice(0, MAX_NAMESERVERS).map(formatIp),
     domain,
     search,
     // With `rotate`, queries for cluster names would also start at the host's servers.

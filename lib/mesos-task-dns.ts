@@ -1,13 +1,20 @@
+export interface MesosDnsFlags {
+  /** The networks to which Mesos applies `--default_container_dns`. */
+  readonly exceptNetworks: readonly string[];
+  /** True if tasks can have their own image, and thus any resolver library. */
+  readonly hasImages: boolean;
+}
+
 /**
  * The name servers for Mesos tasks. The agent writes them to a file that the CNI configurations name, so that networks
- * whose configuration the agent does not manage also follow its settings.
+ * whose configuration the agent does not manage also follow its settings. The flags are absent while unknown.
  */
-export interface MesosTaskDns {
+export interface MesosTaskDns extends Partial<MesosDnsFlags> {
   readonly nameservers: readonly string[];
   /** The interface that has the addresses of `nameservers`. Empty if the operator assigns them. */
   readonly device: string;
-  /** The networks to which Mesos applies `--default_container_dns`. Absent while its flags are unknown. */
-  readonly exceptNetworks?: readonly string[] | undefined;
+  /** True if tasks must not get the host's servers as a fallback. */
+  readonly isExclusive: boolean;
 }
 
 /** In `exceptNetworks`, stands for every network. It is not a valid network name. */

@@ -14,9 +14,9 @@ export const mesosTaskDnsFeature: Feature = {
     const { RunningMesosTaskDns } = await import("./start.ts");
     if (config.mesos_agent === "") return new RunningMesosTaskDns(context, undefined);
     const { createMesosCaller } = await import("../../cluster/mesos-sources.ts");
-    const { fetchOperatorDnsNetworks } = await import("./flags.ts");
+    const { fetchDnsFlags } = await import("./flags.ts");
     const caller = createMesosCaller(config, files, clock);
-    return new RunningMesosTaskDns(context, (stop) => fetchOperatorDnsNetworks(caller, config.mesos_agent, stop));
+    return new RunningMesosTaskDns(context, (stop) => fetchDnsFlags(caller, config.mesos_agent, stop));
   },
   disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
   findings: { rules: MESOS_TASK_DNS_RULES, observe: (state) => ({ mesosFlagsRefusal: state.mesosFlagsRefusal?.() }) },

@@ -1,18 +1,19 @@
 import * as v from "valibot";
 import type { Caller } from "../../facts/sources/mesos-http.ts";
 import { queryMesosJson } from "../../facts/sources/mesos-query.ts";
-import { ALL_NETWORKS } from "../../lib/mesos-task-dns.ts";
+import { ALL_NETWORKS, type MesosDnsFlags } from "../../lib/mesos-task-dns.ts";
 
 const LIMITS = { callMs: 10_000, bodyBytes: 4 << 20 };
 const RESPONSE = v.object({
   get_flags: v.object({ flags: v.array(v.object({ name: v.string(), value: v.optional(v.string()) })) }),
 });
 
-/** Returns the CNI networks to which the Mesos agent at `base` applies `--default_container_dns`. */
-export async function fetchOperatorDnsNetworks(caller: Caller, base: string, stop: AbortSignal): Promise<string[]> {
+/** Reads the flags of the Mesos agent at `base` that affect the name servers of its tasks. */
+export async function fetchDnsFlags(caller: Caller, base: string, stop: AbortSignal): Promise<MesosDnsFlags> {
   const server = { caller, base: new URL(base).origin, signal: stop, limits: LIMITS };
   const { flags } = v.parse(RESPONSE, await queryMesosJson(server, "GET_FLAGS")).get_flags;
-  return listCniNetworks(flags.find(({ name }) => name === "default_container_dns")?.value ?? "");
+  const read = (flag: string): string => flags.find(({ name }) => name === flag)?.value ?? "";
+  return { exceptNetworks: listCniNetworks(read("default_container_dns")), hasImages: read("image_providers") !== "" };
 }
 
 /** Mesos reports the flag in the text format of Protocol Buffers. An entry without a name covers all networks. */

@@ -1,7 +1,12 @@
 import type { FeatureState } from "../../api/state.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { MAX_TASK_DNS_BYTES, type MesosTaskDns, mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
+import {
+  MAX_TASK_DNS_BYTES,
+  type MesosDnsFlags,
+  type MesosTaskDns,
+  mesosTaskDnsPath,
+} from "../../lib/mesos-task-dns.ts";
 import { asRecord } from "../../lib/object.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { listNameservers } from "../overlay/container-services.ts";
@@ -11,7 +16,7 @@ const POLL_INTERVAL_MS = 2000;
 const RETRY_MS = 1000;
 
 type Dependencies = Pick<FeatureContext, "config" | "files" | "clock" | "random" | "retries" | "log">;
-type FetchNetworks = (stop: AbortSignal) => Promise<readonly string[]>;
+type FetchFlags = (stop: AbortSignal) => Promise<MesosDnsFlags>;
 
 /** Keeps the file with the name servers for Mesos tasks in sync with the settings and the Mesos agent's flags. */
 export class RunningMesosTaskDns implements RunningFeature {
@@ -20,22 +25,22 @@ export class RunningMesosTaskDns implements RunningFeature {
   readonly #path: string;
   readonly #stop = new AbortController();
   readonly #loop: Loop | undefined;
-  #exceptNetworks: readonly string[] | undefined;
+  #flags: MesosDnsFlags | undefined;
   #refusal: string | undefined;
   #written: string | undefined;
 
-  /** `fetchNetworks` is undefined if the node has no `mesos_agent`. */
-  constructor(dependencies: Dependencies, fetchNetworks: FetchNetworks | undefined) {
+  /** `fetchFlags` is undefined if the node has no `mesos_agent`. */
+  constructor(dependencies: Dependencies, fetchFlags: FetchFlags | undefined) {
     const { config, clock, random, log } = dependencies;
     this.#dependencies = dependencies;
     this.#path = mesosTaskDnsPath(config.state_dir);
-    if (fetchNetworks === undefined) {
+    if (fetchFlags === undefined) {
       this.#write();
       return;
     }
-    this.#exceptNetworks = this.#readSavedNetworks();
+    this.#flags = this.#readSavedFlags();
     this.#loop = startLoop({
-      run: () => this.#poll(fetchNetworks),
+      run: () => this.#poll(fetchFlags),
       clock,
       random,
       minGapMs: RETRY_MS,
@@ -52,9 +57,9 @@ export class RunningMesosTaskDns implements RunningFeature {
     await this.#loop?.stop();
   }
 
-  async #poll(fetchNetworks: FetchNetworks): Promise<void> {
+  async #poll(fetchFlags: FetchFlags): Promise<void> {
     try {
-      this.#exceptNetworks = await fetchNetworks(this.#stop.signal);
+      this.#flags = await fetchFlags(this.#stop.signal);
       this.#refusal = undefined;
     } catch (error) {
       if (!(error instanceof NetError && error.code === "permission")) throw error;
@@ -66,11 +71,13 @@ export class RunningMesosTaskDns implements RunningFeature {
 
   #write(): void {
     const { config, files, retries } = this.#dependencies;
-    const exceptNetworks = this.#exceptNetworks;
+    const flags = this.#flags;
     // Other upstreams than the host's servers could lack names that tasks have resolved so far.
-    const isHarmless = exceptNetworks?.length === 0 && config.dns_upstreams === "";
+    const isHarmless = flags?.exceptNetworks.length === 0 && config.dns_upstreams === "";
     const nameservers = config.mesos_task_dns === "on" || isHarmless ? listNameservers(config) : [];
-    const settings: MesosTaskDns = { nameservers, device: config.dns_device, exceptNetworks };
+    // musl accepts the first NXDOMAIN of any server. With `checked`, tasks keep the servers that they have always had.
+    const isExclusive = config.mesos_task_dns === "on" && flags?.hasImages === true;
+    const settings: MesosTaskDns = { nameservers, device: config.dns_device, isExclusive, ...flags };
     const text = `${JSON.stringify(settings)}\n`;
     if (text === this.#written) return;
     this.#written = text;
@@ -80,11 +87,12 @@ export class RunningMesosTaskDns implements RunningFeature {
     });
   }
 
-  #readSavedNetworks(): string[] | undefined {
+  #readSavedFlags(): MesosDnsFlags | undefined {
     try {
       const text = new TextDecoder().decode(this.#dependencies.files.read(this.#path, MAX_TASK_DNS_BYTES));
-      const { exceptNetworks } = asRecord(JSON.parse(text));
-      return Array.isArray(exceptNetworks) ? exceptNetworks.map(String) : undefined;
+      const { exceptNetworks, hasImages } = asRecord(JSON.parse(text));
+      if (!Array.isArray(exceptNetworks)) return undefined;
+      return { exceptNetworks: exceptNetworks.map(String), hasImages: hasImages === true };
     } catch {
       // The first poll replaces a missing or damaged file.
       return undefined;

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { fetchOperatorDnsNetworks } from "../../../agent/mesos-task-dns/flags.ts";
+import { fetchDnsFlags } from "../../../agent/mesos-task-dns/flags.ts";
 import { RunningMesosTaskDns } from "../../../agent/mesos-task-dns/start.ts";
 import { buildSampleConfig } from "../../../bin/cni-samples.ts";
 import { createBridgePlugin } from "../../../cni/bridge.ts";
@@ -36,18 +36,20 @@ describe("the name servers of a Mesos task", () => {
   });
 
   /** `reply` is the flag's value or an HTTP status, and undefined without `mesos_agent`. Returns the refusal. */
-  async function runAgent(reply: string | number | undefined, settings: object = {}): Promise<string | undefined> {
+  async function runAgent(reply: string | number | undefined, settings: object = {}, flags: object[] = []) {
     const text = JSON.stringify({ state_dir: "/state", ...settings });
     const { config } = readConfig({ text, file: "config.json", env: {} });
     const clock = fakeClock();
     async function* body(): AsyncGenerator<Uint8Array> {
-      yield Buffer.from(JSON.stringify({ get_flags: { flags: [{ name: "default_container_dns", value: reply }] } }));
+      yield Buffer.from(
+        JSON.stringify({ get_flags: { flags: [{ name: "default_container_dns", value: reply }, ...flags] } }),
+      );
     }
     const status = typeof reply === "number" ? reply : 200;
     const http: HttpSend = async () => ({ status, header: () => undefined, body: body() });
     const running = new RunningMesosTaskDns(
       { config, files, clock, random: () => 0.5, log: SILENT_LOG, retries: new Retries(clock, SILENT_LOG) },
-      reply === undefined ? undefined : (stop) => fetchOperatorDnsNetworks({ http, clock }, "http://127.0.0.1", stop),
+      reply === undefined ? undefined : (stop) => fetchDnsFlags({ http, clock }, "http://127.0.0.1", stop),
     );
     await clock.advance(1);
     await new Promise(setImmediate);
@@ -71,6 +73,17 @@ describe("the name servers of a Mesos task", () => {
     expect(exitCode, stdout).to.equal(0);
     return JSON.parse(stdout).dns ?? {};
   }
+
+  it("are only the node's if tasks can have images, unless the host was upgraded", async () => {
+    const images = [{ name: "image_providers", value: "docker" }];
+    // The second run cannot read the flags, and uses the saved ones.
+    for (const reply of ["", 503]) {
+      await runAgent(reply, {}, images);
+      expect(add().nameservers).to.deep.equal(["198.51.100.1", "198.51.100.2", "198.51.100.3"]);
+    }
+    await runAgent("", { mesos_task_dns: "checked" }, images);
+    expect(add().nameservers).to.deep.equal(SERVERS);
+  });
 
   it("are the node's and then the host's, with the host's search domains and options", () => {
     expect(add()).to.deep.equal({ nameservers: SERVERS, search: ["lan.test"], options: ["ndots:2"] });
