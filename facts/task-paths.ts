@@ -62,7 +62,7 @@ function findLocalPath(address: string, from: Viewpoint, host: NodeBody | undefi
   const here = listGateways(address, from.interfaces, from.addresses);
   const there = listGateways(address, host?.reserved?.interfaces ?? [], host?.addresses ?? []);
   // Two hosts with the same gateway address have separate copies of the network.
-  if (!from.assumesRouted && here.some((gateway) => there.includes(gateway))) return "conflict";
+  if (here.some((gateway) => there.includes(gateway))) return from.assumesRouted ? "doubtful" : "conflict";
   return here.length + there.length > 0 ? "bridge" : undefined;
 }
 

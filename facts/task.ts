@@ -43,9 +43,10 @@ export interface TaskAddress {
  * How a node reaches an address of another node's task:
  * - `overlay`: through the overlay. The path is `encrypted` if that node requires encryption.
  * - `bridge`: only if the operator has added routes, because the subnet belongs to a host's own interface.
+ * - `doubtful`: like `conflict` by all signs, but `task_reach` declares the network as routed.
  * - `conflict`: not at all, because the address would lead to a local container.
  */
-export type AddressPath = "overlay" | "encrypted" | "bridge" | "conflict";
+export type AddressPath = "overlay" | "encrypted" | "bridge" | "doubtful" | "conflict";
 
 /** A port's load balancing labels. Values stay unparsed so that the load balancer can report errors. */
 export interface PortBalance {

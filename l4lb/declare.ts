@@ -1,6 +1,6 @@
 import { type Route, selectReach } from "../facts/reach.ts";
 import type { Task, TaskPort } from "../facts/task.ts";
-import { type Family, type Ip, parseIp } from "../lib/address.ts";
+import { equalIp, type Family, type Ip, parseIp } from "../lib/address.ts";
 import { type BalanceOptions, readBalance } from "./balance.ts";
 import { formatVip, readVipLabel, type Vip, type VipHost } from "./label.ts";
 import type { VipProtocol } from "./service.ts";
@@ -63,10 +63,18 @@ export function parseTaskVips(
         });
     }
   }
-  for (const { id, vip, endpoints } of memberships.values()) {
-    if (endpoints.length === 0) problems.push(`${id} ${explainNoBackend(vip, task)}`);
-  }
+  for (const membership of memberships.values()) problems.push(...checkBackends(membership, task));
   return { memberships: [...memberships.values()], problems };
+}
+
+function checkBackends({ id, vip, endpoints }: Membership, task: Task): string[] {
+  if (endpoints.length === 0) return [`${id} ${explainNoBackend(vip, task)}`];
+  const isBackend = (address: string): boolean => endpoints.some(({ ip }) => equalIp(ip, parseIp(address)));
+  if (!task.addresses.some(({ address, path }) => path === "doubtful" && isBackend(address))) return [];
+  return [
+    `${id} may lead to a local container instead of this task, because both hosts have the same gateway on its ` +
+      "network; unless that network is routed, use an overlay or a host port, or set task_reach to detected",
+  ];
 }
 
 function taskEndpoints(task: Task, taskPort: TaskPort, route: Route): TaskEndpoint[] {

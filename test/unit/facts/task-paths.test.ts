@@ -4,6 +4,7 @@ import { factName } from "../../../facts/fact.ts";
 import { type Route, selectReach } from "../../../facts/reach.ts";
 import type { Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
+import { parseTaskVips } from "../../../l4lb/declare.ts";
 import { backendName } from "../../../l4lb/service.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { parseIp } from "../../../lib/address.ts";
@@ -74,6 +75,17 @@ describe("the addresses of a port on another node", () => {
       view.assumeRouted();
       expect([reach(REMOTE), reach("task")]).to.deep.equal([expected, expected]);
     }
+  });
+
+  it("cause a warning if a virtual IP relies on that declaration", () => {
+    const listProblems = (overrides: Partial<Task>) => {
+      const { view, task } = setUp({ ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"] }], ...overrides });
+      view.assumeRouted();
+      return parseTaskVips(task(), false, new Set([4])).problems.join();
+    };
+    expect(listProblems({ addresses: [BRIDGE] })).to.include("may lead to a local container");
+    for (const safe of [{ addresses: [BRIDGE, OVERLAY] }, { addresses: [BRIDGE], ports }, { addresses: [ROUTED] }])
+      expect(listProblems(safe)).to.equal("");
   });
 
   it("follow the interfaces of both nodes, without changing the published fact", () => {
