@@ -163,6 +163,8 @@ describeLab("direct routing", function () {
   });
 
   it("takes over busy connections from the flow cache, and hands them back", async () => {
+    lab.cluster.configure(1, { ...lab.cluster.config(1), flow_cache_qdisc: "on" });
+    await lab.turn(1, "on");
     const keepBusy = (isDone: () => Promise<boolean>) =>
       until(async () => {
         for (let round = 0; round < 50; round++) await expectConnections();
