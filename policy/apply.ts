@@ -78,18 +78,18 @@ export class PolicyTable {
     this.#table.close();
   }
 
-  #rebuild({ addedSets }: TableChange, requests: readonly Request[]): void {
+  #rebuild(change: TableChange, requests: readonly Request[]): void {
     this.#table.rewrite((writer) => {
-      if (!this.#refill(writer, addedSets, requests)) writer.replaceRaw(requests);
+      if (!this.#refill(writer, change, requests)) writer.replaceRaw(requests);
     });
   }
 
-  /** Unlike a new table, a refilled table keeps its denial counts. Foreign objects or flags can prevent the refill. */
-  #refill(writer: ProtectedTable, sets: TableChange["addedSets"], requests: readonly Request[]): boolean {
+  /** Unlike a new table, a refill loses no packets or denial counts. Foreign objects or flags can prevent it. */
+  #refill(writer: ProtectedTable, change: TableChange, requests: readonly Request[]): boolean {
     const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
     if (outline === undefined || outline.dormant) return false;
     try {
-      writer.claim([...encodeClearing(outline, sets), ...requests]);
+      writer.claim([...encodeClearing(outline, change), ...requests]);
       return true;
     } catch {
       return false;

@@ -78,7 +78,9 @@ export function createProtectedTable(
     isProtected: () => isOwner,
     release,
     remove() {
-      nftables.run(buildRemoval(nftables, family, name));
+      // A deleted chain runs its rules until the end of the commit, but finds the deleted maps empty and drops packets.
+      const tables = listTableAndCopy(nftables, family, name);
+      for (const verb of ["flush", "delete"]) nftables.run(tables.map((each) => `${verb} table ${family} ${each}`));
       isOwner = false;
     },
   };
