@@ -27,17 +27,21 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   readonly name: string;
   /** The first release with this feature. */
   readonly since: Release;
-  /** If omitted, the feature is always enabled. */
+  /** Evaluated after every change of the settings. If omitted, the feature is always enabled. */
   isEnabled?(config: Config): boolean;
+  /** Returns true if the feature must run although it is disabled, to finish earlier work. */
+  isStillNeeded?(context: FeatureContext): boolean;
+  /** Set if the agent can run without the feature. A failed `start` is then reported and retried. */
+  readonly isOptional?: boolean;
   /** Returns one check for each precondition of `start`. A check throws if it fails, and has no side effects. */
   checks?(context: CheckContext): Promise<readonly (() => unknown)[]>;
   /**
-   * Starts the feature. Throws only if the agent must not run, for example because a setting is invalid. The feature
-   * itself must retry transient failures.
+   * Starts the feature. Unless the feature is optional, throws only if the agent must not run, for example because a
+   * setting is invalid. The feature itself must retry transient failures.
    */
   start(context: FeatureContext): Promise<Running>;
   /**
-   * Runs instead of `start` if the feature is disabled, and must be idempotent. If this hook is omitted, the agent
+   * Runs if the feature is disabled, after any `stop`, and must be idempotent. If this hook is omitted, the agent
    * removes the feature's unused `resources`. If the hook throws, `status` reports the error and the agent retries.
    */
   disable?(context: FeatureContext): Promise<void>;
@@ -47,16 +51,18 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
   /** Lists the effects of a rollback to a release before `since`, apart from removing `resources`. Changes nothing. */
   rollback?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
+  /** Returns the feature's fields in the status file, even while the feature is disabled. */
+  status?(context: Pick<FeatureContext, "config" | "state">): object;
   readonly findings?: FeatureFindings;
 }
 
 /** A started feature. `stop` is called in reverse start order, and all other hooks in start order. */
 export interface RunningFeature {
-  /** The state that the feature exposes to routes, metrics, findings and the web UI. */
+  /** The state that the feature exposes to routes, metrics, findings and the web UI. See `StateSlot`. */
   readonly state?: Partial<FeatureState>;
   /** Returns false if one of the `tables` must not exist. By default, a running feature maintains all of them. */
   usesTable?(name: string): boolean;
-  /** Called once, after all features have started. */
+  /** Called once, as soon as both the agent and the feature have started. */
   ready?(): void;
   /**
    * Called on SIGHUP and after a cluster-wide setting changes. Applies the live settings, which take effect without a
@@ -67,15 +73,18 @@ export interface RunningFeature {
   overlayApplied?(overlay: AppliedOverlay): void;
   /** Called when any feature reports a change of its state. */
   stateChanged?(): void;
-  /** Releases timers and sockets. Managed resources stay in place, so that traffic continues. */
-  stop(reason: StopReason): void | Promise<void>;
+  /**
+   * Releases sockets and subscriptions. Periodic work on the context's clock ends afterward. Managed resources stay in
+   * place, so that traffic continues.
+   */
+  stop?(reason: StopReason): void | Promise<void>;
 }
 
 /**
  * The reason for a stop. `restart`: the agent is expected to start again. `leave`: the node is leaving the cluster.
- * `failed`: start-up did not complete.
+ * `failed`: start-up did not complete. `disabled`: a setting has turned the feature off.
  */
-export type StopReason = "restart" | "leave" | "failed";
+export type StopReason = "restart" | "leave" | "failed" | "disabled";
 
 export interface AppliedOverlay {
   readonly cluster: Cluster;
@@ -117,7 +126,7 @@ export interface FeatureContext extends AgentEnvironment {
   get<Running extends RunningFeature>(feature: Feature<Running>): Running;
   notifyOverlayApplied(overlay: AppliedOverlay): void;
   notifyStateChanged(): void;
-  /** Calls the `reload` hook of each running feature. */
+  /** Reloads, starts and stops the features according to the current settings. */
   notifySettingsChanged(): void;
 }
 

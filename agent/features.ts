@@ -11,7 +11,7 @@ import { dcosRulesFeature } from "./dcos-rules/feature.ts";
 import { dcosUnitsFeature } from "./dcos-units/feature.ts";
 import { definitionFeature } from "./definition/feature.ts";
 import { diagnosisFeature } from "./diagnosis/feature.ts";
-import { directFeature } from "./direct/feature.ts";
+import { directFeature, staleDirectRoutesFeature } from "./direct/feature.ts";
 import { dnsFeature } from "./dns/feature.ts";
 import { dockerFeature } from "./docker/feature.ts";
 import { egressFeature } from "./egress/feature.ts";
@@ -36,6 +36,7 @@ import { settingsFeature } from "./settings/feature.ts";
 import { shortNamesFeature } from "./short-names/feature.ts";
 import { statusFeature } from "./status/feature.ts";
 import { systemdFeature } from "./systemd/feature.ts";
+import { trafficCountersFeature } from "./traffic/counters-feature.ts";
 import { trafficFeature } from "./traffic/feature.ts";
 import { serviceMapFeature } from "./traffic/map-feature.ts";
 import { bootBarrierFeature } from "./wireguard/boot-barrier.ts";
@@ -50,7 +51,7 @@ export const FEATURES: readonly Feature[] = [
   encryptionFeature,
   bootBarrierFeature,
   cniDnsOptOutFeature,
-  directFeature,
+  staleDirectRoutesFeature,
   settingsFeature,
   networkFeature,
   definitionFeature,
@@ -76,6 +77,8 @@ export const FEATURES: readonly Feature[] = [
   dcosUnitsFeature,
   evidenceFeature,
   trafficFeature,
+  trafficCountersFeature,
+  directFeature,
   flowCacheFeature,
   peerProbeFeature,
   serviceMapFeature,

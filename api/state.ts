@@ -1,4 +1,3 @@
-import type { CanaryReport, CanaryState } from "../diagnosis/canary/report.ts";
 import type { CaptureOperations } from "../diagnosis/evidence/model.ts";
 import type { Finding } from "../diagnosis/finding.ts";
 import type { PathObservation } from "../diagnosis/observations.ts";
@@ -10,7 +9,6 @@ import type { DnsState } from "../dns/report.ts";
 import type { DrainFact } from "../facts/fact.ts";
 import type { PoolBody } from "../facts/kinds/pool.ts";
 import type { Snapshot } from "../facts/view.ts";
-import type { FlowCacheState } from "../flow-cache/report.ts";
 import type { MemberStatus } from "../gossip/membership.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { VipState } from "../l4lb/report.ts";
@@ -20,13 +18,11 @@ import type { TlsReport } from "../l7lb/tls/report.ts";
 import type { ListenerReport } from "../lib/listeners/stats.ts";
 import type { LoopStatus } from "../lib/loop.ts";
 import type { PendingRetry } from "../lib/retries.ts";
-import type { DirectReport } from "../overlay/direct/report.ts";
 import type { OverlayNetwork } from "../overlay/leader/network.ts";
 import type { MasterControl } from "../overlay/leader/operations.ts";
 import type { Registry } from "../overlay/leader/registry.ts";
 import type { StatusOf } from "../overlay/leader/state-json.ts";
 import type { OverlayMetrics } from "../overlay/metric.ts";
-import type { CountingReport } from "../traffic/edge.ts";
 import type { BindingsState } from "./bindings.ts";
 import type { EncryptionState } from "./encryption.ts";
 import type { History } from "./history.ts";
@@ -143,24 +139,10 @@ export interface FeatureState {
   readonly droppedTunnelSources?: () => readonly string[];
   /** Kernel captures of single flows. */
   readonly captures: () => CaptureOperations;
-  /** Absent until the traffic feature has started. */
-  readonly trafficCounters?: () => CountingReport;
-  /** Absent until the flow cache feature has started. */
-  readonly flowCache?: FlowCacheState;
-  /** Returns undefined while the canary is off. */
-  readonly canary?: () => CanaryState | undefined;
-  /** The paths that traffic has verified, and the reasons for the others. */
-  readonly canaryReport?: () => CanaryReport;
-  readonly directRouting?: {
-    /** Returns undefined while direct routing is off. */
-    report(): DirectReport | undefined;
-    /** Returns true if this node's probes have used the address. */
-    isProbe(address: string): boolean;
-  };
   /** Tunnel probe results for each peer. */
   readonly paths: () => readonly PathObservation[];
-  /** The current findings, most severe first. */
-  readonly findings: () => readonly Finding[];
+  /** The current findings, most severe first. Without `all`, a missing finding does not prove health. */
+  readonly findings: (extent?: "all") => readonly Finding[];
   /** The changes of the last 24 hours. */
   readonly history: () => History;
 }

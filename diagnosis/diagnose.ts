@@ -2,7 +2,7 @@ import { compareFindings, type Finding, subjectsOf } from "./finding.ts";
 import type { Observations } from "./observations.ts";
 import type { DiagnosisRule, RuleMatch } from "./rule.ts";
 
-/** Maximum number of findings per kind. A thousand unreachable nodes usually have a single cause. */
+/** Maximum number of listed findings per kind. A thousand unreachable nodes usually have a single cause. */
 const MAX_FINDINGS_PER_KIND = 20;
 
 interface Match {
@@ -18,18 +18,18 @@ export function diagnose(
   observations: object,
   sinceOf: (kind: string, object: string) => number,
   rules: readonly DiagnosisRule<object>[],
+  maxPerKind: number = MAX_FINDINGS_PER_KIND,
 ): Finding[] {
   const matches: Match[] = [];
   for (const rule of rules) {
     let count = 0;
     for (const found of rule.find(observations)) {
       matches.push({ rule, found });
-      if (++count === MAX_FINDINGS_PER_KIND) break;
+      if (++count === maxPerKind) break;
     }
   }
   const { self }: Pick<Observations, "self"> = observations;
-  return matches
-    .filter((match) => !matches.some((other) => suppresses(other, match)))
+  return omitConsequences(matches)
     .map(
       ({
         rule,
@@ -58,8 +58,17 @@ export function diagnose(
     .sort(compareFindings);
 }
 
-function suppresses({ rule, found }: Match, consequence: Match): boolean {
-  const isListed = (found.suppresses ?? rule.suppresses)?.includes(consequence.rule.kind);
-  if (!isListed && !consequence.found.explainedBy?.includes(rule.kind)) return false;
-  return found.scope === undefined || found.scope === consequence.found.scope;
+function omitConsequences(matches: readonly Match[]): Match[] {
+  // Both maps lead from a kind to scopes. An undefined scope covers all others.
+  const present = new Map<string, Set<string | undefined>>();
+  const suppressed = new Map<string, Set<string | undefined>>();
+  for (const { rule, found } of matches) {
+    present.getOrInsertComputed(rule.kind, () => new Set()).add(found.scope);
+    for (const kind of found.suppresses ?? rule.suppresses ?? [])
+      suppressed.getOrInsertComputed(kind, () => new Set()).add(found.scope);
+  }
+  return matches.filter(({ rule, found: { scope, explainedBy = [] } }) => {
+    const causes = [suppressed.get(rule.kind), ...explainedBy.map((kind) => present.get(kind))];
+    return !causes.some((scopes) => scopes?.has(undefined) || scopes?.has(scope));
+  });
 }

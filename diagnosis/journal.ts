@@ -14,6 +14,8 @@ export class FindingTracker {
   readonly #clock: Clock;
   #since = new Map<string, number>();
   #findings: readonly Finding[] = [];
+  #observations: Observations | undefined;
+  #all: readonly Finding[] | undefined;
   #cachedAt = Number.NEGATIVE_INFINITY;
 
   constructor(observe: () => Observations, clock: Clock, rules: readonly DiagnosisRule<object>[]) {
@@ -32,14 +34,24 @@ export class FindingTracker {
     return this.#findings;
   }
 
-  /** Returns the current findings, most severe first. */
+  /** Like {@link findings}, without the limit for each kind. Only listed findings have a tracked age. */
+  all(): readonly Finding[] {
+    if (this.findings().length === 0) return [];
+    const sinceOf = (kind: string, object: string): number => this.#since.get(`${kind} ${object}`) ?? this.#clock.now();
+    this.#all ??= diagnose(this.#observations ?? {}, sinceOf, this.#rules, Number.POSITIVE_INFINITY);
+    return this.#all;
+  }
+
+  /** Returns the current findings for lists, most severe first. */
   findings(): readonly Finding[] {
     const now = this.#clock.monotonic();
     if (now - this.#cachedAt < CACHE_TTL_MS) return this.#findings;
     this.#cachedAt = now;
     const since = new Map<string, number>();
+    this.#observations = this.#observe();
+    this.#all = undefined;
     this.#findings = diagnose(
-      this.#observe(),
+      this.#observations,
       (kind, object) => {
         const key = `${kind} ${object}`;
         const first = this.#since.get(key) ?? this.#clock.now();

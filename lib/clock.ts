@@ -9,6 +9,17 @@ export interface Clock {
   monotonic(): number;
   /** Runs `action` once, after at least `delayMs`. */
   schedule(delayMs: number, action: () => void): Cancel;
+  /** Owns the work of `every` and `startLoop`. Single timers outlive it, because they are deadlines of open operations. */
+  readonly scope?: ClockScope;
+}
+
+export interface ClockScope {
+  /** The clock whose wake-ups the scope shares. */
+  readonly parent: Clock;
+  /** Ends the periodic work. */
+  readonly signal: AbortSignal;
+  /** Records the error of a periodic timer's last run, or clears it. */
+  report(timer: object, problem: string | undefined): void;
 }
 
 export const systemClock: Clock = {

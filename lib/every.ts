@@ -1,4 +1,5 @@
-import type { Cancel, Clock } from "./clock.ts";
+import type { Cancel, Clock, ClockScope } from "./clock.ts";
+import { messageOf } from "./error.ts";
 
 interface WakeUp {
   readonly actions: Set<() => void>;
@@ -46,6 +47,7 @@ function startWakeUp(clock: Clock, pending: Map<number, WakeUp>, due: number): W
  * interval.
  */
 export function every(clock: Clock, gapMs: number, action: (lateMs: number) => void): Cancel {
+  if (clock.scope !== undefined) return everyInScope(clock.scope, gapMs, action);
   let due = 0;
   const scheduleNext = (now: number): Cancel => {
     due = (Math.floor(Math.max(now, due) / gapMs) + 1) * gapMs;
@@ -61,6 +63,25 @@ export function every(clock: Clock, gapMs: number, action: (lateMs: number) => v
   return () => cancel();
 }
 
+function everyInScope(scope: ClockScope, gapMs: number, action: (lateMs: number) => void): Cancel {
+  const stopTimer = every(scope.parent, gapMs, (lateMs) => {
+    try {
+      action(lateMs);
+      scope.report(cancel, undefined);
+    } catch (error) {
+      scope.report(cancel, messageOf(error));
+    }
+  });
+  const cancel = (): void => {
+    stopTimer();
+    scope.report(cancel, undefined);
+    scope.signal.removeEventListener("abort", cancel);
+  };
+  if (scope.signal.aborted) cancel();
+  else scope.signal.addEventListener("abort", cancel);
+  return cancel;
+}
+
 /** Periodic work wakes an idle agent at multiples of this interval. */
 export const WAKE_UP_MS = 500;
 
@@ -68,5 +89,5 @@ export const WAKE_UP_MS = 500;
 export function scheduleWithin(clock: Clock, maxDelayMs: number, action: () => void): Cancel {
   if (maxDelayMs < 2 * WAKE_UP_MS) return clock.schedule(maxDelayMs, action);
   const due = Math.floor((clock.monotonic() + maxDelayMs) / WAKE_UP_MS) * WAKE_UP_MS;
-  return scheduleShared(clock, due, () => action());
+  return scheduleShared(clock.scope?.parent ?? clock, due, () => action());
 }

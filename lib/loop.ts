@@ -48,7 +48,7 @@ export interface Loop {
  * Without requests, a pass starts at most `maxGapMs` after the previous pass ends. 5. Failed passes are retried with
  * exponential backoff from `firstRetryMs` to `maxRetryMs`. Random jitter shortens each delay by up to 50%, so that
  * nodes do not retry in lockstep. 6. A request does not shorten the retry delay, so that requests cannot cause rapid
- * retries of a failing kernel operation. 7. No pass starts after `stop`.
+ * retries of a failing kernel operation. 7. No pass starts after `stop`, or after the clock's scope has ended.
  */
 export function startLoop(options: LoopOptions): Loop {
   return new Runner(options);
@@ -117,6 +117,7 @@ class Runner implements Loop {
     this.#cancel?.();
     if (this.#stopped) return;
     const start = (): void => {
+      if (this.#options.clock.scope?.signal.aborted) return;
       const { promise, resolve } = Promise.withResolvers<void>();
       // Set this first, because the pass may call request() synchronously.
       this.#current = promise;

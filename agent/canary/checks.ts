@@ -241,7 +241,7 @@ export class CanaryChecks {
     const scope = (): BackendScope => ({ ...this.#site, self, vips, hasIpv6, isAlive: (id) => this.isAlive(id) });
     const suspects = new Set(this.#monitor.suspects("backend").map(({ name }) => name));
     // Clients whose connections get no answer point to a backend sooner than the rotation does.
-    const silent = (find(trafficFeature)?.source.failingEdges() ?? []).filter(({ resets }) => resets === 0);
+    const silent = (find(trafficFeature)?.feed.failingEdges() ?? []).filter(({ resets }) => resets === 0);
     const triggers = silent.slice(0, MAX_TRIGGERS).map(({ backend }) => backend);
     const found = this.#backends.find(scope(), [...[...suspects].map(parseBackendAddress), ...triggers]);
     const backends = [

@@ -13,6 +13,7 @@ import { splitWords } from "../../lib/words.ts";
 import { overlayRange } from "../../overlay/subnet.ts";
 import { evidenceFeature } from "../evidence/feature.ts";
 import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import { trafficCountersFeature } from "../traffic/counters-feature.ts";
 import { trafficFeature } from "../traffic/feature.ts";
 import { computeTableInput } from "../traffic/table-input.ts";
 import { isLocalContainer, type PathPlan, planCapture } from "./client-paths.ts";
@@ -62,7 +63,7 @@ export class ClientWatch {
     this.#hasContainers = memoUntilChange(context.kernel, () =>
       context.kernel.links().some((link) => link.kind === "veth" && link.master !== undefined && !isCanaryLink(link)),
     );
-    this.#unsubscribe = context.get(trafficFeature).subscribeSamples(async (edges) => {
+    this.#unsubscribe = context.get(trafficFeature).feed.subscribeSamples(async (edges) => {
       const clients = edges.filter(({ client }) => !scope.isCanary(client));
       const reported = this.failures().length;
       if (clients.length > 0) await forEachSliced(clients, (edge) => this.#monitor.count(edge));
@@ -89,7 +90,8 @@ export class ClientWatch {
       if (isDue && !this.#hasHadContainers) await this.#watchDropsIfNeeded();
       await this.#readDrops();
       // A success clears the drops of its path, so it is read last.
-      if ((isDue && this.#hasHadContainers) || this.#monitor.isBusy) await this.#context.get(trafficFeature).sample();
+      if ((isDue && this.#hasHadContainers) || this.#monitor.isBusy)
+        await this.#context.find(trafficCountersFeature)?.sample();
       void this.#monitor.examine((path) => this.#prepare(path));
     } catch (error) {
       this.#context.log.debug("clients not checked", { problem: messageOf(error) });
@@ -201,7 +203,7 @@ export class ClientWatch {
     const severity = judgeCapture({ ...result, explanation }, traits);
     if (severity === undefined) return "harmless";
     // The path may have recovered during the capture.
-    await get(trafficFeature).sample();
+    await this.#context.find(trafficCountersFeature)?.sample();
     this.#announceChange();
     return { ...target, traits, client, severity, explanation };
   }

@@ -1,17 +1,16 @@
-import { type CanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
+import { reportNothingChecked } from "../../diagnosis/canary/report.ts";
 import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../diagnosis/rules/canary.ts";
 import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
-import { removeUnused } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
-import type { AppliedOverlay, Feature, FeatureContext, FeatureFindings, RunningFeature } from "../feature.ts";
+import type { Feature, FeatureFindings } from "../feature.ts";
 import { CANARY_METRICS } from "./metrics.ts";
 import { listCanaryResources } from "./resources.ts";
-import type { RunningCanary } from "./start.ts";
+import { CANARY } from "./state.ts";
 
 const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upstreamCauses">> = {
   rules: CANARY_RULES,
   observe(state) {
-    const canary = state.canary?.();
+    const canary = CANARY.read(state);
     if (canary === undefined) return {};
     return {
       canary: { ...canary.report(), failures: canary.failures(), problem: canary.problem() },
@@ -21,49 +20,21 @@ const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upst
   },
 };
 
-/** Verifies the paths of containers with real traffic. The setting is live, so the feature itself always runs. */
+/** Verifies the paths of containers with real traffic. */
 export const canaryFeature: Feature = {
   name: "canary",
   since: "0.3.0",
-  start: async (context) => startSwitch(context),
+  isEnabled: (config) => config.canary !== "off" && !isDcosMode(config),
+  isOptional: true,
+  start: async (context) => new (await import("./start.ts")).RunningCanary(context),
   resources: async (host) => listCanaryResources(host),
   metrics: CANARY_METRICS,
   findings,
+  status({ config, state }) {
+    const canary = CANARY.read(state);
+    if (canary !== undefined)
+      return { canary: markContradictions(canary.report(), state.findings(), canary.clientFailures()) };
+    if (isDcosMode(config)) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
+    return { canary: reportNothingChecked(config.canary === "off" ? "canary is off" : "the canary has not started") };
+  },
 };
-
-function startSwitch(context: FeatureContext): RunningFeature {
-  const { config, retries, log } = context;
-  let running: RunningCanary | undefined;
-  let overlay: AppliedOverlay | undefined;
-  const stop = () => {
-    const stopping = running;
-    running = undefined;
-    stopping?.stop();
-  };
-  const follow = () =>
-    void retries.attempt("turn the canary on or off", async () => {
-      if (config.canary === "off" || isDcosMode(config)) {
-        stop();
-        await removeUnused(listCanaryResources(context), log);
-      } else if (running === undefined) {
-        const { RunningCanary } = require("./start.ts") as typeof import("./start.ts");
-        running = new RunningCanary(context);
-        if (overlay !== undefined) running.overlayApplied(overlay);
-      }
-    });
-  const report = (): CanaryReport =>
-    running === undefined
-      ? reportNothingChecked(isDcosMode(config) ? "the DC/OS mode has no canary" : "canary is off")
-      : markContradictions(running.report(), context.state.findings(), running.clientFailures());
-  return {
-    state: { canary: () => running, canaryReport: report },
-    ready: follow,
-    reload: follow,
-    stateChanged: () => running?.stateChanged(),
-    overlayApplied(applied) {
-      overlay = applied;
-      running?.overlayApplied(applied);
-    },
-    stop,
-  };
-}

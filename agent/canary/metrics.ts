@@ -1,4 +1,5 @@
 import { labelled, type Metric } from "../../api/metric.ts";
+import { CANARY } from "./state.ts";
 
 export const CANARY_METRICS: readonly Metric[] = [
   labelled(
@@ -7,7 +8,7 @@ export const CANARY_METRICS: readonly Metric[] = [
     "check",
     "1 if traffic verified the path, 0 if the check fails. A path that is not checked has no sample.",
     ({ state }) =>
-      (state.canary?.()?.report().checks ?? [])
+      (CANARY.read(state)?.report().checks ?? [])
         .filter((check) => check.state !== "not-checked")
         .map((check) => [check.kind, Number(check.state === "verified")] as const),
   ),
@@ -16,7 +17,7 @@ export const CANARY_METRICS: readonly Metric[] = [
     "dcos_net_canary_client_captures_total",
     "result",
     "Number of captures of failing clients by result (fault, harmless or unseen).",
-    ({ state }) => Object.entries(state.canary?.()?.clientCaptures() ?? {}),
+    ({ state }) => Object.entries(CANARY.read(state)?.clientCaptures() ?? {}),
   ),
   {
     name: "dcos_net_canary_attempts_total",
@@ -24,7 +25,7 @@ export const CANARY_METRICS: readonly Metric[] = [
     help: "Number of canary probes by result (passed or failed).",
     labels: ["check", "result"],
     read: ({ state }) =>
-      [...(state.canary?.()?.attempts() ?? [])].flatMap(([check, counts]) =>
+      [...(CANARY.read(state)?.attempts() ?? [])].flatMap(([check, counts]) =>
         Object.entries(counts).map(([result, value]) => ({ labels: { check, result }, value })),
       ),
   },

@@ -9,7 +9,7 @@ import { every } from "../../lib/every.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
 import { type CanaryPlacement, placeCanary } from "../../overlay/canary.ts";
 import { clusterFeature } from "../cluster/feature.ts";
-import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
 import { l4lbFeature } from "../l4lb/feature.ts";
 import { trafficFeature } from "../traffic/feature.ts";
 import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
@@ -17,6 +17,7 @@ import { buildCanaryService, CanaryChecks, type CanarySite } from "./checks.ts";
 import { ClientWatch } from "./clients.ts";
 import { DESCRIBE_CANARY } from "./peers.ts";
 import { removeCanaryFirewall } from "./resources.ts";
+import { CANARY } from "./state.ts";
 import { UpstreamWatch } from "./upstreams.ts";
 
 /** With the confirmation, a failure is reported within 12 s. Other periodic work shares this wake-up. */
@@ -27,7 +28,8 @@ const POLL_MS = 2000;
 const FIRST_ROUND_MS = 500;
 
 /** Keeps the canary attached and runs its checks. */
-export class RunningCanary implements CanaryState {
+export class RunningCanary implements CanaryState, RunningFeature {
+  readonly state: object = CANARY.provide(this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #monitor: CanaryMonitor;
@@ -44,23 +46,24 @@ export class RunningCanary implements CanaryState {
 
   constructor(context: FeatureContext) {
     const { clock } = context;
+    const { feed, probeAddresses } = context.get(trafficFeature);
     this.#context = context;
     this.#source = context.get(clusterFeature).source;
     this.#monitor = new CanaryMonitor(clock);
     this.#monitor.reset("the agent is starting");
     this.#clients = new ClientWatch(context, {
       overlay: () => this.#overlay,
-      isCanary: (address) => this.#addresses.has(address) || context.state.directRouting?.isProbe(address) === true,
+      isCanary: (address) => this.#addresses.has(address) || probeAddresses.has(address),
       isUnreachable: (node) =>
         this.#current?.checks.isAlive(node) === false ||
         this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
     });
     this.#upstreams = new UpstreamWatch(context);
+    every(clock, POLL_MS, () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()]));
+    every(clock, ROUND_MS, () => this.#runRound());
     this.#cancels = [
-      every(clock, POLL_MS, () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()])),
       () => this.#clients.stop(),
-      every(clock, ROUND_MS, () => this.#runRound()),
-      context.get(trafficFeature).exclude(({ client }) => this.#addresses.has(client)),
+      feed.exclude(({ client }) => this.#addresses.has(client)),
       this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
     ];
   }

@@ -29,7 +29,11 @@ export const diagnosisFeature: Feature = {
       new HistoryFile(context.files, context.config.run_dir, context.log),
     );
     return {
-      state: { findings: () => diagnosis.findings(), paths: () => diagnosis.paths(), history: () => changes.history },
+      state: {
+        findings: (extent) => diagnosis.findings(extent),
+        paths: () => diagnosis.paths(),
+        history: () => changes.history,
+      },
       ready: () => diagnosis.expire(),
       overlayApplied: () => diagnosis.expire(),
       stop() {

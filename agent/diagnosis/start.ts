@@ -23,7 +23,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { probe } from "../../l4lb/probe.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
@@ -85,6 +85,7 @@ export interface DiagnosisDependencies {
   readonly files: Files;
   readonly source: ClusterSource;
   readonly log: Log;
+  readonly clock: Clock;
   readonly features: readonly Feature[];
   readonly state: ApiState;
   readonly encryption?: () => EncryptedRouting | undefined;
@@ -168,7 +169,7 @@ export class RunningDiagnosis {
       systemClock,
       collectDiagnosisRules(features),
     );
-    this.#stopPolling = every(systemClock, POLL_INTERVAL_MS, () => this.#poll(state));
+    this.#stopPolling = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
   }
 
   stop(): void {
@@ -178,8 +179,9 @@ export class RunningDiagnosis {
   }
 
   /** Returns the current findings, most severe first. */
-  findings(): readonly Finding[] {
-    return withAgentUnit(this.#findingTracker.findings(), this.#dependencies.config);
+  findings(extent?: "all"): readonly Finding[] {
+    const tracker = this.#findingTracker;
+    return withAgentUnit(extent === "all" ? tracker.all() : tracker.findings(), this.#dependencies.config);
   }
 
   /** Like {@link findings}, but up to one poll old. */
@@ -470,10 +472,9 @@ function countLostTasks({ facts }: Observed, node: string): number {
 }
 
 function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
-  return findings
-    .filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined)
-    .slice(0, MAX_REPORTED)
-    .map(toReport);
+  const reports = findings.filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined).map(toReport);
+  const omitsTasks = reports.slice(MAX_REPORTED).some(({ task }) => task !== undefined);
+  return reports.slice(0, MAX_REPORTED).map((report) => (omitsTasks ? { ...report, omitted: "tasks" } : report));
 }
 
 /** The probes use IPv4. */

@@ -1,4 +1,5 @@
 import { counter, labelled, type Metric } from "../../api/metric.ts";
+import { DIRECT_ROUTING } from "./state.ts";
 
 export const DIRECT_METRICS: readonly Metric[] = [
   labelled(
@@ -6,11 +7,11 @@ export const DIRECT_METRICS: readonly Metric[] = [
     "dcos_net_direct_peers",
     "state",
     "Number of peers by route (direct, partial or tunnel). There is no sample while direct_routing is off.",
-    ({ state }) => Object.entries(state.directRouting?.report()?.peers ?? {}),
+    ({ state }) => Object.entries(DIRECT_ROUTING.read(state)?.report().peers ?? {}),
   ),
   counter(
     "dcos_net_direct_fallbacks_total",
     "Number of times that a peer's subnet returned to the tunnel because its probes failed.",
-    ({ state }) => state.directRouting?.report()?.fallbacks ?? 0,
+    ({ state }) => DIRECT_ROUTING.read(state)?.report().fallbacks ?? 0,
   ),
 ];

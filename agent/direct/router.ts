@@ -3,6 +3,7 @@ import { release } from "node:os";
 import { listDeparted } from "../../cluster/definition/contacts.ts";
 import type { KnownMember } from "../../cluster/member.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { removeUnused } from "../../host/cleanup/resource.ts";
 import { isDcosMode } from "../../host/settings/dcos-mode.ts";
 import type { Route } from "../../kernel/kernel.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
@@ -26,9 +27,12 @@ import {
 import { type PathState, PROBE_INTERVAL_MS, ProbeSession } from "../../overlay/direct/session.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import { encryptionFeature } from "../encryption/feature.ts";
-import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
+import { trafficFeature } from "../traffic/feature.ts";
 import { ProbeEndpoint } from "./endpoint.ts";
 import { type DirectPlan, hasStrictFilter, planDirectRouting, planNothing } from "./plan.ts";
+import { listDirectResources } from "./resources.ts";
+import { DIRECT_ROUTING } from "./state.ts";
 
 const OPERATION = "set up direct routing";
 const IMPACT = "traffic between containers stays in the tunnel";
@@ -55,7 +59,8 @@ interface Peer {
 }
 
 /** Probes the direct paths to the peers, and keeps a route for each path that works. */
-export class DirectRouter {
+export class DirectRouter implements RunningFeature {
+  readonly state: object = DIRECT_ROUTING.provide(this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #probeAddresses: Set<string>;
@@ -78,10 +83,9 @@ export class DirectRouter {
   #report: DirectReport | undefined;
   #fallbacks = 0;
 
-  /** Adds the addresses of this node's probes to `probeAddresses`. */
-  constructor(context: FeatureContext, probeAddresses: Set<string>) {
+  constructor(context: FeatureContext) {
     this.#context = context;
-    this.#probeAddresses = probeAddresses;
+    this.#probeAddresses = context.get(trafficFeature).probeAddresses;
     this.#source = context.get(clusterFeature).source;
     this.#unsubscribe = this.#source.facts.view.subscribe(({ nodes: { added, changed, removed } }) => {
       const isRelevant = ({ before, after }: (typeof changed)[number]) =>
@@ -113,14 +117,19 @@ export class DirectRouter {
     return this.#report;
   }
 
-  /** The caller removes the routes. */
-  stop(): void {
+  /** Unlike other managed resources, the routes must not outlive the probes that verify them. */
+  async stop(): Promise<void> {
+    const { retries, log } = this.#context;
     this.#unsubscribe();
     this.#stopTicking?.();
-    this.#context.retries.cancel(OPERATION);
-    this.#source.publishNextHops(undefined, []);
-    this.#plan = planNothing("direct_routing is off");
-    this.#syncEndpoints();
+    retries.cancel(OPERATION);
+    try {
+      this.#source.publishNextHops(undefined, []);
+      this.#plan = planNothing("direct_routing is off");
+      this.#syncEndpoints();
+    } finally {
+      await removeUnused(listDirectResources(this.#context), log);
+    }
   }
 
   get #isEncrypted(): boolean {

@@ -2,6 +2,7 @@ import { validateBody } from "../../api/body.ts";
 import { keyRotationRequest, modeRequest } from "../../api/encryption.ts";
 import { readQuery } from "../../api/query.ts";
 import { get, ok, post } from "../../api/route-builders.ts";
+import { listPeerStates, summarizeEncryption } from "../../diagnosis/encryption.ts";
 import { ENCRYPTION_RULES, type EncryptionObservations } from "../../diagnosis/rules/encryption.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
@@ -35,6 +36,12 @@ export const encryptionFeature: Feature<RunningEncryption> = {
         encryption().rotate(validateBody(keyRotationRequest, body, "rotate a tunnel key", '{"node": "ID"}')),
       ),
     ];
+  },
+  status({ state }) {
+    const status = state.encryption?.status();
+    if (status === undefined) return {};
+    const encryptedPeers = listPeerStates(status).filter((each) => each === "encrypted").length;
+    return { encryption: { summary: summarizeEncryption(status), mode: status.appliedMode, encryptedPeers } };
   },
   metrics: ENCRYPTION_METRICS,
   findings,

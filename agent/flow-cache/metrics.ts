@@ -1,20 +1,22 @@
 import { counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 import {
+  createTotals,
   FLOW_CACHE_STATES,
   type FlowCacheTotals,
   REJECTION_REASONS,
   RELEASE_REASONS,
 } from "../../flow-cache/report.ts";
+import { FLOW_CACHE } from "./state.ts";
 
 export const FLOW_CACHE_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_flow_cache_state", "state", "1 for the flow cache's state, otherwise 0.", ({ state }) => {
-    const current = state.flowCache?.report().state ?? "off";
+    const current = FLOW_CACHE.read(state)?.report().state ?? "off";
     return FLOW_CACHE_STATES.map((each) => [each, each === current ? 1 : 0]);
   }),
   gauge(
     "dcos_net_flow_cache_connections",
     "Number of connections in the flow cache.",
-    ({ state }) => state.flowCache?.report().connections ?? 0,
+    ({ state }) => FLOW_CACHE.read(state)?.report().connections ?? 0,
   ),
   counter(
     "dcos_net_flow_cache_admissions_total",
@@ -26,14 +28,15 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
     "dcos_net_flow_cache_rejections_total",
     "reason",
     "Number of times that a busy connection was not added to the flow cache.",
-    ({ state }) => REJECTION_REASONS.map((reason) => [reason, state.flowCache?.totals.rejections.get(reason) ?? 0]),
+    ({ state }) =>
+      REJECTION_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.rejections.get(reason) ?? 0]),
   ),
   labelled(
     "counter",
     "dcos_net_flow_cache_releases_total",
     "reason",
     "Number of connections removed from the flow cache.",
-    ({ state }) => RELEASE_REASONS.map((reason) => [reason, state.flowCache?.totals.releases.get(reason) ?? 0]),
+    ({ state }) => RELEASE_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.releases.get(reason) ?? 0]),
   ),
   counter(
     "dcos_net_flow_cache_packets_total",
@@ -53,5 +56,5 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
 ];
 
 function total(read: (totals: FlowCacheTotals) => number) {
-  return ({ state }: MetricSources): number => (state.flowCache === undefined ? 0 : read(state.flowCache.totals));
+  return ({ state }: MetricSources): number => read(FLOW_CACHE.read(state)?.totals ?? createTotals());
 }

@@ -3,7 +3,7 @@ import type { Connection } from "../../flow-cache/kernel/datapath.ts";
 import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
 import { detachAll, releaseLeftovers } from "../../flow-cache/leftovers.ts";
 import { LinuxPaths } from "../../flow-cache/paths.ts";
-import type { FlowCacheTotals } from "../../flow-cache/report.ts";
+import { createTotals } from "../../flow-cache/report.ts";
 import { Tracking, type TrackingOptions } from "../../flow-cache/tracking.ts";
 import { WatchFile } from "../../flow-cache/watch-file.ts";
 import type { Host } from "../../host/cleanup/host.ts";
@@ -19,30 +19,24 @@ import { memoLast } from "../../lib/memo.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { vtepName } from "../../overlay/tunnel-devices.ts";
 import type { Edge } from "../../traffic/edge.ts";
-import type { AppliedOverlay, FeatureContext, StopReason } from "../feature.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
 import { trafficFeature } from "../traffic/feature.ts";
 import { markerPath, watchFilePath } from "./marker.ts";
 import { indexPeers } from "./peers.ts";
+import { FLOW_CACHE } from "./state.ts";
 
 const TCP = 6;
 const NEEDS_QDISC = "attaching would briefly drop packets on this kernel; to accept that, set flow_cache_qdisc to on";
 
-export interface RunningFlowCache {
-  readonly cache: FlowCache;
-  stop(reason: StopReason): Promise<void>;
-}
-
 /** Connects the cache to the kernel, the overlay and the traffic counters. */
-export function startFlowCache(
-  context: FeatureContext,
-  totals: FlowCacheTotals,
-  overlay: () => AppliedOverlay | undefined,
-): RunningFlowCache {
+export async function startFlowCache(context: FeatureContext): Promise<RunningFeature> {
+  const totals = createTotals();
+  let overlay: AppliedOverlay | undefined;
   const { kernel, files, clock, log } = context;
   const { addBytes } = context.get(trafficFeature);
   const peersOf = memoLast(indexPeers);
   const findPeer = (address: Ip) => {
-    const cluster = overlay()?.cluster;
+    const cluster = overlay?.cluster;
     return cluster && peersOf(cluster)(address);
   };
   const edges = new WeakMap<Connection, Edge>();
@@ -53,7 +47,7 @@ export function startFlowCache(
     clock,
     log,
     totals,
-    findTarget: () => findTarget(context, overlay()),
+    findTarget: () => findTarget(context, overlay),
     hasIpsec: () => kernel.enter(hasXfrmPolicies),
     countBytes: (connection, sent, received) => addBytes(edges.getOrInsertComputed(connection, toEdge), sent, received),
     setInstalled(isInstalled) {
@@ -64,7 +58,16 @@ export function startFlowCache(
   });
   // Policies, isolation, encryption and virtual IPs all take effect through such changes, and report success later.
   const unsubscribe = onForwardingChange(() => cache.revoke());
-  return { cache, stop: (reason) => cache.stop(reason === "leave").finally(unsubscribe) };
+  await cache.reconcile();
+  return {
+    state: FLOW_CACHE.provide({ report: () => cache.report(), totals }),
+    reload: () => void cache.reload(),
+    overlayApplied(applied) {
+      overlay = applied;
+      void cache.reconcile();
+    },
+    stop: (reason) => cache.stop(reason === "leave").finally(unsubscribe),
+  };
 }
 
 export function hasFilters({ kernel }: Host): boolean {

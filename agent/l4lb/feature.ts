@@ -9,6 +9,7 @@ import { VIP_FINDINGS } from "./findings.ts";
 import { VIP_METRICS } from "./metrics.ts";
 import { vipRoutes } from "./routes.ts";
 import type { RunningVips } from "./start.ts";
+import { buildVipStatus } from "./status.ts";
 
 /** The layer 4 load balancer (virtual IPs). */
 export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalService">> = {
@@ -47,6 +48,10 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
   tables: [L4LB_TABLE, IPVS_TABLE],
   resources: async (host) => (await import("./resources.ts")).vipResources(host),
   routes: vipRoutes,
+  status({ state }) {
+    const vips = state.vips();
+    return { vips: vips && buildVipStatus(vips) };
+  },
   metrics: VIP_METRICS,
   findings: VIP_FINDINGS,
 };

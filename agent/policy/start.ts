@@ -159,7 +159,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     this.#cancelSyncWatch();
     this.workloads.stop();
     await this.audit.stop();
-    await this.#enforcer?.stop(reason);
+    await this.#enforcer?.stop?.(reason);
   }
 
   #startEnforcer(): RunningFeature {

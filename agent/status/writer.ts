@@ -1,5 +1,4 @@
 import type { ClusterSource } from "../../cluster/source.ts";
-import { type EncryptionStatus, listPeerStates, summarizeEncryption } from "../../diagnosis/encryption.ts";
 import { identifyProcess, type ProcessId } from "../../host/process.ts";
 import { buildSettingsStatus } from "../../host/settings-status.ts";
 import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
@@ -7,7 +6,6 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
-import { buildVipStatus } from "../l4lb/status.ts";
 import type { RunningOverlay } from "../overlay/start.ts";
 
 /** Interval between checks for changes that no feature has reported. */
@@ -18,7 +16,7 @@ const HEARTBEAT_MS = 5000;
 const DEBOUNCE_MS = 250;
 
 export interface StatusOptions
-  extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings"> {
+  extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings" | "features"> {
   readonly source: ClusterSource;
   readonly overlay: RunningOverlay;
 }
@@ -77,13 +75,11 @@ export class StatusWriter implements RunningFeature {
   }
 
   #buildStatus(): Omit<AgentStatus, "version" | "writtenAt"> {
-    const { source, state } = this.#options;
+    const { source, state, features } = this.#options;
     const overlay = this.#options.overlay.status();
     const clusterProblem = source.problem();
     const cluster = source.summary();
-    const vips = state.vips();
-    const directRouting = state.directRouting?.report();
-    const encryption = state.encryption?.status();
+    const sections: object = Object.assign({}, ...features.map((feature) => feature.status?.(this.#options)));
     return {
       process: this.#process,
       node: source.self.id,
@@ -92,11 +88,7 @@ export class StatusWriter implements RunningFeature {
       ...overlay,
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),
-      ...(vips && { vips: buildVipStatus(vips) }),
-      ...(encryption && { encryption: buildEncryptionSummary(encryption) }),
-      ...(state.flowCache && { flowCache: state.flowCache.report(), flowCacheTraffic: state.flowCache.totals.traffic }),
-      ...(state.canaryReport && { canary: state.canaryReport() }),
-      ...(directRouting && { directRouting }),
+      ...sections,
       settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),
       warnings: [...overlay.warnings, ...listSourceProblems(source)],
@@ -106,11 +98,6 @@ export class StatusWriter implements RunningFeature {
   #now(): string {
     return new Date(this.#options.clock.now()).toISOString();
   }
-}
-
-function buildEncryptionSummary(status: EncryptionStatus): NonNullable<AgentStatus["encryption"]> {
-  const encryptedPeers = listPeerStates(status).filter((state) => state === "encrypted").length;
-  return { summary: summarizeEncryption(status), mode: status.appliedMode, encryptedPeers };
 }
 
 function listSourceProblems(source: ClusterSource): string[] {

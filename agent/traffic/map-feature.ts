@@ -10,6 +10,6 @@ export const serviceMapFeature: Feature = {
   routes: trafficRoutes,
   async start(context) {
     const { ServiceMap } = await import("./service-map.ts");
-    return new ServiceMap(context, context.get(clusterFeature).source, context.get(trafficFeature).source);
+    return new ServiceMap(context, context.get(clusterFeature).source, context.get(trafficFeature).feed);
   },
 };

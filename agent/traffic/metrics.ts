@@ -1,5 +1,6 @@
 import { counter, gauge, labelled, type Metric, type MetricSources } from "../../api/metric.ts";
 import type { CountingReport } from "../../traffic/edge.ts";
+import { TRAFFIC } from "./state.ts";
 
 /** Totals over all edges. Edges are not labels, because their number depends on the traffic. */
 export const TRAFFIC_METRICS: readonly Metric[] = [
@@ -29,7 +30,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
     "direction",
     "Estimated number of bytes that this node's clients sent and received.",
     ({ state }) => {
-      const { sentBytes = 0, receivedBytes = 0 } = state.trafficCounters?.().totals ?? {};
+      const { sentBytes = 0, receivedBytes = 0 } = TRAFFIC.read(state)?.report().totals ?? {};
       return Object.entries({ sent: sentBytes, received: receivedBytes });
     },
   ),
@@ -52,7 +53,7 @@ export const TRAFFIC_METRICS: readonly Metric[] = [
 
 function fromReport(value: (report: CountingReport) => number) {
   return ({ state }: MetricSources): number => {
-    const report = state.trafficCounters?.();
+    const report = TRAFFIC.read(state)?.report();
     return report === undefined ? 0 : value(report);
   };
 }

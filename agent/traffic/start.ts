@@ -7,7 +7,7 @@ import type { TrafficFeed } from "../../traffic/counters-feed.ts";
 import { CheckpointFile } from "../../traffic/counters-file.ts";
 import { READING_INTERVAL_MS } from "../../traffic/edge.ts";
 import { type TableInput, TRAFFIC_TABLE } from "../../traffic/table.ts";
-import type { AppliedOverlay, FeatureContext } from "../feature.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../feature.ts";
 import { computeTableInput } from "./table-input.ts";
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries">;
@@ -22,11 +22,11 @@ const FRESH_READING_MS = 100;
 const OPERATION = "count traffic";
 
 /** Keeps the traffic table in place, and publishes a reading every 10 seconds. */
-export class TrafficCounting {
+export class TrafficCounting implements RunningFeature {
   readonly #dependencies: Dependencies;
   readonly #feed: TrafficFeed;
-  readonly #overlay: () => AppliedOverlay | undefined;
   readonly #cancel: Cancel;
+  #overlay: AppliedOverlay | undefined;
   #opened: { readonly sets: TimedSetReader; readonly counters: TrafficCounters } | undefined;
   #input: { readonly overlay: AppliedOverlay | undefined; readonly value: TableInput } | undefined;
   #pass: Promise<void> | undefined;
@@ -37,18 +37,17 @@ export class TrafficCounting {
   #hasEarlyReading = false;
   #isStopped = false;
 
-  constructor(dependencies: Dependencies, feed: TrafficFeed, overlay: () => AppliedOverlay | undefined) {
+  constructor(dependencies: Dependencies, feed: TrafficFeed) {
     this.#dependencies = dependencies;
     this.#feed = feed;
-    this.#overlay = overlay;
     feed.setStatus({ state: "on" });
     this.#cancel = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
-    if (overlay() !== undefined) this.reconcile();
   }
 
-  /** Updates the table without waiting for the next poll. */
-  reconcile(): void {
-    this.#start(false);
+  overlayApplied(overlay: AppliedOverlay): void {
+    const isFirst = this.#overlay === undefined;
+    this.#overlay = overlay;
+    if (isFirst) this.#start(false);
   }
 
   /** Takes an early reading for the feed's samplers, unless that would be expensive. Never rejects. */
@@ -88,7 +87,7 @@ export class TrafficCounting {
   #poll(): void {
     const isDue = ++this.#polls >= POLLS_PER_READING;
     // Without the overlay, a restarted agent would remove its containers from the table. Failed transactions are slow.
-    const canPoll = this.#overlay() !== undefined && this.#feed.status().state === "on";
+    const canPoll = this.#overlay !== undefined && this.#feed.status().state === "on";
     if (isDue || canPoll) this.#start(isDue);
   }
 
@@ -134,7 +133,7 @@ export class TrafficCounting {
   /** Returns the same object until the input changes. An overlay pass follows every change of the host's addresses. */
   #currentInput(): TableInput {
     const { config, kernel } = this.#dependencies;
-    const overlay = this.#overlay();
+    const overlay = this.#overlay;
     const known = this.#input;
     const isCurrent = overlay === known?.overlay && known?.value.countsBytes === (config.traffic_counters === "on");
     if (overlay !== undefined && isCurrent) return known.value;

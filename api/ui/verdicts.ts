@@ -67,6 +67,8 @@ export class Verdicts {
   /** Findings by subject type, then by ID. A combined key would allocate a string for each lookup. */
   readonly #bySubject = new Map<Subject["type"], Map<string, Finding[]>>();
   readonly #silentPeers = new Set<string>();
+  /** The other nodes that have more failing tasks than they name. */
+  readonly #partlyReported: ReadonlySet<string>;
   readonly #readPaths: ApiState["paths"];
   /** Built on demand, because only the node views show the probe results. */
   #paths: ReadonlyMap<string, PathObservation> | undefined;
@@ -75,16 +77,23 @@ export class Verdicts {
   readonly #nodes: Snapshot["nodes"];
 
   constructor(state: Pick<ApiState, "findings" | "paths" | "self" | "facts">) {
-    this.#findings = state.findings();
+    this.#findings = state.findings("all");
     this.#self = state.self.id;
     this.#nodes = state.facts().nodes;
     this.#readPaths = () => state.paths();
     for (const path of state.paths()) if (isSilent(path)) this.#silentPeers.add(path.node);
     for (const finding of this.#findings)
       for (const { type, id } of finding.subjects) {
-        const byId = this.#bySubject.get(type) ?? new Map<string, Finding[]>();
-        this.#bySubject.set(type, byId.set(id, [...(byId.get(id) ?? []), finding]));
+        const byId = this.#bySubject.getOrInsertComputed(type, () => new Map());
+        byId.getOrInsertComputed(id, () => []).push(finding);
       }
+    const omitsTasks = (node: string) =>
+      this.#nodes.get(node)?.fact.body.troubles?.some(({ omitted }) => omitted === "tasks");
+    this.#partlyReported = new Set(
+      this.ofKind("elsewhere")
+        .flatMap(({ owner }) => owner ?? [])
+        .filter(omitsTasks),
+    );
   }
 
   /** False if no task can be affected, so that callers can skip a pass over all tasks. */
@@ -126,9 +135,12 @@ export class Verdicts {
     return { condition: "failing", state: "node unreachable", findings };
   }
 
-  #assessTaskFindings({ body }: TaskFact): Assessment {
-    const findings = this.#bySubject.get("task")?.get(body.id);
-    if (findings === undefined) return OK;
+  #assessTaskFindings(fact: TaskFact): Assessment {
+    const findings = this.#bySubject.get("task")?.get(fact.body.id);
+    if (findings === undefined) {
+      const isUnknown = this.#partlyReported.size > 0 && this.#partlyReported.has(findTaskNode(fact, this.#nodes));
+      return isUnknown ? assessAs("unknown", "its node has more failing tasks than it can report") : OK;
+    }
     // A node relays only failing findings. They rank lower here because this node needs no fix.
     const relayed = findings.find(({ kind }) => kind === "elsewhere");
     return combine(assessFindings(findings), relayed === undefined ? OK : assessAs("failing", relayed.cause));
@@ -192,5 +204,5 @@ export function assessBackends(backends: readonly Assessment[]): Assessment {
   if (count === backends.length && worst.condition === "failing")
     return { ...worst, state: `no working backends: ${worst.state}` };
   const state = `${count} of ${backends.length} backends ${worst.condition}: ${worst.state}`;
-  return { ...worst, condition: "degraded", state };
+  return { ...worst, condition: worst.condition === "unknown" ? "unknown" : "degraded", state };
 }

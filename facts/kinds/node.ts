@@ -155,6 +155,8 @@ export interface NodeProblem {
   readonly task?: string;
   /** The path that the problem stops, such as `tunnel`. */
   readonly blocks?: string;
+  /** `tasks` if more of the node's tasks have problems than its list can name. */
+  readonly omitted?: string;
 }
 
 /** A node's subnet request (AgentNetworkConfig in the DC/OS overlay module). */
@@ -280,6 +282,7 @@ const nodeBody = object<NodeBody>({
         area: maybe(label),
         task: maybe(text(LIMIT.sentence)),
         blocks: maybe(label),
+        omitted: maybe(label),
       }),
       LIMIT.troubles,
     ),

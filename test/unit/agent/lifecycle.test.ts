@@ -1,9 +1,12 @@
 import { expect } from "chai";
 import type { AppliedOverlay, Feature, FeatureContext } from "../../../agent/feature.ts";
 import { Lifecycle } from "../../../agent/lifecycle.ts";
+import { StateSlot } from "../../../api/state-slot.ts";
 import { readConfig } from "../../../host/config.ts";
 import { RunningSettings } from "../../../host/running-settings.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { every } from "../../../lib/every.ts";
+import { startLoop } from "../../../lib/loop.ts";
 import { Retries } from "../../../lib/retries.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
@@ -46,7 +49,8 @@ describe("the feature lifecycle", () => {
   function setUp(...features: Feature[]) {
     const clock = fakeClock();
     const retries = new Retries(clock, log);
-    const settings = new RunningSettings(() => readConfig({ text: "{}", file: "config.json", env: {} }));
+    let text = "{}";
+    const settings = new RunningSettings(() => readConfig({ text, file: "config.json", env: {} }));
     const environment = {
       config: settings.config,
       settings,
@@ -59,7 +63,13 @@ describe("the feature lifecycle", () => {
       isStatic: true,
     };
     const problems = () => retries.list().map(({ what, problem }) => `${what}: ${problem}`);
-    return { lifecycle: new Lifecycle(features, environment), clock, problems };
+    const lifecycle = new Lifecycle(features, environment);
+    const turn = async (value: "on" | "off") => {
+      text = JSON.stringify({ canary: value });
+      await lifecycle.reload();
+      await new Promise(setImmediate);
+    };
+    return { lifecycle, clock, problems, turn };
   }
 
   it("starts in order, stops in reverse order, and keeps the resources of enabled features", async () => {
@@ -119,6 +129,91 @@ describe("the feature lifecycle", () => {
     await clock.advance(60_000);
     expect(problems()).to.deep.equal([]);
     expect(calls).to.deep.equal(["remove a"]);
+  });
+
+  describe("with a live setting", () => {
+    const live = (overrides: Partial<Feature> = {}): Feature => ({
+      ...feature("a"),
+      isEnabled: (config) => config.canary === "on",
+      isOptional: true,
+      ...overrides,
+    });
+    const takeTransitions = () => calls.splice(0).filter((call) => !/^(changed|reload)/.test(call));
+
+    it("stops, cleans up and starts a feature again, which keeps its place in the order", async () => {
+      const { lifecycle, turn } = setUp(live(), feature("b"));
+      await lifecycle.start();
+      takeTransitions();
+      for (const value of ["off", "off", "on", "on"] as const) await turn(value);
+      expect(takeTransitions()).to.deep.equal(["stop a disabled", "remove a", "start a", "ready a"]);
+      await lifecycle.stop("restart");
+      expect(takeTransitions()).to.deep.equal(["stop b restart", "stop a restart"]);
+    });
+
+    it("does not start a feature while its resources are being removed", async () => {
+      const removal = Promise.withResolvers<void>();
+      const { lifecycle, turn } = setUp(live({ disable: () => removal.promise }));
+      await lifecycle.start();
+      takeTransitions();
+      for (const value of ["off", "on", "off", "on"] as const) await turn(value);
+      expect(takeTransitions()).to.deep.equal(["stop a disabled"]);
+      removal.resolve();
+      await new Promise(setImmediate);
+      expect(takeTransitions()).to.deep.equal(["start a", "ready a"]);
+    });
+
+    it("stops a feature that was still starting at shutdown", async () => {
+      let loading = Promise.withResolvers<void>();
+      const start = (context: FeatureContext) => loading.promise.then(() => feature("a").start(context));
+      const { lifecycle, turn } = setUp(live({ start }));
+      loading.resolve();
+      await lifecycle.start();
+      await turn("off");
+      loading = Promise.withResolvers();
+      await turn("on");
+      takeTransitions();
+      const stopping = lifecycle.stop("restart");
+      loading.resolve();
+      await stopping;
+      expect(takeTransitions()).to.deep.equal(["start a", "stop a restart"]);
+    });
+
+    it("runs without an optional feature that fails, and reports it until it is disabled", async () => {
+      const { lifecycle, clock, problems, turn } = setUp(live({ start: feature("a", "start").start }), feature("b"));
+      await lifecycle.start();
+      await new Promise(setImmediate);
+      expect(takeTransitions()).to.include("ready b");
+      await clock.advance(1000);
+      expect([takeTransitions(), problems()]).to.deep.equal([["start a"], ["enable a: a is broken"]]);
+      await turn("off");
+      expect(problems()).to.deep.equal([]);
+    });
+
+    it("reports a failing timer, and ends the timers, loops and state of a stopped feature", async () => {
+      const slot = new StateSlot<string>();
+      let [state, isBroken] = [{}, true];
+      const start = async (context: FeatureContext) => {
+        state = context.state;
+        every(context.clock, 1000, () => {
+          calls.push("tick");
+          if (isBroken) throw new Error("no space");
+        });
+        const gaps = { minGapMs: 0, maxGapMs: 1000, firstRetryMs: 0, maxRetryMs: 0 };
+        startLoop({ ...context, ...gaps, run: () => void calls.push("pass"), onFailure: () => {} });
+        return { state: slot.provide("running") };
+      };
+      const { lifecycle, clock, problems, turn } = setUp(live({ start }));
+      await lifecycle.start();
+      for (isBroken of [true, false, true]) {
+        await clock.advance(1000);
+        expect(problems()).to.deep.equal(isBroken ? ["run the periodic work of feature a: no space"] : []);
+      }
+      expect(takeTransitions()).to.include.members(["tick", "pass"]);
+      expect(slot.read(state)).to.equal("running");
+      await turn("off");
+      await clock.advance(5000);
+      expect([takeTransitions(), problems(), slot.read(state)]).to.deep.equal([["remove a"], [], undefined]);
+    });
   });
 
   it("replays the overlay to features that start later, and does not notify stopped features", async () => {

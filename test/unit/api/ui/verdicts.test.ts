@@ -8,6 +8,7 @@ import { tasksView } from "../../../../api/ui/tasks.ts";
 import { assessAs, assessBackends, OK } from "../../../../api/ui/verdicts.ts";
 import { type Finding, subjectsOf } from "../../../../diagnosis/finding.ts";
 import type { PathObservation } from "../../../../diagnosis/observations.ts";
+import type { NodeFact } from "../../../../facts/fact.ts";
 import { PageCluster } from "../../../support/page-cluster.ts";
 
 const query = (text = ""): URLSearchParams => new URLSearchParams(text);
@@ -40,6 +41,23 @@ describe("the states in the web UI", () => {
     expect(listImpairedTasks(state)).to.deep.equal(["a1 failing tunnel-silent object"]);
     expect(nodesView(state, query()).rows[0]).to.include({ id: "a1", ...expected });
     expect(networkView(state, query("name=dcos")).network).to.include(expected);
+  });
+
+  it("judges tasks by findings that the list omits", () => {
+    const [task] = cluster.state.facts().tasks.values();
+    const omitted = finding("not-listening", { subjects: subjectsOf("task", task?.body.id ?? "") });
+    const state: ApiState = { ...stateWith([]), findings: (extent) => (extent === "all" ? [omitted] : []) };
+    expect(listImpairedTasks(state).join()).to.match(/^\w+ failing not-listening object$/);
+  });
+
+  it("does not vouch for the tasks of a node that cannot report all failures", () => {
+    const fact = cluster.state.facts().nodes.get("a1")?.fact as NodeFact;
+    const state = stateWith([finding("elsewhere", { owner: "a1", area: "application" })]);
+    const troubles = [{ object: "task", cause: "cause", remedy: "remedy", since: 0, omitted: "tasks" }];
+    cluster.view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, troubles } } }]);
+    const impaired = listImpairedTasks(state);
+    cluster.view.apply([{ type: "put", fact }]);
+    expect([impaired, listImpairedTasks(state)]).to.deep.equal([["a1 unknown undefined"], []]);
   });
 
   it("links a dead tunnel to a local cause, and leaves the other peers out", () => {

@@ -1,0 +1,145 @@
+import { removeUnused } from "../host/cleanup/resource.ts";
+import { keepsResources } from "../host/settings/node.ts";
+import type { Cancel } from "../lib/clock.ts";
+import { messageOf, NetError } from "../lib/error.ts";
+import { withTimeLimit } from "../lib/time-limit.ts";
+import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
+import { createFeatureClock } from "./feature-clock.ts";
+
+/**
+ * Time limit for stopping one feature. A hung feature must not prevent the other features from stopping. In particular,
+ * the DNS feature must get the chance to start its standby responder.
+ */
+const STOP_TIMEOUT_MS = 30_000;
+
+interface Run {
+  readonly running: RunningFeature;
+  readonly scope: AbortController;
+  readonly withdrawState: Cancel;
+}
+
+/** Starts and stops one feature as its settings change. Transitions never overlap. */
+export class FeatureRunner {
+  readonly #feature: Feature;
+  readonly #context: FeatureContext;
+  readonly #onStarted: (running: RunningFeature) => void;
+  #run: Run | undefined;
+  #isRemoved = false;
+  #isClosed = false;
+  /** Resolves when the last transition has ended. */
+  #transitions: Promise<void> = Promise.resolve();
+
+  constructor(feature: Feature, context: FeatureContext, onStarted: (running: RunningFeature) => void) {
+    this.#feature = feature;
+    this.#context = context;
+    this.#onStarted = onStarted;
+  }
+
+  get running(): RunningFeature | undefined {
+    return this.#run?.running;
+  }
+
+  get isWanted(): boolean {
+    const [feature, context] = [this.#feature, this.#context];
+    return (feature.isEnabled?.(context.config) ?? true) || feature.isStillNeeded?.(context) === true;
+  }
+
+  /** Starts the feature with the agent. Rejects if the agent must not run. */
+  start(): Promise<void> {
+    return this.#feature.isOptional ? this.follow() : this.#enable();
+  }
+
+  /** Enables or disables the feature as needed. A failure is reported and retried. */
+  follow(): Promise<void> {
+    const { retries } = this.#context;
+    const { isWanted } = this;
+    const describe = (enables: boolean): string => `${enables ? "enable" : "disable"} ${this.#feature.name}`;
+    retries.cancel(describe(!isWanted));
+    return retries.attempt(describe(isWanted), () => {
+      const transition = this.#transitions.then(() => (this.isWanted ? this.#enable() : this.#disable()));
+      this.#transitions = transition.catch(() => undefined);
+      return transition;
+    });
+  }
+
+  /** Applies the live settings. A failure is reported and retried. */
+  reload(): void {
+    const { retries, config } = this.#context;
+    if (this.isWanted) void retries.attempt(`reload ${this.#feature.name}`, () => this.running?.reload?.(config));
+  }
+
+  /** Stops the feature for good. Never rejects. */
+  async close(reason: StopReason): Promise<void> {
+    this.#isClosed = true;
+    // A start must finish first. A removal may wait for another program, and must not delay the other features.
+    if (this.#run === undefined && this.isWanted) await this.settle();
+    await this.#stop(reason);
+  }
+
+  /** Waits for the pending transitions. Never rejects. */
+  settle(): Promise<void> {
+    return this.#awaitStop(() => this.#transitions);
+  }
+
+  listUnusedTables(): readonly string[] {
+    const { name, tables = [] } = this.#feature;
+    if (this.#isRemoved) return keepsResources(this.#context.config, name) ? [] : tables;
+    return tables.filter((table) => this.running?.usesTable?.(table) === false);
+  }
+
+  async #enable(): Promise<void> {
+    if (this.#run !== undefined || this.#isClosed) return;
+    const context = this.#context;
+    const scope = new AbortController();
+    const clock = createFeatureClock(context.clock, this.#feature.name, context.retries, scope.signal);
+    this.#isRemoved = false;
+    try {
+      const running = await this.#feature.start({ ...context, clock });
+      this.#run = { running, scope, withdrawState: assignTemporarily(context.state, running.state ?? {}) };
+      this.#onStarted(running);
+    } catch (error) {
+      await this.#stop("failed");
+      scope.abort();
+      throw error;
+    }
+  }
+
+  async #disable(): Promise<void> {
+    if (this.#isRemoved) return;
+    const [feature, context] = [this.#feature, this.#context];
+    if (this.#run !== undefined) {
+      await this.#stop("disabled");
+      context.notifyStateChanged();
+    }
+    if (feature.disable !== undefined) await feature.disable(context);
+    else if (!keepsResources(context.config, feature.name))
+      await removeUnused((await feature.resources?.(context, context.log)) ?? [], context.log);
+    this.#isRemoved = true;
+  }
+
+  async #stop(reason: StopReason): Promise<void> {
+    const run = this.#run;
+    if (run === undefined) return;
+    // A feature must not receive notifications once it begins to stop.
+    this.#run = undefined;
+    await this.#awaitStop(async () => run.running.stop?.(reason));
+    run.scope.abort();
+    // During a shutdown, the remaining features can still read the last state.
+    if (!this.#isClosed) run.withdrawState();
+  }
+
+  async #awaitStop(work: () => Promise<void>): Promise<void> {
+    const { clock, log } = this.#context;
+    const { name } = this.#feature;
+    const said = `timed out after ${STOP_TIMEOUT_MS / 1000} s`;
+    await withTimeLimit(STOP_TIMEOUT_MS, work(), clock, () =>
+      Promise.reject(new NetError("timeout", { tried: `stop feature ${name}`, said })),
+    ).catch((error: unknown) => log.error("feature failed to stop", { feature: name, problem: messageOf(error) }));
+  }
+}
+
+function assignTemporarily(target: object, fields: object): Cancel {
+  const previous = Object.fromEntries(Reflect.ownKeys(fields).map((key) => [key, Reflect.get(target, key)]));
+  Object.assign(target, fields);
+  return () => void Object.assign(target, previous);
+}
