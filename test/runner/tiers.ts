@@ -20,7 +20,7 @@ export interface Tier {
   readonly shards?: number;
   /** Reserves a whole core for each job instead of half a core. */
   readonly cpuBound?: boolean;
-  /** Runs each job alone. Emulation is so slow that the product's own timeouts expire if the cores are shared. */
+  /** Runs each job alone, because it keeps two cores busy. On shared cores, even the product's own timeouts expire. */
   readonly exclusive?: boolean;
   /** The tier downloads packages, so it keeps the machine's network. */
   readonly fetches?: boolean;
@@ -126,6 +126,15 @@ export const TIERS: readonly Tier[] = [
     files: ["test/systemd/*.test.ts"],
     needsRoot: true,
     programs: ["ip", "dpkg-deb", "debootstrap", "zstd"],
+  },
+  {
+    name: "scale",
+    runner: "mocha",
+    files: ["test/scale/*.test.ts"],
+    needsRoot: true,
+    programs: ["ip", "nft", "curl"],
+    level: "full",
+    exclusive: true,
   },
   {
     name: "qemu",

@@ -3,10 +3,7 @@ import type { NetworkEntry, NetworkResult } from "../../api/networks.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
-import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
-
-restAtFullLevel();
 
 for (const count of [200]) {
   describeLab(`a cluster with ${count} networks`, function () {
