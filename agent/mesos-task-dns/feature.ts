@@ -19,5 +19,10 @@ export const mesosTaskDnsFeature: Feature = {
     return new RunningMesosTaskDns(context, (stop) => fetchDnsFlags(caller, config.mesos_agent, stop));
   },
   disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
+  async rollback({ config }) {
+    const usesMesos = config.mesos_agent !== "" || config.mesos_master !== "";
+    if (!usesMesos || !mesosTaskDnsFeature.isEnabled?.(config) || config.dns_resolv_conf !== "") return [];
+    return [{ loss: "cluster names in new Mesos tasks: to keep them, set dns_resolv_conf" }];
+  },
   findings: { rules: MESOS_TASK_DNS_RULES, observe: (state) => ({ mesosFlagsRefusal: state.mesosFlagsRefusal?.() }) },
 };

@@ -109,7 +109,7 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
           object: "virtual IPs",
           cause: label,
           subjects: [],
-          remedy: "correct the label, then verify the result with `dcos-net vip ls`",
+          remedy: "correct the label or the task's networks, then verify the result with `dcos-net vip ls`",
         };
       }
       if (vips?.omittedLabels === undefined) return;

@@ -131,6 +131,13 @@ describe("rollback", () => {
   });
   afterEach(() => rmSync(root, { recursive: true }));
 
+  it("names the loss of cluster names in Mesos tasks, unless the host's resolver provides them", async () => {
+    const mesos = { DCOS_NET_MESOS_AGENT: "http://127.0.0.1:5051" };
+    const cases = [mesos, {}, { ...mesos, DCOS_NET_DNS_RESOLV_CONF: "/etc/resolv.conf" }];
+    const plans = await Promise.all(cases.map((variables) => plan("0.3.0", load(variables))));
+    expect(plans.map(({ losses }) => losses.join().includes("in new Mesos tasks"))).to.deep.equal([true, false, false]);
+  });
+
   it("selects resources by their own release", async () => {
     const resources = async () => RELEASE_NAMES.map((since) => ({ what: since, since, remove() {} }));
     const { listResourcesAgain } = await plan("a5a9f4e", load(), [
