@@ -1,4 +1,4 @@
-/** Task source settings. All settings in this file are described in docs/configuration.md. */
+/** Task source settings. All settings in this file are described in docs/reference/configuration.md. */
 export interface TaskSettings {
   readonly task_dir: string;
   readonly task_reach: "detected" | "declared";

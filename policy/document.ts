@@ -61,7 +61,7 @@ const SELECTOR_HINTS = {
 const KUBERNETES =
   'this is a Kubernetes manifest, not a dcos-net policy; write "name" for metadata.name, ' +
   '"tasks: { framework, labels }" for the namespace and podSelector, "addresses" for ipBlock, ' +
-  "and ports as tcp/80 (see docs/policy-format.md)";
+  "and ports as tcp/80 (see docs/reference/policy-format.md)";
 
 /** Validates a document and returns the policy in canonical form. Throws a {@link PolicyError}. */
 export function parsePolicy(value: unknown): Policy {

@@ -1,7 +1,7 @@
 import { findClosestMatch } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
 
-/** Size limits of policy documents. See docs/policy-format.md. */
+/** Size limits of policy documents. See docs/reference/policy-format.md. */
 export const POLICY_LIMIT = {
   policies: 2000,
   /** Bytes of one policy as JSON. */

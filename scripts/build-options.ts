@@ -1,6 +1,6 @@
 /**
  * Compiler options, shared with the startup benchmark's baseline program. For the measured effect of each option, see
- * docs/decisions/002-bun-compiled-executable.md.
+ * docs/internals/decisions/002-bun-compiled-executable.md.
  */
 export const OPTIONS: readonly string[] = [
   "--compile",

@@ -12,7 +12,7 @@ This page contains the help text of every command. The same text is available fr
 \`dcos-net COMMAND --help\` and \`man dcos-net\`.
 `;
 
-/** Renders docs/cli.md: an index of the top-level commands, then the help text of every visible command. */
+/** Renders docs/reference/cli.md: an index of the top-level commands, then the help text of every visible command. */
 export function cliPage(): string {
   const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
   const index = subcommands(program).map((command) => `[${command.name()}](#dcos-net-${command.name()})`);

@@ -6,9 +6,9 @@ import { l7CompatibilityPage } from "./l7-compatibility-page.ts";
 
 /** The manual pages that `make docs` generates from the source, by path. */
 export const GENERATED_PAGES: Readonly<Record<string, () => string>> = {
-  "docs/cli.md": cliPage,
-  "docs/l7-compatibility.md": l7CompatibilityPage,
-  "docs/symptoms/findings.md": findingsPage,
+  "docs/reference/cli.md": cliPage,
+  "docs/reference/l7-compatibility.md": l7CompatibilityPage,
+  "docs/reference/findings.md": findingsPage,
 };
 
 if (import.meta.main) {

@@ -6,7 +6,7 @@ import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../test/support/diagnosis-examp
 import { RULES } from "../test/support/features.ts";
 import { formatCell } from "./markdown.ts";
 
-// Generates docs/symptoms/findings.md from the diagnosis rules. Run `make docs`.
+// Generates docs/reference/findings.md from the diagnosis rules. Run `make docs`.
 
 const HEAD = `# Findings reference
 
@@ -38,4 +38,4 @@ function formatRow({ kind, area, object, cause, remedy }: Finding): string {
   return `| \`${kind}\`${area === "application" ? " (application)" : ""} | ${[`**${object}**: ${cause}`, remedy].map(formatCell).join(" | ")} |\n`;
 }
 
-if (import.meta.main) writeFileSync(join(import.meta.dir, "../docs/symptoms/findings.md"), findingsPage());
+if (import.meta.main) writeFileSync(join(import.meta.dir, "../docs/reference/findings.md"), findingsPage());

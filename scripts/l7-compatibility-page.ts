@@ -2,12 +2,12 @@ import { COMPATIBILITY, type CompatibilitySection } from "../agent/l7lb/compatib
 import type { CompatibilityEntry } from "../l7lb/compatibility.ts";
 import { formatCell } from "./markdown.ts";
 
-// Generates docs/l7-compatibility.md from the lists that the product and its tests use. Run `make docs`.
+// Generates docs/reference/l7-compatibility.md from the lists that the product and its tests use. Run `make docs`.
 
 const HEAD = `# marathon-lb and Edge-LB compatibility
 
 This page lists the features of marathon-lb and Edge-LB and how dcos-net handles each feature. To find the differences
-that affect your applications and pools, follow the [migration guide](migration-l7.md).
+that affect your applications and pools, follow the [migration guide](../guides/dcos/migration-l7.md).
 
 | Support | Meaning |
 |---|---|

@@ -13,7 +13,7 @@ export interface CompatibilitySection {
   readonly entries: readonly CompatibilityEntry[];
 }
 
-/** All features of marathon-lb and Edge-LB, in the order of docs/l7-compatibility.md. */
+/** All features of marathon-lb and Edge-LB, in the order of docs/reference/l7-compatibility.md. */
 export const COMPATIBILITY: readonly CompatibilitySection[] = [
   // marathon-lb labels and templates.
   { title: "marathon-lb labels", introduction: "See also [Layer 7 labels](l7-labels.md).", entries: LABELS },
@@ -28,7 +28,8 @@ export const COMPATIBILITY: readonly CompatibilitySection[] = [
   // The marathon-lb command and container.
   {
     title: "marathon-lb options",
-    introduction: "This section and the next four apply to [`dcos-net l7 marathon-lb`](l7-standalone.md).",
+    introduction:
+      "This section and the next four apply to [`dcos-net l7 marathon-lb`](../guides/dcos/l7-standalone.md).",
     entries: FLAGS,
   },
   { title: "marathon-lb modes", entries: MODES },

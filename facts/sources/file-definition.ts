@@ -160,7 +160,7 @@ const file = object<FileDefinition>(
 );
 
 /**
- * Parses a task file (see docs/task-files.md), validating each task separately. The default task ID is
+ * Parses a task file (see docs/reference/task-files.md), validating each task separately. The default task ID is
  * `<stem>.<index>`, where `stem` is the file name without its extension. Throws a ShapeError for a top-level error.
  */
 export function parseTaskDefinitions(content: unknown, stem: string, agent: LocalAgent): TaskDefinitions {

@@ -21,7 +21,7 @@ interface DataplaneSettings {
 
 /**
  * Returns the data planes that the settings allow, in order of preference. See
- * docs/decisions/007-choice-of-dataplane.md. `onSetProblem` receives IP set errors in the DC/OS mode.
+ * docs/internals/decisions/007-choice-of-dataplane.md. `onSetProblem` receives IP set errors in the DC/OS mode.
  */
 export function createDataplaneFactories(
   settings: DataplaneSettings,

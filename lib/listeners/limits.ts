@@ -7,7 +7,7 @@ export interface ConnectionLimits {
   readonly idleMs: number;
 }
 
-/** The limits of each listener. The keys are metric label values. Keep docs/limits.md in sync. */
+/** The limits of each listener. The keys are metric label values. Keep docs/reference/limits.md in sync. */
 export const LISTENER_LIMITS = {
   /** Also covers join and peer RPC connections, which use the gossip port. */
   gossip: { total: 512, perClient: 64, handshakeMs: 10_000, idleMs: 15_000 },

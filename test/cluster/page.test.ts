@@ -206,7 +206,7 @@ describeLab("the web UI in a browser", function () {
     expect(await statusOf(CLUSTER, "v1/nodes/forget", ...body)).to.equal("403");
   });
 
-  it("gets API responses that match docs/openapi.yaml", async () => {
+  it("gets API responses that match docs/reference/openapi.yaml", async () => {
     const api = new OpenApi();
     for (const { path, target } of api.questions()) {
       const requestCommand = ["curl", "-s", "-w", "\\n%{http_code} %{content_type}", `http://127.0.0.1:62080${target}`];

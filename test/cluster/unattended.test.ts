@@ -6,7 +6,9 @@ import { restAtFullLevel } from "../support/level.ts";
 import { parseSteps } from "../support/manual.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
-const [GENERATE, INIT = "", JOIN = "", RENEW = ""] = parseSteps("docs/unattended.md").map(({ command }) => command);
+const [GENERATE, INIT = "", JOIN = "", RENEW = ""] = parseSteps("docs/guides/operations/unattended.md").map(
+  ({ command }) => command,
+);
 const CONFIG = "/etc/dcos-net/config.json";
 const KILL_AGENT =
   "pid=$(cat /run/dcos-net/agent.pid); kill -KILL $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done";

@@ -6,7 +6,7 @@ import { prepareHost, startDocker, WORK_DIR } from "../support/manual-hosts.ts";
 import { nameServer } from "../support/peer-image.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
-// At the default level, docs/getting-started.md covers one load balancer; see test/cluster/manual.test.ts.
+// At the default level, docs/start/getting-started.md covers one load balancer; see test/cluster/manual.test.ts.
 
 const service = (name: string, more: object) => ({
   image: "busybox",

@@ -1,6 +1,6 @@
 import { parseSteps, readPage } from "../support/manual.ts";
 
-const PAGE = "docs/mesos.md";
+const PAGE = "docs/guides/dcos/mesos.md";
 
 /** Returns the first group of each match in the guide. Throws if the guide no longer has the text. */
 export function quoteGuide(pattern: RegExp): string[] {

@@ -5,7 +5,7 @@ import { formatBudget, formatNumber, formatVerdict } from "../bench/report.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 /** The page that publishes the benchmark results. */
-export const PAGE = join(ROOT, "docs/performance.md");
+export const PAGE = join(ROOT, "docs/internals/performance.md");
 
 const HEAD = "| Measurement | dcos-net | Baseline | Ratio | Budget | Result |\n|---|---|---|---|---|---|\n";
 /** Matches a table and the preceding marker that lists its benchmarks. */

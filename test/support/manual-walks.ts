@@ -51,7 +51,7 @@ const CLUSTER_INTACT = checkNodes(
 /** The walks run in this order and share two hosts: first as a gossip cluster, then as a static cluster. */
 export const WALKS: readonly Walk[] = [
   {
-    page: "docs/getting-started.md",
+    page: "docs/start/getting-started.md",
     on: ["a", "b"],
     until: "### Leave the cluster",
     replace: { "docker compose": "docker-compose", "~/": `${WORK_DIR}/` },
@@ -66,9 +66,9 @@ export const WALKS: readonly Walk[] = [
       "dcos-net join": { prints: /node-b-\w{12}.*node-a-\w{12}/s, verify: CLUSTER_INTACT },
     },
   },
-  { page: "docs/l7.md", on: ["a"], from: "## Disable the load balancer" },
+  { page: "docs/guides/services/l7.md", on: ["a"], from: "## Disable the load balancer" },
   {
-    page: "docs/installation.md",
+    page: "docs/start/installation.md",
     on: ["b"],
     steps: {
       nft: {
@@ -76,25 +76,29 @@ export const WALKS: readonly Walk[] = [
       },
     },
   },
-  { page: "docs/docker.md", on: ["b"], replace: PRIVATE_RANGE },
-  { page: "docs/symptoms/docker-start.md", on: ["b"], steps: { nft: { prints: /tcp \. 8080/ } } },
+  { page: "docs/guides/networks/docker.md", on: ["b"], replace: PRIVATE_RANGE },
+  { page: "docs/troubleshooting/docker-start.md", on: ["b"], steps: { nft: { prints: /tcp \. 8080/ } } },
   {
-    page: "docs/symptoms/vip-does-not-answer.md",
+    page: "docs/troubleshooting/vip-does-not-answer.md",
     on: ["b"],
     steps: { "dcos-net trace": { prints: /10\.240\.0\.\d+:80/ } },
   },
   {
-    page: "docs/symptoms/name-not-found.md",
+    page: "docs/troubleshooting/name-not-found.md",
     on: ["b"],
     steps: { "dcos-net dns query": { status: 1, prints: /NXDOMAIN/ } },
   },
-  { page: "docs/symptoms/names-of-others.md", on: ["b"], steps: { dig: { prints: /EDE: 2[02]/ } } },
-  { page: "docs/mesos.md", on: ["b"] },
-  { page: "docs/runtimes.md", on: ["a"] },
-  { page: "docs/task-files.md", on: ["a"], replace: PRIVATE_RANGE },
-  { page: "docs/page.md", on: ["a"], steps: { "dcos-net ui": { prints: /127\.0\.0\.1:62080\/ui\// } } },
+  { page: "docs/troubleshooting/names-of-others.md", on: ["b"], steps: { dig: { prints: /EDE: 2[02]/ } } },
+  { page: "docs/guides/dcos/mesos.md", on: ["b"] },
+  { page: "docs/guides/networks/runtimes.md", on: ["a"] },
+  { page: "docs/reference/task-files.md", on: ["a"], replace: PRIVATE_RANGE },
   {
-    page: "docs/dns-setup.md",
+    page: "docs/guides/operations/web-ui.md",
+    on: ["a"],
+    steps: { "dcos-net ui": { prints: /127\.0\.0\.1:62080\/ui\// } },
+  },
+  {
+    page: "docs/guides/services/dns-setup.md",
     on: ["a"],
     steps: {
       "dcos-net dns resolvconf": { prints: /nameserver 198\.51\.100\.1/ },
@@ -102,12 +106,12 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/vips.md",
+    page: "docs/guides/services/vips.md",
     on: ["a", "b"],
     steps: { "dcos-net vip show": { prints: /^(?=.*10\.240\.0\.\d+:8080)(?=.*10\.240\.1\.\d+:8080)/s } },
   },
   {
-    page: "docs/policy.md",
+    page: "docs/guides/security/policy.md",
     on: ["a"],
     steps: {
       "dcos-net policy apply shop.yaml --dry-run": { prints: /would create policy shop-db/ },
@@ -116,7 +120,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/api.md",
+    page: "docs/reference/api.md",
     on: ["a"],
     replace: {
       "web.lab": "web.shop",
@@ -140,10 +144,10 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/l7.md",
+    page: "docs/guides/services/l7.md",
     on: ["a"],
     until: "## Disable the load balancer",
-    // The web server from docs/docker.md acts as the wiki.
+    // The web server from docs/guides/networks/docker.md acts as the wiki.
     replace: { "10.0.0.7": "10.240.0.130" },
     steps: {
       "dcos-net l7 ls": { prints: /shop\.example\.com/ },
@@ -152,15 +156,15 @@ export const WALKS: readonly Walk[] = [
       "dcos-net pool delete": { verify: "! curl -s http://192.168.7.11:8000/" },
     },
   },
-  { page: "docs/l7-tls.md", on: ["a"] },
+  { page: "docs/guides/services/l7-tls.md", on: ["a"] },
   {
-    page: "docs/l7.md",
+    page: "docs/guides/services/l7.md",
     on: ["a"],
     from: "## Disable the load balancer",
     steps: { systemctl: { verify: "! curl -s http://192.168.7.11/" } },
   },
   {
-    page: "docs/secret-rotation.md",
+    page: "docs/guides/security/secret-rotation.md",
     on: ["a", "b"],
     staysConnected: true,
     steps: {
@@ -169,14 +173,14 @@ export const WALKS: readonly Walk[] = [
       "dcos-net node ls": { verify: CLUSTER_INTACT },
     },
   },
-  { page: "docs/upgrade.md", on: ["b"] },
+  { page: "docs/guides/operations/upgrade.md", on: ["b"] },
   {
-    page: "docs/add-overlay.md",
+    page: "docs/guides/networks/add-overlay.md",
     on: ["a"],
     steps: { "dcos-net network inspect": { prints: /10\.238\.22\d\.0\/24 .* ok/ } },
   },
   {
-    page: "docs/compose.md",
+    page: "docs/guides/networks/compose.md",
     on: ["a", "b"],
     replace: { "docker compose": "docker-compose" },
     steps: {
@@ -184,7 +188,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/backup.md",
+    page: "docs/guides/operations/backup.md",
     on: ["a"],
     replace: { "/root/": "./" },
     steps: {
@@ -193,7 +197,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/masters.md",
+    page: "docs/guides/operations/masters.md",
     on: ["a"],
     replace: { "10.0.0.1:2181,10.0.0.2:2181,10.0.0.3:2181": "192.168.7.11:2181" },
     steps: {
@@ -204,20 +208,24 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/getting-started.md",
+    page: "docs/start/getting-started.md",
     on: ["b"],
     from: "### Leave the cluster",
     steps: { "dcos-net leave": { before: REMOVE_CONTAINERS, verify: "! ip link show vtep1024" } },
   },
-  { page: "docs/operations.md", on: ["a"], steps: { "dcos-net node forget": { verify: checkNodes("length == 1") } } },
-  { page: "docs/uninstall.md", on: ["a"], steps: { systemctl: { before: REMOVE_CONTAINERS } } },
   {
-    page: "docs/static-cluster.md",
+    page: "docs/guides/operations/nodes.md",
+    on: ["a"],
+    steps: { "dcos-net node forget": { verify: checkNodes("length == 1") } },
+  },
+  { page: "docs/guides/operations/uninstall.md", on: ["a"], steps: { systemctl: { before: REMOVE_CONTAINERS } } },
+  {
+    page: "docs/guides/networks/static-cluster.md",
     on: ["a", "b"],
     steps: { mkdir: { before: "rm -rf /etc/dcos-net /var/lib/dcos-net; dcos-net cni install" } },
   },
   {
-    page: "docs/symptoms/hosts-do-not-reach.md",
+    page: "docs/troubleshooting/hosts-do-not-reach.md",
     on: ["b"],
     steps: {
       "dcos-net overlay peers": { prints: /node-a +192\.168\.7\.11/ },
@@ -225,7 +233,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/symptoms/host-port.md",
+    page: "docs/troubleshooting/host-port.md",
     on: ["a"],
     steps: {
       nft: {
@@ -235,12 +243,12 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/symptoms/no-address.md",
+    page: "docs/troubleshooting/no-address.md",
     on: ["a"],
     steps: { tail: { prints: /"outcome":"ok"/ }, "dcos-net config show": { prints: /\/etc\/cni\/net\.d/ } },
   },
   {
-    page: "docs/symptoms/pool-exhausted.md",
+    page: "docs/troubleshooting/pool-exhausted.md",
     on: ["a"],
     steps: {
       "dcos-net ipam show": { prints: /SIZE.*ORPHANED.*dcos/s },
@@ -254,7 +262,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/symptoms/removed-by-hand.md",
+    page: "docs/troubleshooting/removed-by-hand.md",
     on: ["b"],
     steps: {
       "dcos-net status": { before: "ip link delete m-dcos", prints: /m-dcos/, verify: "ip link show m-dcos" },
@@ -267,7 +275,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/migration.md",
+    page: "docs/guides/networks/migration.md",
     on: ["b"],
     steps: {
       "dcos-net cni install": { verify: "test -x /opt/cni/bin/bridge" },
@@ -275,7 +283,7 @@ export const WALKS: readonly Walk[] = [
     },
   },
   {
-    page: "docs/development.md",
+    page: "docs/internals/development.md",
     on: ["b"],
     directory: ROOT,
     replace: {
@@ -287,35 +295,35 @@ export const WALKS: readonly Walk[] = [
       "on2 dcos-net trace": 'fails() { ! "$@"; }; fails on2 dcos-net trace',
     },
   },
-  { page: "docs/security.md", on: ["a"] },
+  { page: "docs/internals/security.md", on: ["a"] },
 ];
 
 /** Commands that these hosts cannot run, as "page: command prefix", with the file that exercises the same operation. */
 export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
-  "docs/direct-routing.md: dcos-net status": "test/cluster/direct-routing.test.ts",
-  "docs/direct-routing.md: dcos-net overlay explain": "test/cluster/direct-routing.test.ts",
+  "docs/guides/networks/direct-routing.md: dcos-net status": "test/cluster/direct-routing.test.ts",
+  "docs/guides/networks/direct-routing.md: dcos-net overlay explain": "test/cluster/direct-routing.test.ts",
   "README.md: apt-get": "scripts/fresh-root",
   "README.md: dcos-net compose": "test/cluster/manual.test.ts",
   "README.md: dcos-net init": "test/cluster/manual.test.ts",
-  "docs/demo.md: make demo": "scripts/fresh-root",
-  "docs/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
-  "docs/getting-started.md: apt": "test/install/packages.test.ts",
-  "docs/installation.md: install": "test/install/packages.test.ts",
-  "docs/unattended.md: (umask": "test/cluster/unattended.test.ts",
-  "docs/unattended.md: dcos-net": "test/cluster/unattended.test.ts",
-  "docs/rollback.md: dcos-net": "test/cluster/rollback.test.ts",
-  "docs/upgrade.md: apt": "test/install/packages.test.ts",
-  "docs/upgrade.md: install": "test/install/packages.test.ts",
-  "docs/configuration.md: (umask": "test/support/lab.ts",
-  "docs/migration-dcos.md: mkdir": "test/cluster/migrate.test.ts",
-  "docs/migration-dcos.md: dcos-net": "test/cluster/migrate.test.ts",
-  "docs/runtimes.md: mkdir -p /usr/local/lib/netavark": "test/peers/podman5.test.ts",
-  "docs/runtimes.md: podman network": "test/peers/podman5.test.ts",
-  "docs/runtimes.md: podman run --detach --name web --network dcos": "test/peers/podman5.test.ts",
-  "docs/runtimes.md: ctr": "test/peers/containerd.test.ts",
-  "docs/api.md: dcos-net node forget n3": "test/cluster/manual.test.ts",
-  "docs/api.md: curl -sN": "test/unit/api/events.test.ts",
-  "docs/symptoms/hosts-do-not-reach.md: dcos-net trace --from": "test/cluster/vips.test.ts",
+  "docs/start/demo.md: make demo": "scripts/fresh-root",
+  "docs/start/demo.md: dcos-net lab": "test/docker/docker-lab.test.ts",
+  "docs/start/getting-started.md: apt": "test/install/packages.test.ts",
+  "docs/start/installation.md: install": "test/install/packages.test.ts",
+  "docs/guides/operations/unattended.md: (umask": "test/cluster/unattended.test.ts",
+  "docs/guides/operations/unattended.md: dcos-net": "test/cluster/unattended.test.ts",
+  "docs/guides/operations/rollback.md: dcos-net": "test/cluster/rollback.test.ts",
+  "docs/guides/operations/upgrade.md: apt": "test/install/packages.test.ts",
+  "docs/guides/operations/upgrade.md: install": "test/install/packages.test.ts",
+  "docs/reference/configuration.md: (umask": "test/support/lab.ts",
+  "docs/guides/dcos/migration-dcos.md: mkdir": "test/cluster/migrate.test.ts",
+  "docs/guides/dcos/migration-dcos.md: dcos-net": "test/cluster/migrate.test.ts",
+  "docs/guides/networks/runtimes.md: mkdir -p /usr/local/lib/netavark": "test/peers/podman5.test.ts",
+  "docs/guides/networks/runtimes.md: podman network": "test/peers/podman5.test.ts",
+  "docs/guides/networks/runtimes.md: podman run --detach --name web --network dcos": "test/peers/podman5.test.ts",
+  "docs/guides/networks/runtimes.md: ctr": "test/peers/containerd.test.ts",
+  "docs/reference/api.md: dcos-net node forget n3": "test/cluster/manual.test.ts",
+  "docs/reference/api.md: curl -sN": "test/unit/api/events.test.ts",
+  "docs/troubleshooting/hosts-do-not-reach.md: dcos-net trace --from": "test/cluster/vips.test.ts",
 };
 
 export function isTestedElsewhere({ page, command }: Step): boolean {

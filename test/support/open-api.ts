@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import Ajv from "ajv/dist/2020.js";
 import { parse } from "yaml";
 
-const FILE = new URL("../../docs/openapi.yaml", import.meta.url);
+const FILE = new URL("../../docs/reference/openapi.yaml", import.meta.url);
 
 interface Parameter {
   readonly $ref?: string;
@@ -22,7 +22,7 @@ interface Document {
   readonly components: { readonly parameters: Readonly<Record<string, Parameter>> };
 }
 
-/** Validates server responses against docs/openapi.yaml. */
+/** Validates server responses against docs/reference/openapi.yaml. */
 export class OpenApi {
   readonly #document = parse(readFileSync(FILE, "utf8")) as Document;
   readonly #ajv = new Ajv({ strict: false });

@@ -24,7 +24,7 @@ export const VIP_SUFFIX = `${FRAMEWORK}.l4lb.thisdcos.directory`;
 /** Number of connections and datagrams needed to show which backends receive traffic. */
 const MIN_SERVED = 20;
 
-/** The task file entry for a container (see docs/task-files.md). */
+/** The task file entry for a container (see docs/reference/task-files.md). */
 export interface TaskDefinition {
   /** The VIP labels of port 8080, by protocol. */
   readonly vips: Readonly<Partial<Record<"tcp" | "udp", readonly string[]>>>;

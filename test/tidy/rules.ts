@@ -169,7 +169,7 @@ const ENTRIES: Readonly<Record<string, string>> = {
   "bin/dcos-net.ts": "the executable's entry point",
   "dns/fast/worker.ts": "the UDP worker's entry point",
   "kernel/conntrack-worker.ts": "the entry point of the thread that counts connections",
-  "agent/l7lb/compatibility.ts": "the source of docs/l7-compatibility.md",
+  "agent/l7lb/compatibility.ts": "the source of docs/reference/l7-compatibility.md",
   "web/page.tsx": "the web UI's entry point",
   "api/ui/embedded.d.ts": "the type of files that the build embeds",
 };
@@ -417,7 +417,7 @@ function unitTestsMirror(files: readonly SourceFile[]): string[] {
     });
 }
 
-/** See docs/decisions/002-bun-compiled-executable.md. */
+/** See docs/internals/decisions/002-bun-compiled-executable.md. */
 function unitsClearVariables(files: readonly SourceFile[]): string[] {
   return files
     .filter(({ path }) => path.endsWith(".service"))

@@ -170,8 +170,8 @@ describe("GET /metrics", () => {
     expect(new Set(METRICS.map(({ name }) => name)).size).to.equal(METRICS.length);
   });
 
-  it("matches the metrics and labels in docs/metrics.md", async () => {
-    const text = readFileSync(new URL("../../../docs/metrics.md", import.meta.url), "utf8");
+  it("matches the metrics and labels in docs/reference/metrics.md", async () => {
+    const text = readFileSync(new URL("../../../docs/reference/metrics.md", import.meta.url), "utf8");
     const rows = [
       ...text.matchAll(/^\| `((?:dcos_net|process)_\w+)(?:\{([\w, ]+)\})?` \| (counter|gauge|histogram) \|/gm),
     ];

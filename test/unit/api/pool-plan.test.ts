@@ -111,7 +111,10 @@ describe("the nodes of a pool", () => {
     const pool = buildDefinition("web", [80], { constraints: "zone:NEAR:east" });
     expect((await setUp({ a: [] }).write("create", pool)).warnings.join()).to.include("zone:NEAR:east");
     const error = await rejectionOf(setUp({ a: PUBLIC }).write("create", pool));
-    expect(error).to.include({ code: "invalid", remedy: "correct the field; see docs/l7-pools.md#placement" });
+    expect(error).to.include({
+      code: "invalid",
+      remedy: "correct the field; see docs/reference/l7-pools.md#placement",
+    });
   });
 });
 

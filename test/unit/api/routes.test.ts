@@ -22,8 +22,8 @@ describe("API routes", () => {
   );
   const names = all.flatMap(({ method, path, isPlaceholder }) => (isPlaceholder ? [] : `${method} ${path}`));
 
-  it("match the sections and table in docs/api.md", () => {
-    const text = readFileSync(new URL("../../../docs/api.md", import.meta.url), "utf8");
+  it("match the sections and table in docs/reference/api.md", () => {
+    const text = readFileSync(new URL("../../../docs/reference/api.md", import.meta.url), "utf8");
     const sections = [...text.matchAll(/^## ((?:GET|POST|PUT|DELETE) .+)$/gm)].map(([, name]) => name);
     const rows = [...text.matchAll(/^\| \[`([^`]+)`\]/gm)].map(([, name]) => name);
     const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
@@ -31,7 +31,7 @@ describe("API routes", () => {
     expect(rows).to.deep.equal(sections);
   });
 
-  it("match docs/openapi.yaml", () => {
+  it("match docs/reference/openapi.yaml", () => {
     const others = names.filter((name) => name !== "GET /" && !/^GET \/ui(?:$|\/.)/.test(name));
     expect(new OpenApi().routes()).to.have.members(others);
   });

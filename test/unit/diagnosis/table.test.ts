@@ -31,8 +31,8 @@ describe("the diagnosis rule set", () => {
     });
   }
 
-  it("matches docs/symptoms/findings.md (regenerate with `make docs`)", () => {
-    const page = readFileSync(new URL("../../../docs/symptoms/findings.md", import.meta.url), "utf8");
+  it("matches docs/reference/findings.md (regenerate with `make docs`)", () => {
+    const page = readFileSync(new URL("../../../docs/reference/findings.md", import.meta.url), "utf8");
     expect(page).to.equal(findingsPage());
   });
 });

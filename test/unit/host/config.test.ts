@@ -40,7 +40,7 @@ describe("the configuration", () => {
   });
 
   it("is documented with every key, variable and default", () => {
-    const manual = readFileSync(new URL("../../../docs/configuration.md", import.meta.url), "utf8");
+    const manual = readFileSync(new URL("../../../docs/reference/configuration.md", import.meta.url), "utf8");
     const rows = [...manual.matchAll(/^\| `(\w+)` \| `(DCOS_NET_\w+)` \| `?([^`|]*?)`? \|/gm)];
     expect(rows.map(([, ...cells]) => cells)).to.deep.equal(
       KEYS.map((key) => [key, environmentVariable(key), key === "node" ? "host name" : String(SCHEMA[key].fallback)]),

@@ -54,7 +54,7 @@ describe("the settings of a running agent", () => {
   });
 
   it("has the same live settings as the manual", () => {
-    const manual = readFileSync(new URL("../../../docs/configuration.md", import.meta.url), "utf8");
+    const manual = readFileSync(new URL("../../../docs/reference/configuration.md", import.meta.url), "utf8");
     const listed = /A reload applies these settings:([^.]*)/.exec(manual)?.[1]?.match(/(?<=`)\w+(?=`)/g);
     expect(listed).to.have.members(KEYS.filter((key) => RELOAD_CLASSES[key] === "live" && key !== "lab_dir"));
   });

@@ -69,7 +69,7 @@ describe("the nodes file", () => {
     it(`${title} (skipped: DCOS_NET_FIXTURES does not contain dcos-config)`);
   }
 
-  for (const page of ["docs/static-cluster.md", "docs/configuration.md"]) {
+  for (const page of ["docs/guides/networks/static-cluster.md", "docs/reference/configuration.md"]) {
     it(`accepts the example in ${page}`, () => {
       const text = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8");
       const examples = [...text.matchAll(/```json.*\n([\s\S]*?)```/g)].map(([, example = ""]) => example);

@@ -140,7 +140,7 @@ describe("JoinTokens", () => {
 describe("isWeakToken", () => {
   it("detects patterns and the manual's example", () => {
     const patterns = ["0".repeat(32), "7e41c09ab35df286".repeat(2), "00112233445566778899aabbccddeeff"];
-    const example = /dcosnet-(\w+)/.exec(readPage("docs/getting-started.md"))?.[1];
+    const example = /dcosnet-(\w+)/.exec(readPage("docs/start/getting-started.md"))?.[1];
     for (const digits of [...patterns, example]) expect(isWeakToken(`dcosnet-${digits}`), digits).to.equal(true);
     expect(isWeakToken(CHOSEN)).to.equal(false);
   });
