@@ -311,7 +311,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/start/installation.md: install": "test/install/packages.test.ts",
   "docs/guides/operations/unattended.md: (umask": "test/cluster/unattended.test.ts",
   "docs/guides/operations/unattended.md: dcos-net": "test/cluster/unattended.test.ts",
-  "docs/guides/operations/rollback.md: dcos-net": "test/cluster/rollback.test.ts",
+  "docs/guides/operations/upgrade.md: dcos-net rollback": "test/cluster/rollback.test.ts",
   "docs/guides/operations/upgrade.md: apt": "test/install/packages.test.ts",
   "docs/guides/operations/upgrade.md: install": "test/install/packages.test.ts",
   "docs/reference/configuration.md: (umask": "test/support/lab.ts",
