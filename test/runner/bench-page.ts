@@ -5,7 +5,7 @@ import { formatBudget, formatNumber, formatVerdict } from "../bench/report.ts";
 
 const ROOT = join(import.meta.dir, "../..");
 /** The page that publishes the benchmark results. */
-export const PAGE = join(ROOT, "docs/internals/performance.md");
+export const PAGE = join(ROOT, "docs/reference/benchmarks.md");
 
 const HEAD = "| Measurement | dcos-net | Baseline | Ratio | Budget | Result |\n|---|---|---|---|---|---|\n";
 /** Matches a table and the preceding marker that lists its benchmarks. */
@@ -50,7 +50,7 @@ function formatRow(measurement: Measurement): string {
 
 /** Rounds fractions to three significant digits, because further digits are noise. */
 function sampleText({ median, mad }: Sample, unit: string): string {
-  return `${digits(median)} ±${digits(mad)} ${unit}`;
+  return mad === 0 ? `${digits(median)} ${unit}` : `${digits(median)} ±${digits(mad)} ${unit}`;
 }
 
 function digits(value: number): string {

@@ -33,7 +33,7 @@ import { PAGE, writePage } from "./bench-page.ts";
 
 // Runs benchmarks and prints each measurement with its baseline and budget.
 // Usage: bun test/runner/bench.ts [NAME...] [--runs N] [--page]
-// Results are saved in bench-results/NAME.json, and --page also updates docs/internals/performance.md.
+// Results are saved in bench-results/NAME.json, and --page also updates docs/reference/benchmarks.md.
 // Standalone benchmarks take minutes, print their own output and run only if named.
 // Exit status: 0 if all benchmarks ran (even if over budget), 1 if one could not run or a standalone benchmark failed,
 // 2 for invalid usage.

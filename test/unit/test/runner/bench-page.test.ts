@@ -15,7 +15,7 @@ const PAGE_TEXT = [
   "",
 ].join("\n");
 
-describe("the performance page", () => {
+describe("the benchmark results page", () => {
   const results: Record<string, Results> = {
     one: {
       results: [{ name: "a call", dcosNet: sample(5.5555), baseline: sample(4), reference: "x", budget: { ratio: 1 } }],
@@ -37,6 +37,11 @@ describe("the performance page", () => {
       "| stays |",
       "",
     ]);
+  });
+
+  it("prints no deviation for a single sample", () => {
+    const single = { results: [{ name: "once", dcosNet: { runs: 1, median: 7, mad: 0, smallest: 7 } }] };
+    expect(updateTables(PAGE_TEXT, () => single)).to.include("| once | 7 ms |");
   });
 
   it("leaves a table unchanged if only some of its benchmarks ran", () => {
