@@ -1,4 +1,5 @@
 import { type IncomingHttpHeaders, request } from "node:http";
+import { formatHostPort } from "../lib/endpoint.ts";
 import { type ErrorCode, messageOf, NetError } from "../lib/error.ts";
 import { isObject } from "../lib/object.ts";
 
@@ -43,7 +44,7 @@ export async function requestAnyDaemon(
   body?: object,
   timeoutMs?: number,
 ): Promise<ParsedResponse> {
-  const endpoint = `${at.address.includes(":") ? `[${at.address}]` : at.address}:${at.port}`;
+  const endpoint = formatHostPort(at.address, at.port);
   const tried = `query the agent at ${endpoint}`;
   const { status, headers, text } = await exchange(at, path, body, timeoutMs).catch((cause: unknown) => {
     throw connectionError(tried, cause);

@@ -1,6 +1,13 @@
 import type { Kernel, Link, LinkAddress, Operation } from "../kernel/kernel.ts";
-import { formatMac } from "../kernel/link.ts";
-import { broadcastAddress, equalIp, equalPrefix, formatPrefix, overlaps, type Prefix } from "../lib/address.ts";
+import {
+  broadcastAddress,
+  equalIp,
+  equalPrefix,
+  formatMac,
+  formatPrefix,
+  overlaps,
+  type Prefix,
+} from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import type { Call } from "./protocol.ts";

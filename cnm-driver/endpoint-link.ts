@@ -1,6 +1,6 @@
 import { hostMac } from "../firewall/mac.ts";
 import type { Kernel, Link, Mac, Operation } from "../kernel/kernel.ts";
-import type { Prefix } from "../lib/address.ts";
+import { formatMac, ipBytes, type Prefix } from "../lib/address.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 
 /** Number of hex digits of the endpoint ID used in link names (44 bits). */
@@ -72,8 +72,8 @@ export function removePair(kernel: Kernel, endpoint: string): void {
  * reused. Docker versions before 28 do not send gratuitous ARP.
  */
 export function deriveMac(addresses: readonly Prefix[]): Mac {
-  const low = Number((addresses[0]?.ip.value ?? 0n) & 0xffff_ffffn);
-  return `02:42:${[24, 16, 8, 0].map((shift) => ((low >>> shift) & 0xff).toString(16).padStart(2, "0")).join(":")}`;
+  const ip = addresses[0]?.ip ?? { family: 4, value: 0n };
+  return `02:42:${formatMac(ipBytes(ip).subarray(-4))}`;
 }
 
 /**

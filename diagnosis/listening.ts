@@ -1,4 +1,5 @@
 import { isLoopback, parseIp, tryParseIp } from "../lib/address.ts";
+import { formatHostPort } from "../lib/endpoint.ts";
 import type { ListenerObservation } from "./observations.ts";
 
 /** The endpoint on which a container is expected to listen. */
@@ -43,7 +44,7 @@ function servesEndpoint({ ip, port, isDual }: ListenerObservation, expected: Exp
 function describeWrongBind({ ip }: ListenerObservation, port: number): string {
   const { family, value } = parseIp(ip);
   if (value === 0n) return `the container listens on port ${port} for IPv${family} only`;
-  const endpoint = family === 6 ? `[${ip}]:${port}` : `${ip}:${port}`;
+  const endpoint = formatHostPort(ip, port);
   return isLoopback({ family, value })
     ? `the container listens only on ${endpoint}; loopback addresses are unreachable from outside the container`
     : `the container listens only on ${endpoint}, not on the requested address`;

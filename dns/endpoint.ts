@@ -1,15 +1,10 @@
-import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { type Ip, tryParseIp } from "../lib/address.ts";
 
 /** The address and port of a DNS server, for both UDP and TCP. */
 export interface Endpoint {
   readonly ip: Ip;
   /** When listening, 0 lets the kernel choose a port. */
   readonly port: number;
-}
-
-/** Returns the canonical form, such as `10.0.0.1:53` or `[fd01::1]:53`. */
-export function formatEndpoint({ ip, port }: Endpoint): string {
-  return ip.family === 4 ? `${formatIp(ip)}:${port}` : `[${formatIp(ip)}]:${port}`;
 }
 
 /** The default port (RFC 1035 section 4.2). */

@@ -1,7 +1,8 @@
 import { systemClock } from "../lib/clock.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { type Endpoint, formatEndpoint, tryParseUpstream } from "./endpoint.ts";
+import { type Endpoint, tryParseUpstream } from "./endpoint.ts";
 import { Forwarder } from "./forward/forwarder.ts";
 import { systemNetwork } from "./forward/network.ts";
 import type { ForwardZone } from "./forward/route.ts";

@@ -1,6 +1,7 @@
 import { addressIn, sendDatagram } from "../kernel/datagram.ts";
 import { formatIp, type Ip, ipFromBytes } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Log } from "../lib/log.ts";
@@ -9,7 +10,7 @@ import { findAlias } from "./answer.ts";
 import type { ClientNames } from "./client-names.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
 import { ServerCookies } from "./cookie.ts";
-import { type Endpoint, formatEndpoint } from "./endpoint.ts";
+import type { Endpoint } from "./endpoint.ts";
 import type { DeferredQuery } from "./fast/query-ring.ts";
 import { SharedTable } from "./fast/table.ts";
 import { Workers } from "./fast/workers.ts";

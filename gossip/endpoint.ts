@@ -1,3 +1,5 @@
+import { formatHostPort } from "../lib/endpoint.ts";
+
 export interface Endpoint {
   readonly host: string;
   readonly port: number;
@@ -12,5 +14,5 @@ export function parseEndpoint(text: string): Endpoint {
 /** The inverse of {@link parseEndpoint}. Converts IPv4-mapped IPv6 addresses to IPv4. */
 export function formatEndpoint(host: string, port: number): string {
   const plain = host.replace(/^::ffff:(?=\d+\.)/, "");
-  return plain.includes(":") ? `[${plain}]:${port}` : `${plain}:${port}`;
+  return formatHostPort(plain, port);
 }

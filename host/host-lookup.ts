@@ -1,11 +1,11 @@
 import { Resolver } from "node:dns/promises";
 import { lookUpSourceAddress } from "../cluster/own-address.ts";
-import { formatEndpoint } from "../dns/endpoint.ts";
 import { applySearchList, parseResolvConf, searchHostsFile, selectUpstreams } from "../dns/resolv-conf.ts";
 import { ResolvConfFile } from "../dns/resolv-conf-file.ts";
 import { parseDnsSettings } from "../dns/settings.ts";
 import { contains, formatIp, type Ip, parsePrefix, tryParseIp } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readText } from "../lib/text-file.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";

@@ -1,17 +1,8 @@
 import type { Ip } from "../lib/address.ts";
-import { encodeSocketAddress } from "./connect.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
+import { AF_INET, AF_INET6, encodeSocketAddress, IPPROTO, IPV6_V6ONLY, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 
-const AF_INET = 2;
-const AF_INET6 = 10;
-const SOCK_STREAM = 1;
-const SOCK_CLOEXEC = 0o2000000;
-const SOL_SOCKET = 1;
-const SO_REUSEADDR = 2;
-const SO_REUSEPORT = 15;
-const IPPROTO_IPV6 = 41;
-const IPV6_V6ONLY = 26;
 const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
 
 /**
@@ -21,14 +12,14 @@ const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
 export function probeBind(ip: Ip, port: number, isShared: boolean): string | undefined {
   const family = ip.family === 4 ? AF_INET : AF_INET6;
   const tried = `test port ${port}`;
-  const fd = systemCall(tried, "socket", family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+  const fd = systemCall(tried, "socket", family, SOCK.STREAM | SOCK.CLOEXEC, 0);
   try {
     const enable = (level: number, option: number): void =>
       void systemCall(tried, "setsockopt", fd, level, option, ENABLED, ENABLED.length);
-    enable(SOL_SOCKET, SO_REUSEADDR);
-    if (isShared) enable(SOL_SOCKET, SO_REUSEPORT);
-    if (ip.family === 6) enable(IPPROTO_IPV6, IPV6_V6ONLY);
-    const address = encodeSocketAddress(family, ip, port);
+    enable(SOL_SOCKET, SO.REUSEADDR);
+    if (isShared) enable(SOL_SOCKET, SO.REUSEPORT);
+    if (ip.family === 6) enable(IPPROTO.IPV6, IPV6_V6ONLY);
+    const address = encodeSocketAddress(ip, port);
     const result = trySystemCall("bind", fd, address, address.length);
     return result === 0 ? undefined : errnoName(-result);
   } finally {

@@ -1,26 +1,20 @@
 import type { Family, Ip } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { AF } from "./address.ts";
-import { encodeSocketAddress, isReady, readSocketError } from "./connect.ts";
+import { isReady, readSocketError } from "./connect.ts";
 import { readLocalPort } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
+import { encodeSocketAddress, IPPROTO, MSG, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 
 /** The socket type and protocol. The last three are raw sockets, and a `syn` socket receives whole TCP packets. */
 const KINDS = { tcp: [1, 0], udp: [2, 0], syn: [3, 6], icmp: [3, 1], icmp6: [3, 58] } as const;
-const SOCK_NONBLOCK = 0o4000;
-const SOCK_CLOEXEC = 0o2000000;
-const SOL_SOCKET = 1;
-const SO_REUSEADDR = 2;
-const SO_LINGER = 13;
-const SOL_TCP = 6;
 const TCP_DEFER_ACCEPT = 9;
 const TCP_INFO = 11;
 const TCP_CLOSE = 7;
 /** The level, and the options IP_MTU_DISCOVER and IP_MTU, of each family. */
 const IP_OPTIONS = { 4: { level: 0, discover: 10, mtu: 14 }, 6: { level: 41, discover: 23, mtu: 24 } } as const;
 const PMTUDISC_DO = new Uint8Array(Int32Array.of(2).buffer);
-const MSG_NOSIGNAL = 0x4000;
 const EAGAIN = 11;
 const EINPROGRESS = 115;
 const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
@@ -55,11 +49,11 @@ export class ClientSocket {
     const [type, number] = KINDS[protocol];
     this.protocol = protocol;
     this.#family = source.family;
-    this.#fd = systemCall(tried, "socket", AF[source.family], type | SOCK_NONBLOCK | SOCK_CLOEXEC, number);
+    this.#fd = systemCall(tried, "socket", AF[source.family], type | SOCK.NONBLOCK | SOCK.CLOEXEC, number);
     try {
-      if (isRecurring) this.#setOption(SOL_SOCKET, SO_REUSEADDR, ENABLED);
-      if (isRecurring && protocol === "tcp") this.#setOption(SOL_SOCKET, SO_LINGER, NO_LINGER);
-      const address = encodeSocketAddress(AF[source.family], source, port);
+      if (isRecurring) this.#setOption(SOL_SOCKET, SO.REUSEADDR, ENABLED);
+      if (isRecurring && protocol === "tcp") this.#setOption(SOL_SOCKET, SO.LINGER, NO_LINGER);
+      const address = encodeSocketAddress(source, port);
       systemCall(tried, "bind", this.#fd, address, address.length);
     } catch (error) {
       this.close();
@@ -102,7 +96,7 @@ export class ClientSocket {
   /** Sends without waiting. A TCP socket accepts no data until it is connected. */
   write(bytes: Uint8Array): Transfer {
     if (this.#connectError !== undefined) return this.#connectError;
-    return toTransfer(trySystemCall("sendto", this.#fd, bytes, bytes.length, MSG_NOSIGNAL, null));
+    return toTransfer(trySystemCall("sendto", this.#fd, bytes, bytes.length, MSG.NOSIGNAL, null));
   }
 
   /** Receives without waiting. Returns `EOF` if the other end has closed the connection. */
@@ -130,8 +124,8 @@ export class ClientSocket {
    * instead, and its program accepts no connection.
    */
   withholdAck(): void {
-    this.#setOption(SOL_TCP, TCP_DEFER_ACCEPT, ENABLED);
-    this.#setOption(SOL_SOCKET, SO_LINGER, NO_LINGER);
+    this.#setOption(IPPROTO.TCP, TCP_DEFER_ACCEPT, ENABLED);
+    this.#setOption(SOL_SOCKET, SO.LINGER, NO_LINGER);
   }
 
   forbidFragments(): void {
@@ -148,7 +142,7 @@ export class ClientSocket {
   /** `isWaiting` is true while sent data is not acknowledged. */
   readTcpState(): { readonly segmentBytes: number; readonly isWaiting: boolean } {
     // struct tcp_info, up to tcpi_unacked
-    const info = this.#readOption(SOL_TCP, TCP_INFO, 28);
+    const info = this.#readOption(IPPROTO.TCP, TCP_INFO, 28);
     const isWaiting = info.getUint8(0) !== TCP_CLOSE && info.getUint32(24, true) > 0;
     return { segmentBytes: info.getUint32(16, true), isWaiting };
   }
@@ -170,7 +164,7 @@ export class ClientSocket {
 
   /** Returns an errno, or 0. */
   #beginConnect(ip: Ip, port: number): number {
-    const address = encodeSocketAddress(AF[ip.family], ip, port);
+    const address = encodeSocketAddress(ip, port);
     return -trySystemCall("connect", this.#fd, address, address.length);
   }
 }

@@ -1,14 +1,8 @@
-import { formatIp, type Ip, ipBytes } from "../lib/address.ts";
+import { formatIp, type Ip } from "../lib/address.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
+import { AF_INET, AF_INET6, encodeSocketAddress, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 
-const AF_INET = 2;
-const AF_INET6 = 10;
-const SOCK_STREAM = 1;
-const SOCK_NONBLOCK = 0o4000;
-const SOCK_CLOEXEC = 0o2000000;
-const SOL_SOCKET = 1;
-const SO_ERROR = 4;
 const POLLOUT = 4;
 const EINPROGRESS = 115;
 
@@ -26,8 +20,8 @@ export interface ConnectAttempt {
 export function beginConnect(ip: Ip, port: number): ConnectAttempt {
   const family = ip.family === 4 ? AF_INET : AF_INET6;
   const tried = `connect to ${formatIp(ip)} port ${port}`;
-  const fd = systemCall(tried, "socket", family, SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC, 0);
-  const address = encodeSocketAddress(family, ip, port);
+  const fd = systemCall(tried, "socket", family, SOCK.STREAM | SOCK.NONBLOCK | SOCK.CLOEXEC, 0);
+  const address = encodeSocketAddress(ip, port);
   const result = -trySystemCall("connect", fd, address, address.length);
   let finalOutcome = result === EINPROGRESS ? undefined : describeOutcome(result);
   return {
@@ -59,16 +53,6 @@ export function isReady(fd: number): boolean {
 export function readSocketError(fd: number): number {
   const value = new Uint8Array(4);
   const length = new Uint8Array(Uint32Array.of(4).buffer);
-  systemCall("get a socket's error status", "getsockopt", fd, SOL_SOCKET, SO_ERROR, value, length);
+  systemCall("get a socket's error status", "getsockopt", fd, SOL_SOCKET, SO.ERROR, value, length);
   return new DataView(value.buffer).getInt32(0, true);
-}
-
-/** struct sockaddr_in or sockaddr_in6. */
-export function encodeSocketAddress(family: number, ip: Ip, port: number): Uint8Array {
-  const bytes = new Uint8Array(ip.family === 4 ? 16 : 28);
-  bytes[0] = family;
-  bytes[2] = port >> 8;
-  bytes[3] = port & 0xff;
-  bytes.set(ipBytes(ip), ip.family === 4 ? 4 : 8);
-  return bytes;
 }

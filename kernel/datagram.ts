@@ -1,4 +1,4 @@
-import { formatIp, type Ip, ipBytes } from "../lib/address.ts";
+import { formatIp, type Ip } from "../lib/address.ts";
 import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
 import {
   asBytes,
@@ -14,24 +14,20 @@ import {
   setPointer,
 } from "./message-header.ts";
 import { ReplyBatch } from "./reply-batch.ts";
+import {
+  AF_INET,
+  AF_INET6,
+  encodeSocketAddress,
+  IPPROTO,
+  IPV6_V6ONLY,
+  MSG,
+  SO,
+  SOCK,
+  SOCKADDR_BYTES,
+  SOL_SOCKET,
+} from "./socket.ts";
 
-const AF_INET = 2;
-const AF_INET6 = 10;
-const SOCK_DGRAM = 2;
-const SOCK_CLOEXEC = 0o2000000;
-const SOL_SOCKET = 1;
-const SO_REUSEADDR = 2;
-const SO_RCVBUF = 8;
-const SO_REUSEPORT = 15;
-const SO_RCVTIMEO = 20;
-const SOL_IPV6 = 41;
-const IPV6_V6ONLY = 26;
-const MSG_DONTWAIT = 0x40;
-const MSG_TRUNC = 0x20;
-const MSG_WAITFORONE = 0x10000;
-
-/** Size of struct sockaddr_in6, which is also enough for sockaddr_in. */
-const SOCKADDR_BYTES = 28;
+export { encodeSocketAddress };
 
 export interface DatagramOptions {
   readonly ip: Ip;
@@ -50,18 +46,18 @@ export interface DatagramOptions {
 export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions): number {
   const tried = `listen on UDP ${formatIp(ip)} port ${port}`;
   const family = ip.family === 4 ? AF_INET : AF_INET6;
-  const fd = systemCall(tried, "socket", family, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+  const fd = systemCall(tried, "socket", family, SOCK.DGRAM | SOCK.CLOEXEC, 0);
   try {
     const set = (level: number, option: number, value: number): void => {
       const content = new Uint8Array(Int32Array.of(value).buffer);
       systemCall(tried, "setsockopt", fd, level, option, content, content.length);
     };
-    set(SOL_SOCKET, SO_REUSEADDR, 1);
-    set(SOL_SOCKET, SO_REUSEPORT, 1);
-    set(SOL_SOCKET, SO_RCVBUF, receiveBytes);
+    set(SOL_SOCKET, SO.REUSEADDR, 1);
+    set(SOL_SOCKET, SO.REUSEPORT, 1);
+    set(SOL_SOCKET, SO.RCVBUF, receiveBytes);
     const wait = asBytes(toTimeval(waitMs));
-    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_RCVTIMEO, wait, wait.length);
-    if (ip.family === 6) set(SOL_IPV6, IPV6_V6ONLY, 1);
+    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO.RCVTIMEO, wait, wait.length);
+    if (ip.family === 6) set(IPPROTO.IPV6, IPV6_V6ONLY, 1);
     const address = encodeSocketAddress(ip, port);
     systemCall(tried, "bind", fd, address, address.length);
     return fd;
@@ -137,7 +133,7 @@ class DatagramSender {
     this.#address.set(to);
     this.#vector[2] = message.length;
     this.#header[NAME_LENGTH] = to.length;
-    return trySystemCall("sendmmsg", fd, asBytes(this.#header), 1, MSG_DONTWAIT);
+    return trySystemCall("sendmmsg", fd, asBytes(this.#header), 1, MSG.DONTWAIT);
   }
 }
 
@@ -193,7 +189,7 @@ export class DatagramBatch {
       this.#received[index * MMSGHDR_WORDS + NAME_LENGTH] = SOCKADDR_BYTES;
     }
     this.#replies.clear();
-    const flags = wait ? MSG_WAITFORONE : MSG_DONTWAIT;
+    const flags = wait ? MSG.WAITFORONE : MSG.DONTWAIT;
     this.#written = Math.max(0, trySystemCall("recvmmsg", fd, this.#receivedAt, this.#count, flags, null));
     return this.#written;
   }
@@ -201,7 +197,7 @@ export class DatagramBatch {
   /** Returns a datagram's length, or 0 if it did not fit in its slot. */
   lengthOf(index: number): number {
     const header = index * MMSGHDR_WORDS;
-    return ((this.#received[header + FLAGS] ?? 0) & MSG_TRUNC) === 0 ? (this.#received[header + LENGTH] ?? 0) : 0;
+    return ((this.#received[header + FLAGS] ?? 0) & MSG.TRUNC) === 0 ? (this.#received[header + LENGTH] ?? 0) : 0;
   }
 
   /** Returns the offset of a slot in `input` or `output`. */
@@ -246,15 +242,6 @@ function attachIovecs(headers: Uint32Array, vectors: Uint32Array, count: number)
     setPointer(headers, index * MMSGHDR_WORDS + IOV, base + index * IOVEC_WORDS * 4);
     headers[index * MMSGHDR_WORDS + IOV_COUNT] = 1;
   }
-}
-
-export function encodeSocketAddress(ip: Ip, port: number): Uint8Array {
-  const bytes = new Uint8Array(ip.family === 4 ? 16 : SOCKADDR_BYTES);
-  bytes[0] = ip.family === 4 ? AF_INET : AF_INET6;
-  bytes[2] = port >> 8;
-  bytes[3] = port & 0xff;
-  bytes.set(ipBytes(ip), ip.family === 4 ? 4 : 8);
-  return bytes;
 }
 
 /** struct timeval. */

@@ -1,22 +1,14 @@
-import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { type Ip, ipFromBytes } from "../lib/address.ts";
 import { cString } from "../lib/bytes.ts";
 import { trySendDatagram } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
+import { AF_INET, encodeSocketAddress, IPPROTO, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 import { TimestampedReader } from "./timestamped-reader.ts";
 
-const AF_INET = 2;
-const SOCK_RAW = 3;
-const SOCK_CLOEXEC = 0o2000000;
-const IPPROTO_ICMP = 1;
-const SOL_IP = 0;
 const IP_MTU_DISCOVER = 10;
 /** Sets the DF bit and ignores the cached path MTU (IP_PMTUDISC_PROBE). */
 const IP_PMTUDISC_PROBE = 3;
-const SOL_SOCKET = 1;
-const SO_BINDTODEVICE = 25;
-/** Enables kernel receive timestamps (SO_TIMESTAMPNS). */
-const SO_TIMESTAMPNS = 35;
 
 /** ICMP message types (RFC 792). */
 const REPLY = 0;
@@ -55,9 +47,9 @@ export class EchoSocket {
    */
   static open(from: Ip, dev?: string): EchoSocket {
     const tried = "send pings";
-    const fd = openProbeSocket(tried, IPPROTO_ICMP, from, (socket) => {
+    const fd = openProbeSocket(tried, IPPROTO.ICMP, from, (socket) => {
       if (dev !== undefined)
-        systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_BINDTODEVICE, cString(dev), dev.length + 1);
+        systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO.BINDTODEVICE, cString(dev), dev.length + 1);
     });
     return new EchoSocket(fd);
   }
@@ -94,10 +86,10 @@ export class EchoSocket {
 
 /** Opens a raw IPv4 socket whose packets are never fragmented. `configure` runs before the socket is bound. */
 export function openProbeSocket(tried: string, protocol: number, from: Ip, configure: (fd: number) => void): number {
-  const fd = systemCall(tried, "socket", AF_INET, SOCK_RAW | SOCK_CLOEXEC, protocol);
+  const fd = systemCall(tried, "socket", AF_INET, SOCK.RAW | SOCK.CLOEXEC, protocol);
   try {
-    systemCall(tried, "setsockopt", fd, SOL_IP, IP_MTU_DISCOVER, encodeInteger(IP_PMTUDISC_PROBE), 4);
-    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO_TIMESTAMPNS, encodeInteger(1), 4);
+    systemCall(tried, "setsockopt", fd, IPPROTO.IP, IP_MTU_DISCOVER, encodeInteger(IP_PMTUDISC_PROBE), 4);
+    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO.TIMESTAMPNS, encodeInteger(1), 4);
     configure(fd);
     const address = encodeSocketAddress(from);
     systemCall(tried, "bind", fd, address, address.length);
@@ -120,14 +112,6 @@ function decodeEcho(packet: Uint8Array, at: number): Echo | undefined {
   const content = packet.slice(start + ICMP_HEADER);
   const from = ipFromBytes(packet.subarray(12, 16));
   return { type: type === REPLY ? "reply" : "request", from, identifier, content, at };
-}
-
-/** struct sockaddr_in, without a port. */
-export function encodeSocketAddress(ip: Ip): Uint8Array {
-  const bytes = new Uint8Array(16);
-  bytes[0] = AF_INET;
-  bytes.set(ipBytes(ip), 4);
-  return bytes;
 }
 
 /** Computes the Internet checksum (RFC 1071). */

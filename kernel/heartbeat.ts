@@ -1,12 +1,6 @@
 import { systemCall, trySystemCall } from "./ffi.ts";
+import { AF_UNIX, MSG, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 
-const AF_UNIX = 1;
-const SOCK_STREAM = 1;
-const SOCK_CLOEXEC = 0o2000000;
-const SOL_SOCKET = 1;
-const SO_RCVTIMEO = 20;
-const MSG_DONTWAIT = 0x40;
-const MSG_NOSIGNAL = 0x4000;
 const EPIPE = 32;
 const ECONNRESET = 104;
 
@@ -26,13 +20,13 @@ export interface Heartbeat {
 export function openHeartbeat<T>(timeoutSeconds: number, connect: (fd: number) => T): [Heartbeat, T] {
   const tried = "open a heartbeat channel";
   const descriptors = new Int32Array(2);
-  systemCall(tried, "socketpair", AF_UNIX, SOCK_STREAM | SOCK_CLOEXEC, 0, new Uint8Array(descriptors.buffer));
+  systemCall(tried, "socketpair", AF_UNIX, SOCK.STREAM | SOCK.CLOEXEC, 0, new Uint8Array(descriptors.buffer));
   const [reader = -1, writer = -1] = descriptors;
   let isOpen = true;
   const heartbeat: Heartbeat = {
     beat() {
       if (!isOpen) return false;
-      const errno = -trySystemCall("sendto", writer, NEWLINE, 1, MSG_DONTWAIT | MSG_NOSIGNAL, null);
+      const errno = -trySystemCall("sendto", writer, NEWLINE, 1, MSG.DONTWAIT | MSG.NOSIGNAL, null);
       return errno !== EPIPE && errno !== ECONNRESET;
     },
     close() {
@@ -42,7 +36,7 @@ export function openHeartbeat<T>(timeoutSeconds: number, connect: (fd: number) =
   };
   try {
     const timeout = new Uint8Array(BigInt64Array.of(BigInt(timeoutSeconds), 0n).buffer);
-    systemCall(tried, "setsockopt", reader, SOL_SOCKET, SO_RCVTIMEO, timeout, timeout.length);
+    systemCall(tried, "setsockopt", reader, SOL_SOCKET, SO.RCVTIMEO, timeout, timeout.length);
     return [heartbeat, connect(reader)];
   } catch (error) {
     heartbeat.close();

@@ -3,10 +3,10 @@ import type { Watch } from "./kernel.ts";
 import { decodeLink, RTM_DELLINK, RTM_NEWLINK } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 import { RT_TABLE_MAIN } from "./route.ts";
+import { AF_INET } from "./socket.ts";
 
 /** Multicast groups for links, IPv4 routes and IPv6 routes. Group n is bit n − 1 (linux/rtnetlink.h, RTNLGRP_*). */
 const GROUPS = 0x1 | 0x40 | 0x400;
-const AF_INET = 2;
 const IPV4_BITS = 32;
 const IPV6_BITS = 128;
 

@@ -1,5 +1,6 @@
-import { formatIp, type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { cString, fromCString } from "../lib/bytes.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import { AF } from "./address.ts";
 import {
   type Attributes,
@@ -255,16 +256,11 @@ export function describeIpvs(operation: IpvsOperation): string {
   const [noun, verb] = operation.do.split(".");
   const service = describeKey(operation.service);
   if (!("destination" in operation)) return `${verb} virtual ${noun} ${service}`;
-  const { ip, port } = operation.destination;
-  return `${verb} ${noun} ${formatEndpoint(ip, port)} of virtual service ${service}`;
+  return `${verb} ${noun} ${formatEndpoint(operation.destination)} of virtual service ${service}`;
 }
 
 function describeKey(key: IpvsServiceKey): string {
   if ("mark" in key) return `mark ${key.mark} (IPv${key.family})`;
   const protocol = { 6: "tcp", 17: "udp", 132: "sctp" }[key.protocol] ?? `protocol ${key.protocol}`;
-  return `${protocol} ${formatEndpoint(key.ip, key.port)}`;
-}
-
-function formatEndpoint(ip: Ip, port: number): string {
-  return ip.family === 6 ? `[${formatIp(ip)}]:${port}` : `${formatIp(ip)}:${port}`;
+  return `${protocol} ${formatEndpoint(key)}`;
 }

@@ -1,9 +1,9 @@
-import { equalIp, type Ip, ipFromBytes } from "../lib/address.ts";
+import { equalIp, formatMac, type Ip, ipFromBytes } from "../lib/address.ts";
 import { fromCString } from "../lib/bytes.ts";
 import { hasErrno } from "../lib/error.ts";
 import { type Attributes, readAttributes, readU16, readU32 } from "./attribute.ts";
 import type { Mac } from "./kernel.ts";
-import { encodeLinkGet, formatMac } from "./link.ts";
+import { encodeLinkGet } from "./link.ts";
 import { encodeFdbDump, encodeNeighborDump } from "./neighbor.ts";
 import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 

@@ -1,4 +1,4 @@
-import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { formatMac, type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { fromCString } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network, readU32 } from "./attribute.ts";
@@ -278,6 +278,7 @@ function decodePort(data: Attributes): NonNullable<Link["bridgePort"]> {
 }
 
 const MAC_BYTES = 6;
+const HEX_DIGITS = "0123456789abcdef";
 
 /** Parses a colon-separated MAC address into six bytes, or throws an `invalid` NetError. */
 export function macBytes(mac: Mac): Uint8Array {
@@ -300,17 +301,6 @@ function invalidMacError(mac: Mac): NetError {
     said: "invalid format",
     remedy: "use six hexadecimal bytes such as 0a:58:0a:01:00:05",
   });
-}
-
-const HEX_DIGITS = "0123456789abcdef";
-
-export function formatMac(bytes: Uint8Array): Mac {
-  let text = "";
-  for (let at = 0; at < bytes.length; at++) {
-    const byte = bytes[at] ?? 0;
-    text += `${at === 0 ? "" : ":"}${HEX_DIGITS.charAt(byte >> 4)}${HEX_DIGITS.charAt(byte & 15)}`;
-  }
-  return text;
 }
 
 function descriptorOf(netns: Netns): number {

@@ -1,8 +1,8 @@
-import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { formatMac, type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU16, readU32 } from "./attribute.ts";
 import type { FdbEntry, Mac, Neighbor } from "./kernel.ts";
-import { formatMac, macBytes } from "./link.ts";
+import { macBytes } from "./link.ts";
 import { type Message, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REPLACE, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h and linux/neighbour.h. */

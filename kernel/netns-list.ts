@@ -4,12 +4,7 @@ import { linuxFiles } from "./file.ts";
 import type { OpenNetns } from "./link.ts";
 import { listMounts } from "./mounts.ts";
 import { inNetns, openNetns } from "./netns.ts";
-
-const AF_INET = 2;
-const SOCK_DGRAM = 2;
-const SOCK_CLOEXEC = 0o2000000;
-const SOL_SOCKET = 1;
-const SO_NETNS_COOKIE = 71;
+import { AF_INET, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 
 /**
  * Opens one handle for each network namespace that has a process or a mount. Namespaces kept alive only by a socket
@@ -49,14 +44,14 @@ export function tryOpenNetns(path: string): OpenNetns | undefined {
  */
 export function netnsCookie(netns: OpenNetns): bigint | undefined {
   return inNetns(netns, () => {
-    const descriptor = systemCall("open a socket", "socket", AF_INET, SOCK_DGRAM | SOCK_CLOEXEC, 0);
+    const descriptor = systemCall("open a socket", "socket", AF_INET, SOCK.DGRAM | SOCK.CLOEXEC, 0);
     const value = new BigUint64Array(1);
     const length = Uint32Array.of(8);
     const result = trySystemCall(
       "getsockopt",
       descriptor,
       SOL_SOCKET,
-      SO_NETNS_COOKIE,
+      SO.NETNS_COOKIE,
       new Uint8Array(value.buffer),
       new Uint8Array(length.buffer),
     );

@@ -12,8 +12,8 @@ import {
   SOURCE_BYTES,
   setPointer,
 } from "./message-header.ts";
+import { AF_INET, IPPROTO } from "./socket.ts";
 
-const SOL_UDP = 17;
 const UDP_SEGMENT = 103;
 /** Length and padded size of a control message with a 16-bit payload (cmsg(3)). */
 const CONTROL_BYTES = 18;
@@ -26,7 +26,6 @@ const SEGMENT = 4;
  */
 const MAX_SEGMENT = 512;
 const SOURCE_WORDS = SOURCE_BYTES / 4;
-const AF_INET = 2;
 /** Size and multiplier of the hash table that groups replies without a linear search. */
 const BUCKETS_LOG2 = 8;
 const HASH_MULTIPLIER = 0x9e3779b1;
@@ -39,7 +38,7 @@ const PEER_WORDS = { 4: 2, 6: 7 } as const;
  * Only the socket option reveals whether the kernel supports segmentation.
  */
 function supportsSegmentation(fd: number): boolean {
-  return trySystemCall("getsockopt", fd, SOL_UDP, UDP_SEGMENT, new Uint8Array(4), Uint8Array.of(4, 0, 0, 0)) === 0;
+  return trySystemCall("getsockopt", fd, IPPROTO.UDP, UDP_SEGMENT, new Uint8Array(4), Uint8Array.of(4, 0, 0, 0)) === 0;
 }
 
 /**
@@ -94,7 +93,7 @@ export class ReplyBatch {
     [this.#peer, this.#length, this.#message] = [numbers(), numbers(), numbers()];
     [this.#first, this.#size, this.#next] = [numbers(), numbers(), numbers()];
     for (let at = 0; at < this.#controls.length; at += CONTROL_WORDS)
-      this.#controls.set([CONTROL_BYTES, 0, SOL_UDP, UDP_SEGMENT], at);
+      this.#controls.set([CONTROL_BYTES, 0, IPPROTO.UDP, UDP_SEGMENT], at);
   }
 
   /** Index of the slot for the next reply. */

@@ -2,6 +2,7 @@ import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { MessageWriter, readAttributes, readU8, readU16Network, readU32 } from "./attribute.ts";
 import { type Message, Netlink, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { AF_INET, AF_INET6 } from "./socket.ts";
 
 /** Constants from linux/netlink.h, linux/sock_diag.h and linux/inet_diag.h. */
 const NETLINK_SOCK_DIAG = 4;
@@ -11,8 +12,6 @@ const INET_DIAG_REQ_BYTECODE = 1;
 const INET_DIAG_BC_JMP = 1;
 const INET_DIAG_BC_S_COND = 7;
 const INET_DIAG_BC_D_COND = 8;
-const AF_INET = 2;
-const AF_INET6 = 10;
 const PROTOCOL = { tcp: 6, udp: 17 } as const;
 /**
  * All TCP states (net/tcp_states.h) except LISTEN (10) and TIME_WAIT (6). A socket in TIME_WAIT is already closed.

@@ -1,25 +1,18 @@
 import { cString } from "../lib/bytes.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
-
-/** asm-generic/socket.h */
-const SOL_SOCKET = 1;
-const SO_PEERCRED = 17;
-const AF_UNIX = 1;
-const SOCK_STREAM = 1;
-const SOCK_NONBLOCK = 0o4000;
-const SOCK_CLOEXEC = 0o2000000;
+import { AF_UNIX, SO, SOCK, SOL_SOCKET } from "./socket.ts";
 
 /** Returns the peer credentials of a Unix socket. The PID is 0 if the peer is outside this process's PID namespace. */
 export function peerCredentials(descriptor: number): { readonly pid: number; readonly uid: number } {
   const ucred = Buffer.alloc(12);
   const length = new Uint8Array(Uint32Array.of(ucred.length).buffer);
-  systemCall("get a socket's peer credentials", "getsockopt", descriptor, SOL_SOCKET, SO_PEERCRED, ucred, length);
+  systemCall("get a socket's peer credentials", "getsockopt", descriptor, SOL_SOCKET, SO.PEERCRED, ucred, length);
   return { pid: ucred.readUInt32LE(0), uid: ucred.readUInt32LE(4) };
 }
 
 /** Returns the PID of the process that listens on a Unix socket, or undefined if that cannot be determined now. */
 export function findListenerPid(path: string): number | undefined {
-  const type = SOCK_STREAM | SOCK_NONBLOCK | SOCK_CLOEXEC;
+  const type = SOCK.STREAM | SOCK.NONBLOCK | SOCK.CLOEXEC;
   const descriptor = systemCall(`connect to ${path}`, "socket", AF_UNIX, type, 0);
   try {
     // struct sockaddr_un

@@ -2,14 +2,12 @@ import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
 import { PROBE_PORTS } from "../lib/probe-ports.ts";
 import type { ProbeFlow } from "./client-socket.ts";
 import { trySendDatagram } from "./datagram.ts";
-import { checksum, encodeSocketAddress, IP_HEADER, openProbeSocket } from "./echo.ts";
+import { checksum, IP_HEADER, openProbeSocket } from "./echo.ts";
 import { errnoName } from "./errno.ts";
 import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
+import { encodeSocketAddress, IPPROTO, SO, SOL_SOCKET } from "./socket.ts";
 import { TimestampedReader } from "./timestamped-reader.ts";
 
-const IPPROTO_TCP = 6;
-const SOL_SOCKET = 1;
-const SO_ATTACH_FILTER = 26;
 const TCP_HEADER = 20;
 const SYN = 0x02;
 const RST = 0x04;
@@ -51,10 +49,10 @@ export class SynSocket {
   /** Opens the socket in the current namespace. Throws a NetError if `from` is not a local IPv4 address. */
   static open(from: Ip): SynSocket {
     const tried = "send TCP probes";
-    const fd = openProbeSocket(tried, IPPROTO_TCP, from, (socket) => {
+    const fd = openProbeSocket(tried, IPPROTO.TCP, from, (socket) => {
       // struct sock_fprog
       const program = new Uint8Array(BigUint64Array.of(BigInt(FILTER.length), BigInt(bufferAddress(PROGRAM))).buffer);
-      systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO_ATTACH_FILTER, program, program.length);
+      systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO.ATTACH_FILTER, program, program.length);
     });
     return new SynSocket(fd, from);
   }
@@ -87,7 +85,7 @@ export class SynSocket {
 export function encodeSyn({ source, sourcePort, destination, port }: ProbeFlow, sequence: number, bytes = 0) {
   const length = Math.max(TCP_HEADER, bytes - IP_HEADER);
   // The pseudo-header of IPv6 has another order, but the same sum.
-  const pseudoHeader = [...ipBytes(source), ...ipBytes(destination), 0, IPPROTO_TCP, length >> 8, length & 0xff];
+  const pseudoHeader = [...ipBytes(source), ...ipBytes(destination), 0, IPPROTO.TCP, length >> 8, length & 0xff];
   const summed = new Uint8Array(pseudoHeader.length + length);
   summed.set(pseudoHeader);
   const header = new DataView(summed.buffer, pseudoHeader.length);

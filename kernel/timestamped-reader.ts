@@ -9,8 +9,8 @@ import {
   MMSGHDR_WORDS,
   setPointer,
 } from "./message-header.ts";
+import { MSG } from "./socket.ts";
 
-const MSG_DONTWAIT = 0x40;
 /** Size of a struct cmsghdr with a struct timespec, in 32-bit words. */
 const CONTROL_WORDS = 16;
 
@@ -42,6 +42,6 @@ export class TimestampedReader {
   /** Returns false if no packet is queued. */
   read(fd: number): boolean {
     this.#header[CONTROL_LENGTH] = this.#control.byteLength;
-    return trySystemCall("recvmmsg", fd, asBytes(this.#header), 1, MSG_DONTWAIT, null) === 1;
+    return trySystemCall("recvmmsg", fd, asBytes(this.#header), 1, MSG.DONTWAIT, null) === 1;
   }
 }

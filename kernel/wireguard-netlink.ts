@@ -15,6 +15,7 @@ import {
 import { GENL_HEADER_LENGTH, resolveGenericFamily, startGenericMessage } from "./genetlink.ts";
 import type { Kernel } from "./kernel.ts";
 import { NETLINK_GENERIC, Netlink } from "./netlink.ts";
+import { encodeSocketAddress } from "./socket.ts";
 import type {
   Wireguard,
   WireguardChange,
@@ -43,8 +44,8 @@ const ALLOWED_IP = { family: 1, address: 2, length: 3 } as const;
 const NESTED = 0x8000;
 /** Keeps a message within the buffer of MessageWriter. */
 const ALLOWED_IPS_PER_MESSAGE = 128;
-/** The layouts of struct sockaddr_in and sockaddr_in6. The kernel silently ignores an endpoint of another size. */
-const SOCKET_ADDRESS = { 4: { size: 16, start: 4, end: 8 }, 6: { size: 28, start: 8, end: 24 } } as const;
+/** The position of the IP address in struct sockaddr_in and sockaddr_in6. */
+const SOCKET_ADDRESS = { 4: { start: 4, end: 8 }, 6: { start: 8, end: 24 } } as const;
 
 /** Returns true if the kernel has WireGuard. The query loads the module if it is installed. */
 export function hasKernelWireguard(kernel: Pick<Kernel, "enter">): boolean {
@@ -112,7 +113,8 @@ function splitPeerChange(peer: WireguardPeerChange): WireguardPeerChange[] {
 function writePeer(writer: MessageWriter, peer: WireguardPeerChange): void {
   const flags = (peer.remove ? PEER_FLAG.remove : 0) | (peer.replaceAllowedIps ? PEER_FLAG.replaceAllowedIps : 0);
   writer.attribute(PEER.publicKey, keyBytes(peer.publicKey)).attributeU32(PEER.flags, flags);
-  if (peer.endpoint !== undefined) writer.attribute(PEER.endpoint, encodeEndpoint(peer.endpoint));
+  if (peer.endpoint !== undefined)
+    writer.attribute(PEER.endpoint, encodeSocketAddress(peer.endpoint.ip, peer.endpoint.port));
   if (peer.keepalive !== undefined) writer.attributeU16(PEER.keepalive, peer.keepalive);
   writer.nest(PEER.allowedIps | NESTED, (list) => {
     for (const { ip, length } of peer.allowedIps ?? []) {
@@ -124,14 +126,6 @@ function writePeer(writer: MessageWriter, peer: WireguardPeerChange): void {
       );
     }
   });
-}
-
-function encodeEndpoint({ ip, port }: WireguardEndpoint): Uint8Array {
-  const { size, start } = SOCKET_ADDRESS[ip.family];
-  const bytes = new Uint8Array(size);
-  bytes.set([AF[ip.family], 0, port >> 8, port & 0xff]);
-  bytes.set(ipBytes(ip), start);
-  return bytes;
 }
 
 function decodeEndpoint(bytes: Uint8Array): WireguardEndpoint {

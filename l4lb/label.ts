@@ -1,6 +1,7 @@
-import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
+import { type Ip, tryParseIp } from "../lib/address.ts";
 import { dcosFragment } from "../lib/dcos-label.ts";
 import { VIP_ZONE } from "../lib/dcos-names.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import type { VipProtocol } from "./service.ts";
 
 /** The host part of a VIP label: a literal address, or a name whose address comes from the pool. */
@@ -66,6 +67,5 @@ export function isUsableAddress({ family, value }: Ip): boolean {
 /** Formats a virtual IP as a unique key: `tcp app.marathon:80`, `tcp ip 10.1.2.3:80`, `udp ip [fd01::1]:53`. */
 export function formatVip({ protocol, host, port }: Vip): string {
   if (host.kind === "name") return `${protocol} ${host.name}:${port}`;
-  const address = formatIp(host.ip);
-  return `${protocol} ip ${host.ip.family === 6 ? `[${address}]` : address}:${port}`;
+  return `${protocol} ip ${formatEndpoint({ ip: host.ip, port })}`;
 }

@@ -1,4 +1,5 @@
-import { compareIp, formatIp, type Ip } from "../lib/address.ts";
+import { compareIp, type Ip } from "../lib/address.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 
 export type VipProtocol = "tcp" | "udp";
 
@@ -40,17 +41,13 @@ export interface Service extends ServiceKey {
 }
 
 /** Formats a service for map keys and messages: `tcp 11.0.0.1:80`, `udp [fd01:c::1]:53`. */
-export function serviceName({ protocol, ip, port }: ServiceKey): string {
-  return `${protocol} ${formatEndpoint(ip, port)}`;
+export function serviceName(key: ServiceKey): string {
+  return `${key.protocol} ${formatEndpoint(key)}`;
 }
 
 /** Formats a backend as a key that is unique within its service: `9.0.1.5:8080`. */
-export function backendName({ ip, port }: Pick<Backend, "ip" | "port">): string {
-  return formatEndpoint(ip, port);
-}
-
-function formatEndpoint(ip: Ip, port: number): string {
-  return ip.family === 6 ? `[${formatIp(ip)}]:${port}` : `${formatIp(ip)}:${port}`;
+export function backendName(backend: Pick<Backend, "ip" | "port">): string {
+  return formatEndpoint(backend);
 }
 
 /** Orders the backends of one service: by address, then by port. */

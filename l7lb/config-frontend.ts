@@ -1,3 +1,4 @@
+import { formatHost } from "../lib/endpoint.ts";
 import { renderTrustedProxies, unlessForwardedTls } from "./config-forwarding.ts";
 import { type Directive, directive, joinDirectives, word } from "./directive.ts";
 import { type Forwarding, type HaproxyEnvironment, mapFile } from "./environment.ts";
@@ -66,7 +67,7 @@ export function renderBinds(
   { ipv6 }: HaproxyEnvironment,
 ): Directive[] {
   const wildcardBinds = [directive`*:${port}`, ...(ipv6 ? [directive`:::${port} v6only`] : [])];
-  const addressBind = directive`${word(address.includes(":") ? `[${address}]` : address)}:${port}`;
+  const addressBind = directive`${word(formatHost(address))}:${port}`;
   const options = [
     ...(tls === undefined ? [] : [renderTlsOptions(tls, mode === "http")]),
     ...(bindOptions === undefined ? [] : [bindOptions]),

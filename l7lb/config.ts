@@ -1,3 +1,4 @@
+import { formatHost } from "../lib/endpoint.ts";
 import { renderBackend, renderUserList } from "./config-backend.ts";
 import { renderFrontend } from "./config-frontend.ts";
 import { renderManagement } from "./config-management.ts";
@@ -158,7 +159,7 @@ function renderDefaults({ defaultLines = [] }: Pool, { errorPages = [] }: Haprox
 function renderServer({ name, options }: LoadedGroup, index: number, slot: Slot | undefined): Directive {
   const { ip, port, weight, checkPort, isHeld } = slot ?? FREE_SLOT;
   return joinDirectives([
-    directive`  server ${word(slotName(name, index))} ${word(ip.includes(":") ? `[${ip}]` : ip)}:${port}`,
+    directive`  server ${word(slotName(name, index))} ${word(formatHost(ip))}:${port}`,
     ...(options === undefined ? [] : [options]),
     ...(checkPort === undefined ? [] : [directive`port ${checkPort}`]),
     weight === 0 ? directive`disabled` : directive`weight ${isHeld === true ? 0 : weight}`,

@@ -1,3 +1,4 @@
+import { formatHostPort } from "../lib/endpoint.ts";
 import type { Directive } from "./directive.ts";
 
 // The desired state of a layer 7 load balancer. The model is independent of HAProxy's syntax. Task labels, pool
@@ -217,5 +218,5 @@ export interface Server {
 
 /** Returns `address:port`, which identifies a server within its backend. */
 export function endpointOf({ ip, port }: Pick<Server, "ip" | "port">): string {
-  return ip.includes(":") ? `[${ip}]:${port}` : `${ip}:${port}`;
+  return formatHostPort(ip, port);
 }

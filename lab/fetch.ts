@@ -1,5 +1,6 @@
 import { Resolver } from "node:dns/promises";
 import { tryParseIp } from "../lib/address.ts";
+import { formatHost } from "../lib/endpoint.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 
 /** The result of an HTTP request. */
@@ -40,7 +41,7 @@ export async function resolveUrl(server: string, url: URL): Promise<URL> {
 
 export function replaceHostname(url: URL, address: string): URL {
   const replaced = new URL(url);
-  replaced.hostname = address.includes(":") ? `[${address}]` : address;
+  replaced.hostname = formatHost(address);
   return replaced;
 }
 

@@ -68,6 +68,14 @@ export function formatPrefix(prefix: Prefix): string {
   return `${formatIp(prefix.ip)}/${prefix.length}`;
 }
 
+/** Formats a link-layer address of any length, such as `0a:58:0a:01:00:05`. */
+export function formatMac(bytes: Uint8Array): string {
+  const digits = bytes.toHex();
+  let text = digits.slice(0, 2);
+  for (let at = 2; at < digits.length; at += 2) text += `:${digits.slice(at, at + 2)}`;
+  return text;
+}
+
 /** Encodes an address as 4 or 16 bytes in network byte order. */
 export function ipBytes(ip: Ip): Uint8Array {
   const bytes = new Uint8Array(WIDTH[ip.family] / 8);

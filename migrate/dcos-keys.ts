@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import { formatIp, tryParseIp } from "../lib/address.ts";
+import { formatHostPort } from "../lib/endpoint.ts";
 import { NetError } from "../lib/error.ts";
 import { jsonObject, validate } from "../lib/schema.ts";
 import type { DcosConfig } from "./dcos-files.ts";
@@ -84,7 +85,7 @@ export const nameServer = v.union(
     v.string(),
     v.pipe(
       v.strictTuple([address, port]),
-      v.transform(([ip, number]) => (ip.includes(":") ? `[${ip}]:${number}` : `${ip}:${number}`)),
+      v.transform(([ip, number]) => formatHostPort(ip, number)),
     ),
   ],
   "expected a name server address",

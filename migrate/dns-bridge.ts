@@ -1,6 +1,6 @@
 import { fstatSync } from "node:fs";
 import { MESOS_DNS_PORT } from "../dns/agent-dns.ts";
-import { type Endpoint, formatEndpoint } from "../dns/endpoint.ts";
+import type { Endpoint } from "../dns/endpoint.ts";
 import type { Forwarder } from "../dns/forward/forwarder.ts";
 import { startForwarder } from "../dns/forwarding.ts";
 import { decodeQuery } from "../dns/message.ts";
@@ -11,6 +11,7 @@ import type { DnsSettings } from "../dns/settings.ts";
 import { listenTcp, type TcpServer } from "../dns/tcp.ts";
 import { retireDatagram } from "../kernel/datagram.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import { createJsonLog } from "../lib/log.ts";
 import { answerFromSnapshot, type DnsSnapshot } from "./dns-snapshot.ts";
 

@@ -1,4 +1,4 @@
-import { type Endpoint, formatEndpoint } from "../dns/endpoint.ts";
+import type { Endpoint } from "../dns/endpoint.ts";
 import { InterfaceEndpoints } from "../dns/interface-endpoints.ts";
 import { expandWildcardEndpoint } from "../dns/own-endpoints.ts";
 import { type DnsSettings, parseDnsSettings } from "../dns/settings.ts";
@@ -6,6 +6,7 @@ import type { Config } from "../host/config.ts";
 import type { SocketRow } from "../host/socket-table.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp } from "../lib/address.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import { NetError } from "../lib/error.ts";
 
 type AddressSource = Pick<Kernel, "link" | "addresses">;

@@ -1,11 +1,12 @@
 import { readHandover } from "../agent/dns/handover.ts";
-import { type Endpoint, formatEndpoint, tryParseUpstream } from "../dns/endpoint.ts";
+import { type Endpoint, tryParseUpstream } from "../dns/endpoint.ts";
 import type { DnsRecord } from "../dns/record.ts";
 import type { Config } from "../host/config.ts";
 import { dnsBridgeLockPath } from "../host/dcos/migration.ts";
 import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../host/process.ts";
 import { type SocketGuard, startSocketGuard } from "../host/socket-guard.ts";
 import { crashRecordsPath, findStandby } from "../host/standby.ts";
+import { formatEndpoint } from "../lib/endpoint.ts";
 import type { Files } from "../lib/files.ts";
 import type { DnsSnapshot } from "./dns-snapshot.ts";
 

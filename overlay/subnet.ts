@@ -2,8 +2,10 @@ import {
   addressBits,
   contains,
   type Family,
+  formatMac,
   formatPrefix,
   type Ip,
+  ipBytes,
   networkPrefix,
   overlaps,
   type Prefix,
@@ -57,9 +59,7 @@ export function bridgeName(kind: "m" | "d" | "p", overlay: string): string {
  * (44.128.0.1 → 70:b3:d5:80:00:01).
  */
 export function vtepMac(oui: string, ip: Ip): string {
-  const low = Number(ip.value & 0xffffffn);
-  const bytes = [low >>> 16, (low >>> 8) & 0xff, low & 0xff];
-  return [oui, ...bytes.map((byte) => byte.toString(16).padStart(2, "0"))].join(":");
+  return `${oui}:${formatMac(ipBytes(ip).subarray(-3))}`;
 }
 
 /** Returns how many blocks with the prefix length `length` fit in `subnet`. */

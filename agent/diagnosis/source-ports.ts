@@ -1,9 +1,9 @@
 import type { PortExhaustion, PortRange } from "../../diagnosis/source-ports.ts";
-import { formatEndpoint } from "../../dns/endpoint.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { isLoopback } from "../../lib/address.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { hasErrno } from "../../lib/error.ts";
 
 /** Listeners and reserved ports can occupy the rest of the range. */

@@ -1,9 +1,9 @@
 import type { AgentDns, Handover } from "../../dns/agent-dns.ts";
-import { formatEndpoint } from "../../dns/endpoint.ts";
 import type { Config } from "../../host/config.ts";
 import { type SocketGuard, startSocketGuard } from "../../host/socket-guard.ts";
 import { crashRecordsPath, stopStandby } from "../../host/standby.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";

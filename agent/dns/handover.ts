@@ -1,5 +1,5 @@
 import type { Handover } from "../../dns/agent-dns.ts";
-import { formatEndpoint, tryParseUpstream } from "../../dns/endpoint.ts";
+import { tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import type { Zones } from "../../dns/zones.ts";
 import type { Config } from "../../host/config.ts";
@@ -7,6 +7,7 @@ import { dnsBridgeLockPath } from "../../host/dcos/migration.ts";
 import { executable } from "../../host/self.ts";
 import { findStandby } from "../../host/standby.ts";
 import { findNotifySocket, moveToScope } from "../../host/systemd.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";

@@ -1,10 +1,9 @@
 import { randomBytes } from "node:crypto";
 import type { Link } from "../../kernel/kernel.ts";
-import { formatMac } from "../../kernel/link.ts";
 import { readPeerMac } from "../../kernel/link-netns.ts";
 import { type NeighborState, readBridgeEntry, readLinkFlags, readNeighborState } from "../../kernel/link-state.ts";
 import type { Packet } from "../../kernel/trace/events.ts";
-import { formatPrefix, parseIp } from "../../lib/address.ts";
+import { formatMac, formatPrefix, parseIp } from "../../lib/address.ts";
 import type { AttachedContainer } from "./containers.ts";
 import { findNextHop } from "./routing.ts";
 import {

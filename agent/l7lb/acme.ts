@@ -10,6 +10,7 @@ import { decodeFile } from "../../l7lb/tls/formats.ts";
 import { isCertificate } from "../../l7lb/tls/pem.ts";
 import type { AcmeRefusal } from "../../l7lb/tls/report.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { formatHostPort } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
@@ -169,8 +170,7 @@ async function readBody({ body }: Response, maxBytes: number): Promise<string> {
 
 /** Checks that a load balancer serves the HTTP-01 challenge response. */
 async function isServed(address: string, port: number, name: string, token: string, answer: string): Promise<boolean> {
-  const host = address.includes(":") ? `[${address}]` : address;
-  const url = `http://${host}:${port}/.well-known/acme-challenge/${token}`;
+  const url = `http://${formatHostPort(address, port)}/.well-known/acme-challenge/${token}`;
   try {
     const options = {
       headers: { Host: name },

@@ -1,5 +1,5 @@
 import { TYPE } from "../../dns/codes.ts";
-import { type Endpoint, formatEndpoint } from "../../dns/endpoint.ts";
+import type { Endpoint } from "../../dns/endpoint.ts";
 import type { UpstreamNetwork } from "../../dns/forward/network.ts";
 import { writeQuestion } from "../../dns/forward/question.ts";
 import { type ForwardZone, Routes, rejectSelfForwarding } from "../../dns/forward/route.ts";
@@ -8,6 +8,7 @@ import type { Name } from "../../dns/name.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import type { Config } from "../../host/config.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { asNetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
 

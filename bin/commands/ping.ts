@@ -5,6 +5,7 @@ import { show } from "../../host/output.ts";
 import { type ProbeResult, probe } from "../../l4lb/probe.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { formatHost } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 import { type App, EXIT } from "../app.ts";
 import { integerInRange } from "../checked.ts";
@@ -83,5 +84,5 @@ async function fetchServices(app: App, destination: string, options: Options): P
 }
 
 function formatPing({ ip, port, result, milliseconds }: Ping): string {
-  return `${ip.includes(":") ? `[${ip}]` : ip} port ${port}: ${result}, ${milliseconds.toFixed(1)} ms`;
+  return `${formatHost(ip)} port ${port}: ${result}, ${milliseconds.toFixed(1)} ms`;
 }

@@ -1,6 +1,7 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
 import { show } from "../../host/output.ts";
+import { formatHost } from "../../lib/endpoint.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { App } from "../app.ts";
 import { type ApiOptions, queryAgent, resolveApiAddress, withApi } from "./api-option.ts";
@@ -23,7 +24,7 @@ export function addUi(program: Command, app: App): void {
       // Fail if the agent is not running, because the agent serves the UI.
       await queryAgent(app, options, "/v1/version");
       const { api_names: names } = app.settings().config;
-      const host = address.includes(":") ? `[${address}]` : address;
+      const host = formatHost(address);
       const addresses: PageAddresses = {
         here: `http://${host}:${port}/ui/`,
         ssh: `ssh -N -L ${port}:${host}:${port} root@${hostname()}`,

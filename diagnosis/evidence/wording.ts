@@ -1,4 +1,5 @@
 import type { Packet, SeenEvent, TracedProtocol } from "../../kernel/trace/events.ts";
+import { formatHostPort } from "../../lib/endpoint.ts";
 import type { Explanation } from "./model.ts";
 import type { Located } from "./route.ts";
 
@@ -12,7 +13,7 @@ export function describePlace({ node, namespace: { container } }: Located): stri
 
 export function formatEndpoint(address: string, port: number, protocol: TracedProtocol): string {
   if (protocol === "icmp" || port === 0) return address;
-  return address.includes(":") ? `[${address}]:${port}` : `${address}:${port}`;
+  return formatHostPort(address, port);
 }
 
 /** Such as `the request to 9.0.1.2:80`. */

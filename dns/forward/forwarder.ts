@@ -1,9 +1,10 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { every } from "../../lib/every.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import type { Log } from "../../lib/log.ts";
 import { EXTENDED_ERROR, FLAG, RCODE, TYPE } from "../codes.ts";
-import { type Endpoint, formatEndpoint } from "../endpoint.ts";
+import type { Endpoint } from "../endpoint.ts";
 import type { Query } from "../message.ts";
 import type { Name } from "../name.ts";
 import { type ExtendedError, emptyReply, type Reply } from "../reply.ts";

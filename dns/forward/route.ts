@@ -1,5 +1,6 @@
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
-import { type Endpoint, formatEndpoint, tryParseUpstream } from "../endpoint.ts";
+import { type Endpoint, tryParseUpstream } from "../endpoint.ts";
 import { type Name, parentName, parseName } from "../name.ts";
 
 /** Maximum number of upstreams per zone. */

@@ -1,6 +1,6 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { formatRcode, RCODE } from "../codes.ts";
-import { formatEndpoint } from "../endpoint.ts";
 import type { Answer } from "./answer.ts";
 import { Hedge } from "./hedge.ts";
 import type { UpstreamNetwork } from "./network.ts";

@@ -1,4 +1,5 @@
-import { type Endpoint, formatEndpoint } from "../endpoint.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
+import type { Endpoint } from "../endpoint.ts";
 import type { QueryFeatures } from "./question.ts";
 import { type UpstreamFaultStatus, UpstreamFaults } from "./upstream-faults.ts";
 

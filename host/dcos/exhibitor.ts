@@ -2,6 +2,7 @@ import * as v from "valibot";
 import { parseMasterAddresses } from "../../cluster/dcos/master-list.ts";
 import { createHttpClient, fetchErrorMessage } from "../../facts/sources/mesos-http.ts";
 import { tryParseIp } from "../../lib/address.ts";
+import { formatHost } from "../../lib/endpoint.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { readWhole } from "../../lib/stream.ts";
@@ -61,7 +62,7 @@ async function fetchFromAny(url: URL, [address, ...others]: readonly string[]): 
 
 async function fetchBody(url: URL, address: string | undefined): Promise<Uint8Array> {
   const target = new URL(url);
-  if (address !== undefined) target.hostname = address.includes(":") ? `[${address}]` : address;
+  if (address !== undefined) target.hostname = formatHost(address);
   const send = createHttpClient(address === undefined ? {} : { serverName: url.hostname });
   const [timeout, finished] = [AbortSignal.timeout(TIMEOUT_MS), new AbortController()];
   const signal = AbortSignal.any([timeout, finished.signal]);

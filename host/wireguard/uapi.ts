@@ -8,7 +8,8 @@ import type {
   WireguardPeerChange,
   WireguardState,
 } from "../../kernel/wireguard.ts";
-import { formatIp, formatPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { formatPrefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 
 /** A thousand peers take about two seconds to add. */
@@ -83,10 +84,6 @@ function formatPeer(peer: WireguardPeerChange): string[] {
 
 function formatLines(values: Readonly<Record<string, string | number | true | undefined>>): string[] {
   return Object.entries(values).flatMap(([key, value]) => (value === undefined ? [] : `${key}=${value}`));
-}
-
-function formatEndpoint({ ip, port }: WireguardEndpoint): string {
-  return ip.family === 4 ? `${formatIp(ip)}:${port}` : `[${formatIp(ip)}]:${port}`;
 }
 
 function parseState(text: string): WireguardState {

@@ -1,4 +1,4 @@
-import { type Family, formatIp, ipBytes, ipFromBytes, tryParseIp } from "../../lib/address.ts";
+import { type Family, formatIp, formatMac, ipBytes, ipFromBytes, tryParseIp } from "../../lib/address.ts";
 import { cString, fromCString } from "../../lib/bytes.ts";
 import { readU8, readU16Network } from "../attribute.ts";
 
@@ -101,10 +101,6 @@ function parseAddress(family: Family): FieldType["parse"] {
     const ip = tryParseIp(text);
     return ip?.family === family ? ipBytes(ip) : undefined;
   };
-}
-
-function formatMac(bytes: Uint8Array): string {
-  return Array.from(bytes, (byte) => byte.toString(16).padStart(2, "0")).join(":");
 }
 
 function parseMac(text: string): Uint8Array | undefined {

@@ -2,12 +2,9 @@ import { NetError } from "../../lib/error.ts";
 import { systemCall, trySystemCall } from "../ffi.ts";
 import { linuxFiles } from "../file.ts";
 import { NETLINK_NETFILTER } from "../netlink.ts";
+import { AF_NETLINK, SO, SOL_SOCKET } from "../socket.ts";
 
-/** Constants from asm-generic/socket.h and asm-generic/fcntl.h. */
-const SOL_SOCKET = 1;
-const SO_PROTOCOL = 38;
-const SO_DOMAIN = 39;
-const AF_NETLINK = 16;
+/** Constants from asm-generic/fcntl.h. */
 const F_DUPFD_CLOEXEC = 1030;
 const F_SETFD = 2;
 const FD_CLOEXEC = 1;
@@ -33,7 +30,7 @@ function listNetfilterSockets(): number[] {
   return linuxFiles
     .list("/proc/self/fd")
     .map(Number)
-    .filter((fd) => readOption(fd, SO_DOMAIN) === AF_NETLINK && readOption(fd, SO_PROTOCOL) === NETLINK_NETFILTER);
+    .filter((fd) => readOption(fd, SO.DOMAIN) === AF_NETLINK && readOption(fd, SO.PROTOCOL) === NETLINK_NETFILTER);
 }
 
 function readOption(descriptor: number, option: number): number | undefined {

@@ -1,5 +1,6 @@
+import { formatMac } from "../../lib/address.ts";
 import { type Hook, isOwnTable, type Packet, type RuleEvent, type SeenEvent } from "./events.ts";
-import { decodePacket, formatMac, type PacketPattern } from "./headers.ts";
+import { decodePacket, type PacketPattern } from "./headers.ts";
 import type { TraceMessage } from "./message.ts";
 import { type Checkpoint, patternChain } from "./table.ts";
 
@@ -69,7 +70,7 @@ export class TraceDecoder {
     const packet = decodePacket(marked.pattern, headers.network, headers.transport);
     const link = family === "bridge" ? headers.link : undefined;
     const hasMac = link !== undefined && link.length >= ETHERNET_BYTES;
-    marked.packet = packet && hasMac ? { ...packet, destinationMac: formatMac(link) } : packet;
+    marked.packet = packet && hasMac ? { ...packet, destinationMac: formatMac(link.subarray(0, 6)) } : packet;
     [marked.incoming, marked.outgoing] = [headers.incoming, headers.outgoing].map(this.linkName);
     if (accepted === undefined || packet === undefined || (packet.direction === "reply" && !packet.isTunnel)) return;
     const { source, sourcePort, destination, destinationPort } = packet;

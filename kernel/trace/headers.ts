@@ -109,7 +109,3 @@ export function decodePacket(pattern: PacketPattern, network: Uint8Array, transp
     ...(isReset && { isReset }),
   };
 }
-
-export function formatMac(bytes: Uint8Array): string {
-  return [0, 1, 2, 3, 4, 5].map((index) => readU8(bytes, index).toString(16).padStart(2, "0")).join(":");
-}

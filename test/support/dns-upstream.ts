@@ -1,8 +1,8 @@
 import * as packet from "dns-packet";
 import type { Endpoint } from "../../dns/endpoint.ts";
-import { formatEndpoint } from "../../dns/endpoint.ts";
 import type { ExchangeCallbacks, UpstreamNetwork } from "../../dns/forward/network.ts";
 import { parseIp } from "../../lib/address.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 
 /** A message sent to an upstream, with methods to respond to it. */
 export interface Received {

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { formatEndpoint } from "../../../dns/endpoint.ts";
 import { parseDnsSettings } from "../../../dns/settings.ts";
 import { type Config, readConfig } from "../../../host/config.ts";
 import { formatIp } from "../../../lib/address.ts";
+import { formatEndpoint } from "../../../lib/endpoint.ts";
 
 function configWith(env: Readonly<Record<string, string>>): Config {
   return readConfig({ text: undefined, file: "none", env }).config;

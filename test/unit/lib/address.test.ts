@@ -9,6 +9,7 @@ import {
   type Family,
   firstAddress,
   formatIp,
+  formatMac,
   formatPrefix,
   halves,
   hostPrefix,
@@ -278,5 +279,15 @@ describe("prefixes", () => {
     expect(() => halves(hostPrefix(parseIp("9.0.0.1"))))
       .to.throw(NetError, "9.0.0.1/32")
       .with.property("code", "invalid");
+  });
+});
+
+describe("formatMac", () => {
+  it("prints two lowercase digits for each byte", () => {
+    expect(formatMac(Uint8Array.of(1, 10, 88, 0, 255, 16, 5).subarray(1))).to.equal("0a:58:00:ff:10:05");
+  });
+
+  it("returns an empty string for a link without an address", () => {
+    expect(formatMac(new Uint8Array(0))).to.equal("");
   });
 });

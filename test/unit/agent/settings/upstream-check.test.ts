@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { findUpstreamProblem, validateUpstreams } from "../../../../agent/settings/upstream-check.ts";
-import { formatEndpoint } from "../../../../dns/endpoint.ts";
 import type { UpstreamNetwork } from "../../../../dns/forward/network.ts";
 import { type Config, readConfigFromEnv } from "../../../../host/config.ts";
+import { formatEndpoint } from "../../../../lib/endpoint.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
 const DEFAULTS = readConfigFromEnv({});
