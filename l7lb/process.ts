@@ -1,6 +1,7 @@
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import { sleep } from "../lib/poll.ts";
 import { type Config, readConfig, renderConfigFile } from "./config.ts";
 import type { Control } from "./control.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
@@ -115,8 +116,4 @@ export class HaproxyProcess {
       await sleep(clock, WORKER_POLL_MS);
     }
   }
-}
-
-function sleep(clock: Clock, ms: number): Promise<void> {
-  return new Promise((resolve) => clock.schedule(ms, resolve));
 }

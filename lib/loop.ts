@@ -1,3 +1,4 @@
+import { backoffMs } from "./backoff.ts";
 import type { Cancel, Clock } from "./clock.ts";
 import { scheduleWithin, WAKE_UP_MS } from "./every.ts";
 
@@ -146,11 +147,10 @@ class Runner implements Loop {
   }
 
   #handleFailure(error: unknown): void {
-    const { clock, random, firstRetryMs, maxRetryMs, minGapMs, onFailure } = this.#options;
+    const { clock, random, firstRetryMs: first, maxRetryMs: max, minGapMs, onFailure } = this.#options;
     this.#failures += 1;
     this.#failuresInARow += 1;
-    const backoffMs = Math.min(maxRetryMs, firstRetryMs * 2 ** (this.#failuresInARow - 1));
-    const retryMs = Math.max(minGapMs, backoffMs * (0.5 + random() / 2));
+    const retryMs = Math.max(minGapMs, backoffMs({ first, max }, this.#failuresInARow, random));
     this.#notBefore = clock.monotonic() + retryMs;
     onFailure(error, retryMs);
   }

@@ -17,7 +17,11 @@ export async function pollUntil(
     const elapsedMs = clock.monotonic() - startedAt;
     if (elapsedMs >= timeoutMs) return false;
     const intervalMs = Math.min(MAX_INTERVAL_MS, Math.max(minIntervalMs, elapsedMs * INTERVAL_RATIO));
-    await new Promise<void>((resolve) => clock.schedule(Math.min(intervalMs, timeoutMs - elapsedMs), resolve));
+    await sleep(clock, Math.min(intervalMs, timeoutMs - elapsedMs));
   }
   return true;
+}
+
+export function sleep(clock: Clock, ms: number): Promise<void> {
+  return new Promise((resolve) => clock.schedule(ms, resolve));
 }

@@ -1,9 +1,9 @@
+import { backoffMs } from "./backoff.ts";
 import type { Cancel, Clock } from "./clock.ts";
 import { messageOf } from "./error.ts";
 import type { Log } from "./log.ts";
 
-const FIRST_WAIT_MS = 1000;
-const MAX_WAIT_MS = 60_000;
+const BACKOFF_MS = { first: 1000, max: 60_000 } as const;
 
 /** A failed operation that is being retried. */
 export interface PendingRetry {
@@ -43,7 +43,7 @@ export class Retries {
     this.#attempts.get(what)?.cancelRetry?.();
     const attempt = { work };
     this.#attempts.set(what, attempt);
-    return this.#runAttempt(what, attempt, FIRST_WAIT_MS);
+    return this.#runAttempt(what, attempt, 1);
   }
 
   /** Abandons an operation and stops reporting it. */
@@ -82,7 +82,7 @@ export class Retries {
     for (const { cancelRetry } of this.#attempts.values()) cancelRetry?.();
   }
 
-  async #runAttempt(what: string, attempt: Attempt, waitMs: number): Promise<void> {
+  async #runAttempt(what: string, attempt: Attempt, runs: number): Promise<void> {
     try {
       await attempt.work();
       if (this.#attempts.get(what) !== attempt) return;
@@ -92,8 +92,8 @@ export class Retries {
       if (this.#attempts.get(what) !== attempt) return;
       this.note(what, messageOf(error));
       if (this.#isStopped) return;
-      const retry = () => void this.#runAttempt(what, attempt, Math.min(MAX_WAIT_MS, waitMs * 2));
-      attempt.cancelRetry = this.#clock.schedule(waitMs, retry);
+      const retry = () => void this.#runAttempt(what, attempt, runs + 1);
+      attempt.cancelRetry = this.#clock.schedule(backoffMs(BACKOFF_MS, runs), retry);
     }
   }
 }

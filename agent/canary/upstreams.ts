@@ -3,12 +3,13 @@ import type { Explanation } from "../../diagnosis/evidence/model.ts";
 import { tryParseUpstream } from "../../dns/endpoint.ts";
 import type { UpstreamStatus } from "../../dns/forward/upstream.ts";
 import { formatIp } from "../../lib/address.ts";
+import { backoffMs } from "../../lib/backoff.ts";
 import { evidenceFeature } from "../evidence/feature.ts";
 import type { FeatureContext } from "../feature.ts";
 import { FIRST_PORT, PORT_COUNT, Prober } from "./probes.ts";
 
 /** The pause between two captures of one upstream. It doubles while the host is not at fault. */
-const BACKOFF_MS = { min: 30_000, max: 600_000 } as const;
+const BACKOFF_MS = { first: 30_000, max: 600_000 } as const;
 
 interface Failing {
   /** Monotonic time. */
@@ -48,7 +49,7 @@ export class UpstreamWatch {
     const explanation = await this.#capture(status).catch(() => undefined);
     failing.cause = explanation && blamesHost(explanation) ? explanation : undefined;
     failing.captures = failing.cause === undefined ? failing.captures + 1 : 1;
-    failing.dueAt = clock.monotonic() + Math.min(BACKOFF_MS.max, BACKOFF_MS.min * 2 ** (failing.captures - 1));
+    failing.dueAt = clock.monotonic() + backoffMs(BACKOFF_MS, failing.captures);
     this.#isCapturing = false;
     if (failing.cause !== undefined) this.#context.notifyStateChanged();
   }

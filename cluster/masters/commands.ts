@@ -1,6 +1,7 @@
 import { formatPrefix } from "../../lib/address.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { pollUntil, sleep } from "../../lib/poll.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
 import { aliveError, type OverlayLeader } from "../../overlay/leader/leader.ts";
@@ -311,7 +312,7 @@ export class MasterCommands implements MasterOperations {
         return await call();
       } catch (error) {
         if (this.#isStopped || clock.monotonic() >= deadline) throw error;
-        await this.#sleep();
+        await sleep(clock, POLL_MS);
       }
     }
     return undefined;
@@ -331,23 +332,14 @@ export class MasterCommands implements MasterOperations {
   }
 
   async #waitFor(tried: string, pending: string, isDone: () => boolean): Promise<void> {
-    const { clock } = this.#context;
-    const deadline = clock.monotonic() + WAIT_MS;
-    while (!isDone()) {
-      if (this.#isStopped || clock.monotonic() >= deadline) {
-        const problem = this.#candidacy.problem();
-        const reason = problem === undefined ? pending : `${pending}: ${problem}`;
-        throw new NetError("timeout", {
-          tried,
-          said: reason,
-          remedy: "check `dcos-net status`, and then repeat the command",
-        });
-      }
-      await this.#sleep();
-    }
-  }
-
-  #sleep(): Promise<void> {
-    return new Promise((resolve) => this.#context.clock.schedule(POLL_MS, resolve));
+    await pollUntil(this.#context.clock, WAIT_MS, () => this.#isStopped || isDone(), POLL_MS);
+    if (isDone()) return;
+    const problem = this.#candidacy.problem();
+    const reason = problem === undefined ? pending : `${pending}: ${problem}`;
+    throw new NetError("timeout", {
+      tried,
+      said: reason,
+      remedy: "check `dcos-net status`, and then repeat the command",
+    });
   }
 }

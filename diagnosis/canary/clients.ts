@@ -1,3 +1,4 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { ClientFailure } from "./report.ts";
 
@@ -192,7 +193,7 @@ export class ClientMonitor {
       Object.assign(suspect, { failure: outcome, dueAt: now + RECAPTURE_MS, captures: 0 });
       return;
     }
-    suspect.dueAt = now + Math.min(BACKOFF_MS.max, BACKOFF_MS[outcome] * 2 ** suspect.captures++);
+    suspect.dueAt = now + backoffMs({ first: BACKOFF_MS[outcome], max: BACKOFF_MS.max }, ++suspect.captures);
     // The next capture needs a new failure.
     suspect.readings = MIN_READINGS - 1;
     if (outcome === "harmless") suspect.failure = undefined;

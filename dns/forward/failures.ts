@@ -1,17 +1,18 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { QueryOutcome } from "./upstream-query.ts";
 
 /**
  * Exponential backoff after a resolution failure. The minimum is from RFC 9520 section 3.2, and the maximum is from RFC
  * 8767 section 5.
  */
-const BACKOFF_MS = { first: 1000, longest: 30_000 } as const;
+const BACKOFF_MS = { first: 1000, max: 30_000 } as const;
 const MAX_QUESTIONS = 10_000;
 
 type Failure = Extract<QueryOutcome, { outcome: "failed" }>;
 
 interface CachedFailure {
   readonly failure: Failure;
-  readonly pauseMs: number;
+  readonly count: number;
   readonly until: number;
 }
 
@@ -23,10 +24,9 @@ export class FailureCache {
   readonly #entries = new Map<string, CachedFailure>();
 
   add(key: string, failure: Failure, now: number): void {
-    const before = this.#entries.get(key);
-    const pauseMs = before === undefined ? BACKOFF_MS.first : Math.min(before.pauseMs * 2, BACKOFF_MS.longest);
+    const count = (this.#entries.get(key)?.count ?? 0) + 1;
     if (this.#entries.size >= MAX_QUESTIONS) this.#entries.clear();
-    this.#entries.set(key, { failure, pauseMs, until: now + pauseMs });
+    this.#entries.set(key, { failure, count, until: now + backoffMs(BACKOFF_MS, count) });
   }
 
   /** Returns the cached failure, or undefined if the query may be retried. */

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import type { Endpoint } from "../endpoint.ts";
 import type { QueryFeatures } from "./question.ts";
@@ -6,7 +7,7 @@ import { type UpstreamFaultStatus, UpstreamFaults } from "./upstream-faults.ts";
 /** Number of consecutive failures after which an upstream is marked down. */
 const DOWN_AFTER = 3;
 /** Initial and maximum interval between probes of a failed upstream. */
-const PROBE_BACKOFF_MS = { first: 1000, longest: 30_000 } as const;
+const PROBE_BACKOFF_MS = { first: 1000, max: 30_000 } as const;
 /** Half-life of the failure penalty. */
 const HALF_LIFE_MS = 10_000;
 /** Penalty added to the expected latency for each failure. */
@@ -58,7 +59,7 @@ export class Upstream {
   #penaltyAt = 0;
   #consecutiveFailures = 0;
   #looping = false;
-  #backoff: number = PROBE_BACKOFF_MS.first;
+  #probesSinceResponse = 0;
   #queryCount = 0;
   #responseCount = 0;
   readonly #failures = new Map<UpstreamFailure, number>();
@@ -89,7 +90,7 @@ export class Upstream {
     this.#consecutiveFailures = 0;
     this.#penalty = 0;
     this.#looping = false;
-    this.#backoff = PROBE_BACKOFF_MS.first;
+    this.#probesSinceResponse = 0;
     return recovered;
   }
 
@@ -161,9 +162,7 @@ export class Upstream {
 
   /** Returns the delay before the next probe and doubles the backoff. */
   nextProbeMs(): number {
-    const wait = this.#backoff;
-    this.#backoff = Math.min(this.#backoff * 2, PROBE_BACKOFF_MS.longest);
-    return wait;
+    return backoffMs(PROBE_BACKOFF_MS, ++this.#probesSinceResponse);
   }
 
   /** Returns the ranking cost: expected latency plus the failure penalty, in milliseconds. */

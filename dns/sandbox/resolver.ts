@@ -1,5 +1,6 @@
 import type { Netns } from "../../kernel/kernel.ts";
 import { openRuntimeNetns } from "../../kernel/runtime-netns.ts";
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
@@ -16,9 +17,9 @@ export const SANDBOX_TABLES = { agent: "dcos_names", standby: "dcos_names_standb
  */
 const APPEAR_POLL_MS = 2;
 export const APPEAR_TIMEOUT_MS = 30_000;
-const FIRST_RETRY_MS = 50;
 /** Interval between checks for namespaces that are gone, and the maximum interval between retries. */
 export const CHECK_INTERVAL_MS = 5000;
+const BACKOFF_MS = { first: 50, max: CHECK_INTERVAL_MS } as const;
 
 /** A container's connection to one network. */
 export interface SandboxEndpoint {
@@ -51,7 +52,7 @@ interface Container {
   /** The latest attempt to open the sandbox. Never rejects. */
   opening?: Promise<void>;
   cancelRetry?: Cancel;
-  retryMs: number;
+  failures: number;
   problem?: string | undefined;
 }
 
@@ -132,7 +133,7 @@ export class SandboxResolver {
       endpoints: new Map(),
       appearDeadline: this.#options.clock.monotonic() + APPEAR_TIMEOUT_MS,
       client: { networks: [], addresses: [] },
-      retryMs: FIRST_RETRY_MS,
+      failures: 0,
     }));
     container.endpoints.set(endpointId, endpoint);
     updateClient(container);
@@ -161,8 +162,7 @@ export class SandboxResolver {
     } catch (error) {
       this.#release(container);
       this.#setProblem(container, messageOf(error));
-      this.#retry(container, container.retryMs);
-      container.retryMs = Math.min(CHECK_INTERVAL_MS, container.retryMs * 2);
+      this.#retry(container, backoffMs(BACKOFF_MS, ++container.failures));
     }
   }
 

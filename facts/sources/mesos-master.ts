@@ -1,3 +1,4 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { runSliced, TIME_SLICE_MS } from "../../lib/time-slice.ts";
@@ -36,9 +37,7 @@ export interface MesosMasterStatus {
 
 /** Maximum tasks per report. The sink computes DNS records and virtual IPs synchronously. */
 const BATCH_SIZE = 32;
-/** Exponential backoff bounds. Jitter shortens each delay by up to half. */
-const FIRST_WAIT_MS = 1_000;
-const MAX_WAIT_MS = 15_000;
+const BACKOFF_MS = { first: 1_000, max: 15_000 } as const;
 
 /**
  * Reports all cluster tasks from the leading master's event stream. After a disconnect or failover, it keeps the known
@@ -253,14 +252,13 @@ export class MesosMasterSource implements Source {
 
   #wait(failuresInARow: number): Promise<void> {
     const { random, caller } = this.#options;
-    const maxDelayMs = Math.min(MAX_WAIT_MS, FIRST_WAIT_MS * 2 ** (failuresInARow - 1));
     return new Promise((resolve) => {
       let cancel: Cancel = () => {};
       this.#wake = () => {
         cancel();
         resolve();
       };
-      cancel = caller.clock.schedule(maxDelayMs * (0.5 + random() / 2), resolve);
+      cancel = caller.clock.schedule(backoffMs(BACKOFF_MS, failuresInARow, random), resolve);
     });
   }
 }

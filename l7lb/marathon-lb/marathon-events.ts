@@ -1,8 +1,8 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import type { MarathonApi } from "./marathon-api.ts";
 
-const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 4000;
+const BACKOFF_MS = { first: 1000, max: 4000 } as const;
 /** Reconnect after this much idle time, because the event stream may have failed silently. */
 const IDLE_TIMEOUT_MS = 300_000;
 /** Events that can indicate a change to an application, a task or a pod. */
@@ -39,7 +39,7 @@ export class MarathonEvents {
   #connection: AbortController | undefined;
   /** The idle timer while connected, and the retry timer otherwise. */
   #timer: Cancel | undefined;
-  #retryMs = FIRST_RETRY_MS;
+  #failures = 0;
   #isStopped = false;
 
   constructor(options: MarathonEventsOptions) {
@@ -61,7 +61,7 @@ export class MarathonEvents {
     try {
       resetIdleTimer();
       const body = await api.openStream(PATH, connection.signal);
-      this.#retryMs = FIRST_RETRY_MS;
+      this.#failures = 0;
       onEvent("");
       for await (const part of body) {
         resetIdleTimer();
@@ -73,8 +73,7 @@ export class MarathonEvents {
     }
     if (this.#isStopped) return;
     onEvent("");
-    this.#setTimer(this.#retryMs * (1 + random()), () => void this.#listen());
-    this.#retryMs = Math.min(2 * this.#retryMs, MAX_RETRY_MS);
+    this.#setTimer(backoffMs(BACKOFF_MS, ++this.#failures) * (1 + random()), () => void this.#listen());
   }
 
   #setTimer(delayMs: number, action: () => void): void {

@@ -1,3 +1,4 @@
+import { backoffMs } from "../../lib/backoff.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type LeaderOptions, OverlayLeader } from "./leader.ts";
@@ -40,8 +41,7 @@ export interface Campaign {
 
 /** Retry interval for a rejected configuration, which can become valid as containers exit and nodes report. */
 const NETWORK_RETRY_MS = 5000;
-const FIRST_RETRY_MS = 500;
-const MAX_RETRY_MS = 15_000;
+const BACKOFF_MS = { first: 500, max: 15_000 } as const;
 
 /** Runs for leader until stopped, backing off after consecutive failures. */
 export function startCampaign(options: CampaignOptions): Campaign {
@@ -150,12 +150,10 @@ class Runner implements Campaign {
     this.#options.log.error("can't lead the overlay", { problem: this.#problem });
   }
 
-  /** Exponential backoff. Jitter shortens the delay by up to half, so that candidates do not retry in lockstep. */
   #pause(failures: number): Promise<void> {
     const { clock, random } = this.#options;
-    const maxDelayMs = Math.min(MAX_RETRY_MS, FIRST_RETRY_MS * 2 ** Math.max(0, failures - 1));
     const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = clock.schedule(maxDelayMs * (0.5 + random() / 2), resolve);
+    const cancel = clock.schedule(backoffMs(BACKOFF_MS, failures, random), resolve);
     const stop = () => {
       cancel();
       resolve();

@@ -1,0 +1,12 @@
+/**
+ * Returns the delay after `failures` consecutive failures. It starts at `first` and doubles up to `max`. With `random`,
+ * jitter shortens the delay by up to half, so that nodes do not retry in lockstep.
+ */
+export function backoffMs(
+  { first, max }: { readonly first: number; readonly max: number },
+  failures: number,
+  random?: () => number,
+): number {
+  const delayMs = Math.min(max, first * 2 ** Math.max(0, failures - 1));
+  return random === undefined ? delayMs : delayMs * (0.5 + random() / 2);
+}
