@@ -1,7 +1,7 @@
 import { lookup, lookupService } from "node:dns/promises";
 import { MesosAgentSource } from "../facts/sources/mesos-agent.ts";
 import type { Resolve } from "../facts/sources/mesos-hostname.ts";
-import { type Caller, createHttpClient } from "../facts/sources/mesos-http.ts";
+import { type Caller, createHttpClient, type TlsOptions } from "../facts/sources/mesos-http.ts";
 import { createRedirectLeaderFinder, type LeaderFinder } from "../facts/sources/mesos-leader.ts";
 import { toAuthorizationHeader } from "../facts/sources/mesos-login.ts";
 import { MesosMasterSource } from "../facts/sources/mesos-master.ts";
@@ -97,8 +97,8 @@ function parseOrigin(setting: string, text: string): string {
   });
 }
 
-/** Creates a Mesos HTTP client with the configured credentials and certificates. */
-export function createMesosCaller(config: TaskSettings, files: Files, clock: Clock): Caller {
+/** Creates a Mesos HTTP client with the configured credentials and certificates. `tls` overrides the settings. */
+export function createMesosCaller(config: TaskSettings, files: Files, clock: Clock, tls: TlsOptions = {}): Caller {
   const { mesos_ca_file: caFile, mesos_cert_file: certFile, mesos_key_file: keyFile } = config;
   const { mesos_token_file: tokenFile } = config;
   return {
@@ -108,6 +108,7 @@ export function createMesosCaller(config: TaskSettings, files: Files, clock: Clo
       ...(keyFile !== "" && { keyFile }),
       verify: config.mesos_verify === "yes",
       namesOf: reverseLookup,
+      ...tls,
     }),
     clock,
     userAgent: `dcos-net/${VERSION}`,

@@ -1,12 +1,12 @@
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
-import type { HttpSend } from "../../facts/sources/mesos-http.ts";
+import { fetchErrorMessage, type HttpSend } from "../../facts/sources/mesos-http.ts";
 import type { Config } from "../../host/config.ts";
 import { DefinitionCache } from "../../l7lb/marathon-lb/definition-cache.ts";
 import { Marathon, type MarathonOptions } from "../../l7lb/marathon-lb/marathon.ts";
 import { MarathonApi } from "../../l7lb/marathon-lb/marathon-api.ts";
 import type { MarathonLogin, StandaloneOptions } from "../../l7lb/marathon-lb/standalone-options.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { readField } from "../../lib/shape.ts";
@@ -85,8 +85,7 @@ export function createMarathonApi({ config, files, login }: MarathonAccess): Mar
   if (login?.serviceAccount !== undefined) parseServiceAccount(login.serviceAccount);
   const remedies = login === undefined ? REMEDIES.settings : REMEDIES.options;
   const caFile = login?.authorities ?? config.l7_marathon_ca_file;
-  const tls: Partial<Config> = caFile === "" ? {} : { mesos_ca_file: caFile, mesos_verify: "yes" };
-  const mesos = createMesosCaller({ ...config, ...tls }, files, systemClock);
+  const mesos = createMesosCaller(config, files, systemClock, caFile === "" ? {} : { caFile, verify: true });
   const http = withRemedies(mesos.http, remedies.authorities);
   const readSecret = (): Secret => {
     if (login?.basic !== undefined || login?.serviceAccount !== undefined) return login;
@@ -117,7 +116,7 @@ function withRemedies(http: HttpSend, caRemedy: string): HttpSend {
       }
       throw new NetError("unavailable", {
         tried: `${request.method} ${request.url}`,
-        said: messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, ""),
+        said: fetchErrorMessage(error),
         ...(/CERT|SIGNATURE/.test(String(readField(error, "code"))) && { remedy: caRemedy }),
       });
     });
