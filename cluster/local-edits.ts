@@ -1,9 +1,8 @@
 import * as v from "valibot";
-import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import type { Retries } from "../lib/retries.ts";
-import { validateJson } from "../lib/schema.ts";
+import { StateFile } from "../lib/state-file.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 
 const MAX_FILE_BYTES = 1 << 20;
@@ -38,23 +37,19 @@ export interface LocalEditsOptions {
  */
 export class LocalEdits {
   readonly #options: LocalEditsOptions;
-  #entries = new Map<string, LocalEntry>();
-  #wasMaster = false;
+  readonly #file: StateFile<v.InferOutput<typeof fileSchema>>;
+  readonly #entries: Map<string, LocalEntry>;
+  #wasMaster: boolean;
   #saving: Promise<void> = Promise.resolve();
 
   constructor(options: LocalEditsOptions) {
     const { files, path, log } = options;
     this.#options = options;
-    try {
-      const content = files.read(path, MAX_FILE_BYTES);
-      if (content === undefined) return;
-      const saved = validateJson(fileSchema, new TextDecoder().decode(content), (problem) => new Error(problem));
-      this.#entries = new Map(saved.entries);
-      this.#wasMaster = saved.isMaster;
-    } catch (error) {
-      // Without a history, no value counts as edited, and `status` reports any difference.
-      log.warn("configuration history unreadable", { path, problem: messageOf(error) });
-    }
+    this.#file = new StateFile(files, path, { schema: fileSchema, maxBytes: MAX_FILE_BYTES });
+    // Without a history, no value counts as edited, and `status` reports any difference.
+    const saved = this.#file.tryRead((problem) => void log.warn("configuration history unreadable", { path, problem }));
+    this.#entries = new Map(saved?.entries);
+    this.#wasMaster = saved?.isMaster ?? false;
   }
 
   /**
@@ -103,11 +98,11 @@ export class LocalEdits {
   }
 
   #save(): void {
-    const { path, files, retries, definition } = this.#options;
+    const { path, retries, definition } = this.#options;
     this.#saving = retries.attempt(`write ${path}`, async () => {
       // An edit must not be marked as imported until its record is durable.
       await definition.flush();
-      files.replace(path, JSON.stringify({ isMaster: this.#wasMaster, entries: [...this.#entries] }), 0o600);
+      this.#file.write({ isMaster: this.#wasMaster, entries: [...this.#entries] });
     });
   }
 }

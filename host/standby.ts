@@ -1,5 +1,9 @@
+import * as v from "valibot";
 import type { Files } from "../lib/files.ts";
+import { StateFile } from "../lib/state-file.ts";
 import { isAlive, type ProcessId } from "./process.ts";
+
+const schema = v.object({ pid: v.pipe(v.number(), v.integer()), start: v.string() });
 
 /** Returns the path of the file that identifies the standby responder's process. */
 export function standbyPath(runDir: string): string {
@@ -13,20 +17,9 @@ export function crashRecordsPath(runDir: string): string {
 
 /** Returns the standby responder, which answers DNS queries while the agent restarts, if it is running. */
 export function findStandby(files: Files, runDir: string): ProcessId | undefined {
-  const bytes = files.read(standbyPath(runDir));
-  if (bytes === undefined) return undefined;
-  const found = parseProcessId(bytes);
+  // A damaged file identifies no process, and must not prevent the agent from starting or the host's cleanup.
+  const found = new StateFile(files, standbyPath(runDir), { schema }).readOr(() => undefined);
   return found !== undefined && isAlive(found) ? found : undefined;
-}
-
-/** A damaged file identifies no process, and must not prevent the agent from starting or the host's cleanup. */
-function parseProcessId(bytes: Uint8Array): ProcessId | undefined {
-  try {
-    const { pid, start } = JSON.parse(new TextDecoder().decode(bytes));
-    return Number.isInteger(pid) && typeof start === "string" ? { pid, start } : undefined;
-  } catch {
-    return undefined;
-  }
 }
 
 /** Sends SIGTERM to the standby responder. Returns false if none is running. */

@@ -4,7 +4,7 @@ import { CONDITIONS, HISTORY_KINDS } from "../../api/ui/shape.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { historyPath } from "../run-dir.ts";
 
 const time = v.pipe(v.number(), v.minValue(0), v.maxValue(8.64e15));
@@ -44,24 +44,19 @@ const SAVED: v.GenericSchema<unknown, SavedHistory> = v.object({
 
 /** Keeps the history across agent restarts. The file is in the run directory, so it causes no disk writes. */
 export class HistoryFile {
-  readonly #files: Files;
-  readonly #path: string;
+  readonly #file: StateFile<SavedHistory>;
   readonly #log: Log;
   #savedVersion = 0;
 
   constructor(files: Files, runDir: string, log: Log) {
-    this.#files = files;
-    this.#path = historyPath(runDir);
+    this.#file = new StateFile(files, historyPath(runDir), { schema: SAVED });
     this.#log = log;
   }
 
   restore(history: History): void {
-    try {
-      const bytes = this.#files.read(this.#path);
-      if (bytes !== undefined) history.restore(validateJson(SAVED, bytes, (problem) => new Error(problem)));
-    } catch (error) {
-      this.#log.warn("history not restored", { path: this.#path, problem: messageOf(error) });
-    }
+    const { path } = this.#file;
+    const saved = this.#file.tryRead((problem) => void this.#log.warn("history not restored", { path, problem }));
+    if (saved !== undefined) history.restore(saved);
   }
 
   /** Writes the file only if the history has changed. */
@@ -69,9 +64,9 @@ export class HistoryFile {
     if (history.version === this.#savedVersion) return;
     this.#savedVersion = history.version;
     try {
-      this.#files.replace(this.#path, JSON.stringify(history.export()));
+      this.#file.write(history.export());
     } catch (error) {
-      this.#log.warn("history not saved", { path: this.#path, problem: messageOf(error) });
+      this.#log.warn("history not saved", { path: this.#file.path, problem: messageOf(error) });
     }
   }
 }

@@ -1,18 +1,16 @@
 import * as v from "valibot";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
-import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Retries } from "../../lib/retries.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { DcosSettings } from "../settings.ts";
 
 const MAX_MASTERS = 32;
-const MAX_FILE_BYTES = 1 << 16;
 const POLL_MS = 30_000;
 const RETRY_MS = 3000;
 /** Without a saved list, Exhibitor delays the agent's start by at most this time. */
@@ -20,6 +18,8 @@ const STARTUP_WAIT_MS = 2000;
 /** Exhibitor restarts whenever a master is replaced, so a shorter outage is not reported. */
 const REPORT_AFTER_MS = 60_000;
 const OPERATION = "read the list of DC/OS masters";
+const savedSchema = v.pipe(v.array(v.string()), v.transform<string[], readonly string[]>(parseMasterAddresses));
+const FORMAT = { schema: savedSchema, maxBytes: 1 << 16, mode: 0o644 };
 
 export interface MasterListOptions {
   readonly config: Pick<DcosSettings, "dcos_masters" | "dcos_exhibitor"> & { readonly state_dir: string };
@@ -51,6 +51,7 @@ export function parseMasterAddresses(entries: readonly string[]): string[] {
  */
 export class DcosMasterList {
   readonly #options: MasterListOptions;
+  readonly #file: StateFile<readonly string[]>;
   readonly #listeners = new Set<() => void>();
   #addresses: readonly string[];
   #polledAt: number;
@@ -62,6 +63,7 @@ export class DcosMasterList {
   /** Throws a NetError `invalid` if `dcos_masters` is malformed. */
   constructor(options: MasterListOptions) {
     this.#options = options;
+    this.#file = new StateFile(options.files, `${options.config.state_dir}/dcos-masters.json`, FORMAT);
     this.#polledAt = options.clock.monotonic();
     this.#addresses = this.#isPolled ? this.#load() : parseMasterAddresses(splitWords(options.config.dcos_masters));
   }
@@ -104,20 +106,10 @@ export class DcosMasterList {
     return masters === "" && exhibitor !== "";
   }
 
-  get #path(): string {
-    return `${this.#options.config.state_dir}/dcos-masters.json`;
-  }
-
-  #load(): string[] {
-    const { files, log } = this.#options;
-    try {
-      const bytes = files.read(this.#path, MAX_FILE_BYTES);
-      if (bytes === undefined) return [];
-      return parseMasterAddresses(validateJson(v.array(v.string()), bytes, (reason) => new Error(reason)));
-    } catch (error) {
-      log.warn("saved DC/OS masters unreadable", { path: this.#path, problem: messageOf(error) });
-      return [];
-    }
+  #load(): readonly string[] {
+    const { log } = this.#options;
+    const { path } = this.#file;
+    return this.#file.tryRead((problem) => void log.warn("saved DC/OS masters unreadable", { path, problem })) ?? [];
   }
 
   async #poll(): Promise<void> {
@@ -137,12 +129,12 @@ export class DcosMasterList {
   }
 
   #update(addresses: readonly string[]): void {
-    const { files, log, retries } = this.#options;
+    const { log, retries } = this.#options;
     if (Bun.deepEquals(addresses, this.#addresses)) return;
     this.#addresses = addresses;
     log.info("DC/OS masters changed", { masters: addresses });
-    const save = () => replaceDurably(files, this.#path, JSON.stringify(this.#addresses), 0o644);
-    this.#saved = this.#saved.then(() => retries.attempt(`write ${this.#path}`, save));
+    const save = () => this.#file.writeDurably(this.#addresses);
+    this.#saved = this.#saved.then(() => retries.attempt(`write ${this.#file.path}`, save));
     for (const listener of this.#listeners) listener();
   }
 }

@@ -1,13 +1,12 @@
 import { replaceDurably } from "../../lib/durable.ts";
-import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { type EncryptionSetting, encryptionSchema } from "../definition/kinds/encryption.ts";
 
 // A node keeps a copy of the mode outside the cluster definition. `init` and `join` write the copy before the agent
 // first starts, and the copy keeps the node encrypted if its definition file is lost.
 
-const MAX_FILE_BYTES = 4096;
+const FORMAT = { schema: encryptionSchema, maxBytes: 4096 };
 
 export function savedEncryptionPath(stateDir: string): string {
   return `${stateDir}/encryption.json`;
@@ -15,11 +14,8 @@ export function savedEncryptionPath(stateDir: string): string {
 
 /** Returns undefined if encryption is off. Throws a NetError if the file is damaged. */
 export function readSavedEncryption(files: Files, stateDir: string): EncryptionSetting | undefined {
-  const path = savedEncryptionPath(stateDir);
-  const content = files.read(path, MAX_FILE_BYTES);
-  const remedy = "connect the node to its cluster, or set the mode again with `dcos-net encryption set`";
-  const toError = (said: string) => new NetError("invalid", { tried: `read ${path}`, said, remedy });
-  return content && validateJson(encryptionSchema, content, toError);
+  const file = new StateFile(files, savedEncryptionPath(stateDir), FORMAT);
+  return file.read("connect the node to its cluster, or set the mode again with `dcos-net encryption set`");
 }
 
 export function formatSavedEncryption({ mode, port }: EncryptionSetting): string {

@@ -1,8 +1,8 @@
 import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from "node:crypto";
 import * as v from "valibot";
-import { replaceDurably } from "../../lib/durable.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import type { IdentityKey } from "../trust/identity-key.ts";
 
 const MAX_FILE_BYTES = 4096;
@@ -13,6 +13,7 @@ const ED25519_PUBLIC_HEADER = Buffer.from("302a300506032b6570032100", "hex");
 const BASE64_KEY = /^[A-Za-z0-9+/]{42}[AEIMQUYcgkosw048]=$/;
 
 const fileSchema = v.object({ node: v.string(), privateKey: v.pipe(v.string(), v.regex(BASE64_KEY)) });
+const FORMAT = { schema: fileSchema, maxBytes: MAX_FILE_BYTES, mode: 0o600, layout: "line" } as const;
 
 /** A node's WireGuard key pair. */
 export interface TunnelKey {
@@ -37,7 +38,8 @@ export async function loadTunnelKey(store: TunnelKeyStore): Promise<TunnelKey> {
   const path = tunnelKeyPath(store.stateDir);
   const stat = store.files.stat(path);
   if (stat === undefined) return replaceTunnelKey(store);
-  const stored = stat.size > MAX_FILE_BYTES ? undefined : parseKeyFile(store.files.read(path, MAX_FILE_BYTES));
+  const file = new StateFile(store.files, path, FORMAT);
+  const stored = stat.size > MAX_FILE_BYTES ? undefined : file.readOr(() => undefined);
   if (stored?.node === store.node) return deriveKeyPair(Uint8Array.fromBase64(stored.privateKey));
   store.log.warn("tunnel key replaced", { path, problem: "the file is damaged or belongs to another node ID" });
   return replaceTunnelKey(store);
@@ -46,8 +48,8 @@ export async function loadTunnelKey(store: TunnelKeyStore): Promise<TunnelKey> {
 /** Generates a key. Resolves once the key is on disk, so that a node never publishes a key that it could lose. */
 export async function replaceTunnelKey({ files, stateDir, node }: TunnelKeyStore): Promise<TunnelKey> {
   const key = deriveKeyPair(randomBytes(KEY_BYTES));
-  const content = `${JSON.stringify({ node, privateKey: key.privateKey.toBase64() })}\n`;
-  await replaceDurably(files, tunnelKeyPath(stateDir), content, 0o600);
+  const file = new StateFile(files, tunnelKeyPath(stateDir), FORMAT);
+  await file.writeDurably({ node, privateKey: key.privateKey.toBase64() });
   return key;
 }
 
@@ -71,15 +73,6 @@ export function verifyTunnelKey(identity: string, node: string, publicKey: strin
 /** A wire format. The label keeps the signature from being valid for any other use of the identity key. */
 function signedContent(node: string, publicKey: string): Uint8Array {
   return Buffer.from(JSON.stringify(["dcos-net tunnel key 1", node, publicKey]));
-}
-
-/** Discards the parser's error, because its message could quote the key. */
-function parseKeyFile(content: Uint8Array | undefined): v.InferOutput<typeof fileSchema> | undefined {
-  try {
-    return v.parse(fileSchema, JSON.parse(new TextDecoder().decode(content)));
-  } catch {
-    return undefined;
-  }
 }
 
 /** Clamps the key as WireGuard does (RFC 7748), so that the key that the device reports equals this key. */

@@ -2,7 +2,7 @@ import * as v from "valibot";
 import type { ClusterKey } from "../../gossip/key.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { deriveTokenKey, newToken } from "./token.ts";
 
 /** Stored metadata for a token, without the token itself. Times are RFC 3339 in UTC. */
@@ -27,11 +27,12 @@ export interface TokenRecord {
   readonly key?: string;
 }
 
+type TokenFile = { readonly version: number; readonly tokens: readonly TokenRecord[] };
+
 /** The reason for rejecting a token. */
 export type TokenProblem = "unknown" | "expired" | "revoked" | "used";
 
 const VERSION = 1;
-const MAX_FILE = 1 << 20;
 const MAX_TOKENS = 100;
 const MAX_NAMES = 100;
 const MAX_RECEIPTS = 32;
@@ -57,19 +58,20 @@ const tokenRecord = v.looseObject({
   key: v.exactOptional(v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits"))),
 });
 const tokenFile = v.object({ version: v.literal(VERSION), tokens: v.array(tokenRecord) });
+const FORMAT = { schema: tokenFile, maxBytes: 1 << 20, mode: 0o600, layout: "indented" } as const;
 
 /** This node's join tokens. CLI commands write the token file, and the agent rereads it for each request. */
 export class JoinTokens {
   readonly #files: Files;
   readonly #directory: string;
-  readonly #path: string;
+  readonly #file: StateFile<TokenFile>;
   readonly #now: () => number;
 
   /** `now` returns Unix time in milliseconds. */
   constructor(files: Files, stateDir: string, now: () => number) {
     this.#files = files;
     this.#directory = stateDir;
-    this.#path = `${stateDir}/join-tokens.json`;
+    this.#file = new StateFile<TokenFile>(files, `${stateDir}/join-tokens.json`, FORMAT);
     this.#now = now;
   }
 
@@ -123,12 +125,7 @@ export class JoinTokens {
 
   /** Returns valid and recently invalidated tokens, oldest first. */
   list(): readonly TokenRecord[] {
-    const bytes = this.#files.read(this.#path, MAX_FILE);
-    if (bytes === undefined) return [];
-    const remedy = `remove the file, then create new tokens: rm ${this.#path}`;
-    const invalid = (reason: string): NetError =>
-      new NetError("invalid", { tried: `read ${this.#path}`, said: reason, remedy });
-    return validateJson(tokenFile, bytes, invalid).tokens;
+    return this.#file.read(`remove the file, then create new tokens: rm ${this.#file.path}`)?.tokens ?? [];
   }
 
   /** Revokes one token, or all tokens if `id` is undefined. Returns the IDs of the newly revoked tokens. */
@@ -145,14 +142,14 @@ export class JoinTokens {
 
   /** Revokes all tokens, and resolves once a power failure can no longer bring them back. */
   async revokeAllDurably(): Promise<void> {
-    if (this.#files.stat(this.#path) === undefined) return;
+    if (this.#files.stat(this.#file.path) === undefined) return;
     try {
       this.revoke(undefined);
-      await this.#files.flush(this.#path);
+      await this.#files.flush(this.#file.path);
     } catch (error) {
       if (asNetError(error).code !== "invalid") throw error;
       // A damaged file must not delay the removal of a node.
-      this.#files.remove(this.#path);
+      this.#files.remove(this.#file.path);
     }
     await this.#files.flush(this.#directory);
   }
@@ -205,7 +202,7 @@ export class JoinTokens {
 
   #updateRecords<T>(change: (records: readonly TokenRecord[]) => { records: readonly TokenRecord[]; result: T }): T {
     this.#files.makeDirectory(this.#directory, 0o700);
-    const lock = this.#files.lock(`${this.#path}.lock`, LOCK_WAIT_MS);
+    const lock = this.#files.lock(`${this.#file.path}.lock`, LOCK_WAIT_MS);
     try {
       const { records, result } = change(this.list());
       const retained = records.filter(
@@ -214,7 +211,7 @@ export class JoinTokens {
       const tokens = retained.map(({ key, ...record }) =>
         key === undefined || !this.#needsKey(record) ? record : { ...record, key },
       );
-      this.#files.replace(this.#path, `${JSON.stringify({ version: VERSION, tokens }, null, 2)}\n`, 0o600);
+      this.#file.write({ version: VERSION, tokens });
       return result;
     } finally {
       lock.release();

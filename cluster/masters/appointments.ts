@@ -1,12 +1,10 @@
 import * as v from "valibot";
 import { formatIp } from "../../lib/address.ts";
-import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
-import { unreadableDataError } from "../../overlay/leader/stored.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import {
   APPOINTMENT_KEY,
@@ -28,10 +26,10 @@ import { activeNetwork, heldAllocation } from "./records.ts";
  * replaced master's epoch lower even if that master restarts while it is disconnected.
  */
 const EPOCH_GAP = 100;
-const MAX_URL_FILE_BYTES = 65_536;
 
 /** The file also keeps the previous URL, because the file is written before the new appointment takes effect. */
 const urlFileSchema = v.array(v.object({ epoch: v.number(), url: storeSchema }));
+const URL_FORMAT = { schema: urlFileSchema, maxBytes: 65_536, mode: 0o600 };
 
 /** Returns the store that a master uses under the given appointment, including the password. */
 export const GET_STORE = defineMethod({
@@ -178,7 +176,7 @@ export class Appointments {
     const current = readUrls(files, config.state_dir).filter(
       (saved) => saved.epoch !== epoch && saved.epoch === this.current()?.epoch,
     );
-    await replaceDurably(files, storeUrlPath(config.state_dir), JSON.stringify([{ epoch, url }, ...current]), 0o600);
+    await new StateFile(files, storeUrlPath(config.state_dir), URL_FORMAT).writeDurably([{ epoch, url }, ...current]);
   }
 }
 
@@ -203,12 +201,6 @@ export function findLocalStore(
 }
 
 function readUrls(files: Files, stateDir: string): v.InferOutput<typeof urlFileSchema> {
-  const path = storeUrlPath(stateDir);
-  const bytes = files.read(path, MAX_URL_FILE_BYTES);
-  try {
-    return bytes === undefined ? [] : validateJson(urlFileSchema, bytes, (reason) => unreadableDataError(path, reason));
-  } catch {
-    // Ignore a damaged file. The URL is then fetched from another master, and the file is rewritten.
-    return [];
-  }
+  // Ignore a damaged file. The URL is then fetched from another master, and the file is rewritten.
+  return new StateFile(files, storeUrlPath(stateDir), URL_FORMAT).readOr(() => []) ?? [];
 }

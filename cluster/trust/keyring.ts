@@ -1,10 +1,8 @@
 import * as v from "valibot";
 import { type ClusterKey, deriveClusterKey, isGuessable, isPassphrase, type KeyRing } from "../../gossip/key.ts";
-import { replaceDurably } from "../../lib/durable.ts";
-import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { NO_ROTATION, type Rotation, rotationSchema, secretSchema, union } from "./rotation.ts";
 
 const stateSchema = v.object({
@@ -45,7 +43,7 @@ export interface KeyringOptions {
  */
 export class Keyring {
   readonly #options: KeyringOptions;
-  readonly #path: string;
+  readonly #file: StateFile<KeyringState>;
   /** Caches derived keys, because stretching a passphrase is slow. */
   readonly #derived = new Map<string, ClusterKey>();
   #state: KeyringState;
@@ -54,8 +52,11 @@ export class Keyring {
   /** Throws a NetError if a secret file is unusable. */
   constructor(options: KeyringOptions) {
     this.#options = options;
-    this.#path = `${options.stateDir}/keyring.json`;
-    this.#state = this.#applySecretFiles(this.#load());
+    const path = `${options.stateDir}/keyring.json`;
+    this.#file = new StateFile(options.files, path, { schema: stateSchema, layout: "line" });
+    // If the keyring is damaged, the node starts with the secret file and fetches the latest rotation from a peer.
+    const saved = this.#file.readOr((problem) => void options.log.error("damaged keyring ignored", { path, problem }));
+    this.#state = this.#applySecretFiles(saved);
   }
 
   get rotation(): Rotation {
@@ -180,19 +181,8 @@ export class Keyring {
     return key;
   }
 
-  #load(): KeyringState | undefined {
-    const bytes = this.#options.files.read(this.#path);
-    try {
-      return bytes && validateJson(stateSchema, bytes, (problem) => new Error(problem));
-    } catch (error) {
-      // The node starts with the secret file and fetches the latest rotation from a peer.
-      this.#options.log.error("damaged keyring ignored", { path: this.#path, problem: messageOf(error) });
-      return undefined;
-    }
-  }
-
   async #save(state: KeyringState): Promise<void> {
-    await replaceDurably(this.#options.files, this.#path, `${JSON.stringify(state)}\n`);
+    await this.#file.writeDurably(state);
     this.#state = state;
   }
 }

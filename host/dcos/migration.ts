@@ -1,6 +1,7 @@
 import type { Finding } from "../../diagnosis/finding.ts";
 import type { Files } from "../../lib/files.ts";
-import { isObject } from "../../lib/object.ts";
+import { jsonObject } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import type { Config } from "../config.ts";
 
 export const AGENT_UNIT = "dcos-net-agent.service";
@@ -19,14 +20,9 @@ export function journalPath(stateDir: string): string {
 
 /** Returns true if release a5a9f4e migrated this host, and `migrate apply` has not upgraded it. */
 export function hasLegacyJournal(files: Files, stateDir: string): boolean {
-  try {
-    const bytes = files.read(journalPath(stateDir));
-    const content: unknown = bytes && JSON.parse(new TextDecoder().decode(bytes));
-    return isObject(content) && content["version"] === LEGACY_JOURNAL_VERSION;
-  } catch {
-    // A damaged journal must not stop the agent. `migrate` reports the damage.
-    return false;
-  }
+  // A damaged journal must not stop the agent. `migrate` reports the damage.
+  const content = new StateFile(files, journalPath(stateDir), { schema: jsonObject }).tryRead();
+  return content?.["version"] === LEGACY_JOURNAL_VERSION;
 }
 
 /** Adapts the suggested fixes to a migrated host, and to the unit that runs its agent. */

@@ -1,9 +1,8 @@
 import * as v from "valibot";
 import type { RefreshFailure } from "../../diagnosis/rules/migration.ts";
-import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 
 /**
@@ -12,7 +11,6 @@ import { redactPasswords } from "../../lib/zookeeper-url.ts";
  */
 export const REFRESH_FAILURE_FILE = "/run/dcos-net-refresh-failure.json";
 const MAX_TEXT = 600;
-const MAX_FILE_BYTES = 1 << 14;
 const DEFAULT_REMEDY = "run `dcos-net migrate plan`, and fix the reported problem";
 /** `status` shows the remedy, so "this command" would name the wrong command. */
 const RERUN_ADVICE = /,? (?:and )?then (?:rerun this command(?: to resume)?|try again)/g;
@@ -27,6 +25,7 @@ function clean(text: string): string {
 
 const textSchema = v.pipe(v.string(), v.transform(clean));
 const failureSchema = v.object({ cause: textSchema, remedy: textSchema, since: v.exactOptional(v.number()) });
+const FORMAT = { schema: failureSchema, maxBytes: 1 << 14, layout: "line" } as const;
 
 /** Runs a refresh and records its outcome for the agent, because systemd ignores the command's exit status. */
 export async function recordRefresh(
@@ -44,7 +43,7 @@ export async function recordRefresh(
       since: readRefreshFailure(files, path)?.since ?? Date.now(),
     };
     // A failure to write the record must not hide the original error.
-    await replaceDurably(files, path, `${JSON.stringify(failure)}\n`).catch(() => {});
+    await new StateFile(files, path, FORMAT).writeDurably(failure).catch(() => {});
     throw error;
   }
   files.remove(path);
@@ -56,10 +55,6 @@ export function clearRefreshFailure(files: Files): void {
 
 /** Returns undefined unless the last refresh failed. */
 export function readRefreshFailure(files: Files, path = REFRESH_FAILURE_FILE): RefreshFailure | undefined {
-  try {
-    const bytes = files.read(path, MAX_FILE_BYTES);
-    return bytes && validateJson(failureSchema, bytes, (problem) => new Error(problem));
-  } catch (error) {
-    return { cause: clean(`${path} is unreadable (${messageOf(error)})`), remedy: DEFAULT_REMEDY };
-  }
+  const file = new StateFile(files, path, FORMAT);
+  return file.tryRead((problem) => ({ cause: clean(`${path} is unreadable (${problem})`), remedy: DEFAULT_REMEDY }));
 }

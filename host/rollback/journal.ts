@@ -8,7 +8,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { isObject } from "../../lib/object.ts";
 import { RELEASE_NAMES, type Release } from "../../lib/releases.ts";
-import { validateJson } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 
 // The journal holds the original content of each file that `dcos-net rollback` rewrote for an earlier release. Earlier
 // releases ignore the journal, and the next current agent restores the files.
@@ -39,11 +39,8 @@ export function rollbackJournalPath(stateDir: string): string {
 
 /** Throws a NetError `invalid` if the journal is damaged. */
 export function readJournal(files: Files, stateDir: string): Journal | undefined {
-  const path = rollbackJournalPath(stateDir);
-  const bytes = files.read(path, MAX_BYTES);
-  const remedy = "compare your settings and task files with the copies in this file, then remove it";
-  const toError = (said: string) => new NetError("invalid", { tried: `read ${path}`, said, remedy });
-  return bytes && validateJson(journalSchema, bytes, toError);
+  const file = new StateFile(files, rollbackJournalPath(stateDir), { schema: journalSchema, maxBytes: MAX_BYTES });
+  return file.read("compare your settings and task files with the copies in this file, then remove it");
 }
 
 /** Saves the originals, and checks that each file can be replaced. Call this before {@link applyEdit}. */

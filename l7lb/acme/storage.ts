@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { replaceDurably } from "../../lib/durable.ts";
 import type { Files } from "../../lib/files.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { findCertificateFor } from "../tls/identities.ts";
 import { encodeKeyPem, newKey } from "../tls/make.ts";
 import type { AcmeOptions, SavedOrder } from "./client.ts";
@@ -11,11 +12,13 @@ const PREVIOUS = "previous";
 /** A hostname may be unused briefly, such as during a deployment. */
 const UNUSED_GRACE_MS = 86_400_000;
 
-const savedOrder = v.pipe(
-  v.string(),
-  v.parseJson(),
-  v.object({ url: v.string(), finalize: v.string(), key: v.string(), renews: v.string(), savedAt: v.number() }),
-);
+const savedOrder = v.object({
+  url: v.string(),
+  finalize: v.string(),
+  key: v.string(),
+  renews: v.string(),
+  savedAt: v.number(),
+});
 
 /** Stores the account keys, saved orders and certificates of one ACME directory. */
 export class AcmeStorage {
@@ -56,12 +59,9 @@ export class AcmeStorage {
   }
 
   readonly orders: AcmeOptions["orders"] = {
-    read: (name): SavedOrder | undefined => {
-      const result = v.safeParse(savedOrder, this.#readText(this.#orderPath(name)));
-      return result.success ? result.output : undefined;
-    },
-    write: (name, order) => replaceDurably(this.#files, this.#orderPath(name), JSON.stringify(order)),
-    remove: (name) => void this.#files.remove(this.#orderPath(name)),
+    read: (name) => this.#orderFile(name).readOr(() => undefined),
+    write: (name, order) => this.#orderFile(name).writeDurably(order),
+    remove: (name) => void this.#files.remove(this.#orderFile(name).path),
   };
 
   /**
@@ -113,8 +113,8 @@ export class AcmeStorage {
     );
   }
 
-  #orderPath(name: string): string {
-    return `${this.#directory}/orders/${name}`;
+  #orderFile(name: string): StateFile<SavedOrder> {
+    return new StateFile(this.#files, `${this.#directory}/orders/${name}`, { schema: savedOrder });
   }
 
   #readText(path: string): string | undefined {
