@@ -27,8 +27,6 @@ import {
   SOL_SOCKET,
 } from "./socket.ts";
 
-export { encodeSocketAddress };
-
 export interface DatagramOptions {
   readonly ip: Ip;
   /** 0 lets the kernel choose. */

@@ -1,13 +1,7 @@
-import {
-  addressIn,
-  closeDatagram,
-  DatagramBatch,
-  encodeSocketAddress,
-  openDatagram,
-  sendDatagram,
-} from "../../kernel/datagram.ts";
+import { addressIn, closeDatagram, DatagramBatch, openDatagram, sendDatagram } from "../../kernel/datagram.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { inNewNetns, openCurrentNetns } from "../../kernel/netns.ts";
+import { encodeSocketAddress } from "../../kernel/socket.ts";
 import { forceReceiveBuffer } from "../../kernel/socket-options.ts";
 import { type Ip, ipFromBytes } from "../../lib/address.ts";
 import { MAX_PATHS } from "../../overlay/direct/paths.ts";

@@ -6,7 +6,7 @@ import { TRAFFIC } from "./state.ts";
 
 export interface RunningTraffic extends RunningFeature {
   readonly feed: TrafficFeed;
-  /** Clients that the feed hides. An address stays after its probes end, because the counters still have its traffic. */
+  /** Clients that the feed hides. An address stays after its probes end, because its traffic is still counted. */
   readonly probeAddresses: Set<string>;
   /** Counts bytes that bypassed netfilter, if the setting asks for bytes. */
   readonly addBytes: TrafficFeed["addBytes"];
