@@ -134,15 +134,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     }
   });
 
-  it("answers names from a standby process during a restart", async () => {
-    await lab.signal(1, "SIGTERM");
-    await awaitOutput(() => dig(1, TASK_NAME), server);
-    await lab.start(1, searchPath());
-    await expectHealthy();
-    await awaitOutput(() => dig(1, TASK_NAME, "+tcp"), server);
-    await awaitOutput(() => fetchFromClient(server), "served");
-  });
-
+  // This precedes the restarts, because a pass that also applies a new leader's view does not count as a repair.
   it("repairs the tunnel", async () => {
     const repairs = async () => (await lab.node(1)).repairs;
     const before = await repairs();
@@ -150,6 +142,15 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     await awaitOutput(() => fetchFromClient(server), "served");
     await eventually(HANG_MS, repairs, (count) => count > before);
     await expectHealthy();
+  });
+
+  it("answers names from a standby process during a restart", async () => {
+    await lab.signal(1, "SIGTERM");
+    await awaitOutput(() => dig(1, TASK_NAME), server);
+    await lab.start(1, searchPath());
+    await expectHealthy();
+    await awaitOutput(() => dig(1, TASK_NAME, "+tcp"), server);
+    await awaitOutput(() => fetchFromClient(server), "served");
   });
 
   it("recovers from SIGKILL", async () => {
