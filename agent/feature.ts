@@ -51,6 +51,8 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   resources?(host: Host, log: Log): Promise<readonly ManagedResource[]>;
   /** Lists the effects of a rollback to a release before `since`, apart from removing `resources`. Changes nothing. */
   rollback?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
+  /** Like `rollback`, for a release that has the feature and has not started yet. */
+  handOver?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
   /** Returns the feature's fields in the status file, even while the feature is disabled. */
   status?(context: Pick<FeatureContext, "config" | "state">): object;
   readonly findings?: FeatureFindings;

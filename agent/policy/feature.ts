@@ -36,6 +36,7 @@ export const policyFeature: Feature<PolicyLoader> = {
   resources: async (host) => listResources(host),
   findings,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+  handOver: async (context) => (await import("./rollback.ts")).listHandOverEffects(context),
 };
 
 async function startOnDemand(context: FeatureContext): Promise<PolicyLoader> {

@@ -51,8 +51,10 @@ export async function planRollback(request: RollbackRequest, features = FEATURES
     ...checkPassphrase(context),
     ...compareSettings(context, local),
   ];
-  for (const feature of features)
+  for (const feature of features) {
     if (isBefore(release, feature.since)) effects.push(...((await feature.rollback?.(context)) ?? []));
+    else if (!isDowngraded) effects.push(...((await feature.handOver?.(context)) ?? []));
+  }
   const transfers = isDowngraded ? [] : effects;
   const values: Partial<Config> = Object.assign({}, ...transfers.map(({ settings }) => settings));
   const overridden = KEYS.filter((key) => key in values && overridesFile(local.origins[key])).map(

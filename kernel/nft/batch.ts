@@ -156,13 +156,19 @@ const RULE_COMMENT = /^(.*) comment "([^"]*)"$/;
 function addRule(ref: ObjectRef, rest: string): Uint8Array | undefined {
   const [, rule = rest, comment] = RULE_COMMENT.exec(rest) ?? [];
   const expressions = compileRule(rule, ref.family);
-  return expressions && encodeRuleMessage(ref, expressions, comment);
+  return expressions && encodeRuleMessage(ref, expressions, { comment });
 }
 
 /** Encodes a rule that the supported syntax cannot express. */
-export function encodeRule(family: string, table: string, chain: string, expressions: readonly Write[]): Request {
+export function encodeRule(
+  family: string,
+  table: string,
+  chain: string,
+  expressions: readonly Write[],
+  position: "first" | "last" = "last",
+): Request {
   const tried = () => `add a rule to nftables chain ${family} ${table} ${chain}`;
-  return { message: encodeRuleMessage({ family, table, name: chain }, expressions), tried };
+  return { message: encodeRuleMessage({ family, table, name: chain }, expressions, { position }), tried };
 }
 
 export function encodeTableRemoval(family: string, table: string): Request {
@@ -177,7 +183,11 @@ export function encodeTable(family: string, table: string, flags: number): Reque
   return { message: message(NEWTABLE, 0, { family, table, name: "" }, attributes), tried };
 }
 
-function encodeRuleMessage(ref: ObjectRef, expressions: readonly Write[], comment?: string): Uint8Array {
+function encodeRuleMessage(
+  ref: ObjectRef,
+  expressions: readonly Write[],
+  { comment, position }: { readonly comment?: string | undefined; readonly position?: "first" | "last" },
+): Uint8Array {
   const list: Write = (writer) =>
     writer.nest(4 | NESTED, (each) => {
       for (const write of expressions) write(each);
@@ -185,7 +195,7 @@ function encodeRuleMessage(ref: ObjectRef, expressions: readonly Write[], commen
   const userData: Write = (writer) => {
     if (comment !== undefined) writer.attribute(7, encodeComment(comment));
   };
-  return message(NEWRULE, NLM_F_CREATE | NLM_F_APPEND, ref, [
+  return message(NEWRULE, NLM_F_CREATE | (position === "first" ? 0 : NLM_F_APPEND), ref, [
     textAttribute(1, ref.table),
     textAttribute(2, ref.name),
     list,

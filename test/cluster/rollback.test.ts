@@ -216,6 +216,7 @@ for (const release of casesByLevel(RELEASES, (each) => each === SECOND_RELEASE))
       for (const host of hosts) {
         const output = await host.switchTo(released, `dcos-net rollback ${release} --yes`);
         expect(output.includes("network policies (db)"), output).to.equal(!hasPolicies);
+        expect(output.includes("removed: dependence of the policy rules"), output).to.equal(hasPolicies);
         await expectReplication(hosts, host);
       }
       console.log(`      requests served: ${JSON.stringify({ ...(await endTraffic()), ...(await endHttp?.()) })}`);

@@ -9,6 +9,7 @@ import { runSliced } from "../../lib/time-slice.ts";
 import { adoptBridgedConnections } from "../../policy/open-connections.ts";
 import { DENIAL_SET_SIZE } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
+import { pinIdentities } from "../../policy/table/pin-identities.ts";
 import type { Site } from "../../policy/table/site.ts";
 import { addAddresses } from "../support/closed-network.ts";
 import { needsRoot } from "../support/needs-root.ts";
@@ -372,7 +373,7 @@ describe("the policy table", () => {
       await expectAlive(kept);
     });
 
-    // The packet loss that these two cases prevent is a race, so they check its precondition.
+    // The packet loss that these cases prevent is a race, so they check its preconditions.
     it("keeps its maps and chains through a restart", async () => {
       const listHandles = () => nft(1, "--handle", "list", "table", "inet", POLICY_TABLE).match(/^\t(map|chain) .*/gm);
       await network.enforce([FROM_WEB], all);
@@ -381,6 +382,18 @@ describe("the policy table", () => {
       network.restart(1);
       expect((await network.enforce([FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(true);
       expect(listHandles()).to.deep.equal(before);
+    });
+
+    it("keeps its verdicts without its maps after a rollback has pinned the identities", async () => {
+      await network.enforce([FROM_WEB, { tasks: { name: "db" }, egress: [] }], all);
+      const kept = await converseAll(webs, db);
+      const { nftables } = network.node(1).kernel;
+      pinIdentities(nftables);
+      const maps = ["ingress4", "ingress6", "egress4", "egress6"];
+      nftables.run(maps.map((name) => `flush map inet ${POLICY_TABLE} local_${name}`));
+      await expectAlive(kept);
+      await check(attemptsTo("blog", blogs[1], db, 80, "refused"), attemptsTo("db", db, blogs[1], 80, "refused"));
+      network.restart(1);
     });
 
     it("has no rules left when its maps are deleted", async () => {
