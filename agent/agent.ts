@@ -1,6 +1,6 @@
-import { readReleaseHistory, recordDefaults } from "../host/release-history.ts";
+import { FEATURES } from "../bin/features.ts";
+import { readReleaseHistory, recordDefaults } from "./config/release-history.ts";
 import type { AgentEnvironment, Feature, StopReason } from "./feature.ts";
-import { FEATURES } from "./features.ts";
 import { Lifecycle } from "./lifecycle.ts";
 import { holdRunDir } from "./run-dir.ts";
 

@@ -1,11 +1,11 @@
-import { type ApiState, INITIAL_FEATURE_STATE } from "../api/state.ts";
+import type { OverlayStatus } from "../cluster/allocation/types.ts";
 import type { ClusterSource } from "../cluster/source.ts";
 import type { StatusBody } from "../facts/fact.ts";
 import { findStatus } from "../facts/find-status.ts";
+import { createPoolQuery } from "../l7lb/agent/pool-rpc.ts";
 import { systemClock } from "../lib/clock.ts";
 import type { Retries } from "../lib/retries.ts";
-import type { OverlayStatus } from "../overlay/leader/types.ts";
-import { createPoolQuery } from "./l7lb/pool-rpc.ts";
+import { type ApiState, INITIAL_FEATURE_STATE } from "./http/state.ts";
 
 const STATUS = { configuring: "STATUS_CONFIGURING", ok: "STATUS_OK", failed: "STATUS_FAILED" } as const;
 

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
-import type { Key } from "../host/config.ts";
 import { messageOf } from "../lib/error.ts";
+import type { Key } from "./config/config.ts";
 import type { CheckContext, Feature } from "./feature.ts";
 
 /** Logs a warning for each missing file. The agent starts without these files, and uses them once they exist. */

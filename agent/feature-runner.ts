@@ -1,8 +1,8 @@
-import { removeUnused } from "../host/cleanup/resource.ts";
-import { keepsResources } from "../host/settings/node.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
+import { removeUnused } from "./cleanup/resource.ts";
+import { keepsResources } from "./config/node.ts";
 import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { createFeatureClock } from "./feature-clock.ts";
 

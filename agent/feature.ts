@@ -1,21 +1,21 @@
-import type { ApiExtension } from "../api/routes.ts";
-import type { ApiState, FeatureState } from "../api/state.ts";
+import type { Cluster } from "../cluster/networks/cluster.ts";
 import type { BoundProcess } from "../diagnosis/observations.ts";
-import type { DiagnosisRule } from "../diagnosis/rule.ts";
-import type { Host } from "../host/cleanup/host.ts";
-import type { ManagedResource } from "../host/cleanup/resource.ts";
-import type { Config } from "../host/config.ts";
-import type { RollbackContext, RollbackEffect } from "../host/rollback/effects.ts";
-import type { RunningSettings } from "../host/running-settings.ts";
 import type { LinkAddress, Route } from "../kernel/kernel.ts";
 import type { Prefix } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Log } from "../lib/log.ts";
 import type { Release } from "../lib/releases.ts";
 import type { Retries } from "../lib/retries.ts";
-import type { Cluster } from "../overlay/cluster.ts";
 import type { LocalNetwork } from "../overlay/cni-config.ts";
 import type { EncryptionSetup } from "../overlay/encryption/routing.ts";
+import type { Host } from "./cleanup/host.ts";
+import type { ManagedResource } from "./cleanup/resource.ts";
+import type { Config } from "./config/config.ts";
+import type { RunningSettings } from "./config/running-settings.ts";
+import type { DiagnosisRule } from "./health/rule.ts";
+import type { ApiExtension } from "./http/routes.ts";
+import type { ApiState, FeatureState } from "./http/state.ts";
+import type { RollbackContext, RollbackEffect } from "./rollback/effects.ts";
 
 /**
  * One part of the agent, such as DNS or the overlay. The agent loads every feature definition, so a definition imports

@@ -1,8 +1,8 @@
-import { isDcosMode } from "../host/settings/dcos-mode.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { createApiState } from "./api-state.ts";
 import { checkFeatures } from "./check.ts";
 import { clusterFeature } from "./cluster/feature.ts";
+import { isDcosMode } from "./config/dcos-mode.ts";
 import type {
   AgentEnvironment,
   AppliedOverlay,

@@ -1,9 +1,9 @@
 import type { ClusterSource } from "../cluster/source.ts";
 import { snapshotPath } from "../cluster/state-paths.ts";
-import type { Config } from "../host/config.ts";
-import { ViewReadiness } from "../l4lb/view-readiness.ts";
+import { ViewReadiness } from "../cluster/view-readiness.ts";
 import { systemClock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
+import type { Config } from "./config/config.ts";
 
 interface ReadinessDependencies {
   readonly config: Config;

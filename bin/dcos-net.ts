@@ -5,7 +5,7 @@ import { linuxFiles, readAll, writeAll } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { systemClock } from "../lib/clock.ts";
 
-const loadPlugins = () => require("./plugins.ts") as typeof import("./plugins.ts");
+const loadPlugins = () => require("../containers/plugins.ts") as typeof import("../containers/plugins.ts");
 
 function servePlugin(name: PluginName): never {
   let kernel: Kernel | undefined;
@@ -43,7 +43,7 @@ function servePlugin(name: PluginName): never {
 const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const [, , verb, netns] = process.argv;
 if (name === "dcos" && verb !== undefined && process.env["CNI_COMMAND"] === undefined) {
-  const { isNetavarkVerb, serveNetavark } = await import("./netavark/main.ts");
+  const { isNetavarkVerb, serveNetavark } = await import("../containers/netavark/main.ts");
   if (isNetavarkVerb(verb)) exitNow(await serveNetavark(verb, netns));
 }
 if (isPluginName(name)) servePlugin(name);
@@ -54,7 +54,7 @@ const { main } = await loadMain(process.argv.slice(2));
 await main();
 
 function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
-  if (name === SERVER_NAME) return import("../agent/cni-server/main.ts");
+  if (name === SERVER_NAME) return import("../containers/cni-server/main.ts");
   const isAgent = args[args[0] === "--config" ? 2 : 0] === "agent" && !args.includes("-h") && !args.includes("--help");
   return isAgent ? import("./agent-main.ts") : import("./cli.ts");
 }

@@ -1,10 +1,12 @@
 import { release } from "node:os";
+import { type Check, withPackets } from "../agent/cli/preflight-check.ts";
+import type { MigrationMode } from "../agent/config/dcos.ts";
+import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../agent/host/trial-network.ts";
+import { listDcosVipChecks } from "../dcos/cli/preflight-dcos.ts";
 import { buildAddCommands } from "../firewall/commands.ts";
 import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
-import type { MigrationMode } from "../host/settings/dcos.ts";
-import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../host/trial-network.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { ScratchNamespaces } from "../kernel/scratch-namespaces.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
@@ -13,8 +15,6 @@ import { parseIp, parsePrefix } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { isReleaseAtLeast, type KernelVersion } from "../lib/kernel-release.ts";
-import { type Check, withPackets } from "./preflight-check.ts";
-import { listDcosVipChecks } from "./preflight-dcos.ts";
 
 export interface CheckResult extends Omit<Check, "attempt"> {
   readonly works: boolean;

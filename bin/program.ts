@@ -1,10 +1,10 @@
 import { Command, CommanderError } from "commander";
-import { guardOutput, hasLostOutput, terminal } from "../host/output.ts";
+import { type App, createApp, EXIT } from "../agent/cli/app.ts";
+import { UsageError } from "../agent/cli/checked.ts";
+import { formatFailure, toErrorJson } from "../agent/cli/failure.ts";
+import { guardOutput, hasLostOutput, terminal } from "../agent/cli/output.ts";
+import { wantsJson, withSuggestion } from "../agent/cli/usage.ts";
 import { VERSION } from "../lib/version.ts";
-import { type App, createApp, EXIT } from "./app.ts";
-import { UsageError } from "./checked.ts";
-import { formatFailure, toErrorJson } from "./failure.ts";
-import { wantsJson, withSuggestion } from "./usage.ts";
 
 /** Creates the root command with the global options, but without subcommands. */
 export function createProgram(app: App, args: readonly string[]): Command {

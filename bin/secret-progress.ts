@@ -1,8 +1,8 @@
+import { type ApiOptions, queryAgent } from "../agent/cli/api-option.ts";
+import type { App } from "../agent/cli/app.ts";
+import { isDcosNodeId } from "../cluster/allocation/dcos-id.ts";
 import { nameNodes, type SecretReport } from "../cluster/trust/commands.ts";
 import { NetError } from "../lib/error.ts";
-import { isDcosNodeId } from "../overlay/leader/dcos-id.ts";
-import type { App } from "./app.ts";
-import { type ApiOptions, queryAgent } from "./commands/api-option.ts";
 
 const POLL_INTERVAL_MS = 250;
 const TIMEOUT_MS = 120_000;

@@ -1,5 +1,5 @@
 import type { AssignmentFact } from "../facts/fact.ts";
-import { listOverlayAssignments } from "../overlay/leader/overlay-entries.ts";
+import { listOverlayAssignments } from "./allocation/overlay-entries.ts";
 
 /** Explains why a node lacks its assignment or a part of it. Returns undefined if the assignment is complete. */
 export function explainAssignment(own: AssignmentFact | undefined, isSettled: boolean): string | undefined {

@@ -1,7 +1,7 @@
 import { leaseNetwork } from "../cnm-driver/lease.ts";
 import { NetworkDirectory } from "../ipam/directory.ts";
 import type { Files } from "../lib/files.ts";
-import { bridgeName } from "../overlay/subnet.ts";
+import { bridgeName } from "./networks/subnet.ts";
 
 /**
  * Counts the local CNI and Docker containers on an overlay. It reads the leases on disk, because the CNI plugins

@@ -1,15 +1,15 @@
 import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { memoWeak } from "../lib/memo.ts";
-import type { Tunnel } from "../overlay/leader/fact-body.ts";
-import { type OverlayNetwork, parseOverlayNetwork } from "../overlay/leader/network.ts";
-import { requireOverlaysFit } from "../overlay/leader/overlay-entries.ts";
-import { serializeNetwork } from "../overlay/leader/stored.ts";
-import { MAX_OVERLAYS } from "../overlay/network-keys.ts";
+import type { Tunnel } from "./allocation/fact-body.ts";
+import { type OverlayNetwork, parseOverlayNetwork } from "./allocation/network.ts";
+import { requireOverlaysFit } from "./allocation/overlay-entries.ts";
+import { serializeNetwork } from "./allocation/stored.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import { type OverlaySpec, overlayKind, VTEP_KEY, type VtepSpec, vtepKind } from "./definition/kinds/overlay.ts";
 import { settingKind } from "./definition/kinds/setting.ts";
 import type { DefinitionReader } from "./definition/record-set.ts";
+import { MAX_OVERLAYS } from "./networks/network-keys.ts";
 
 /** A change to the overlay configuration. An undefined spec removes the overlay. */
 export interface NetworkChange {

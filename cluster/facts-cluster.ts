@@ -5,10 +5,10 @@ import { TrieMap } from "../facts/trie.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Ip, parseIp } from "../lib/address.ts";
 import { memoWeak } from "../lib/memo.ts";
-import type { Cluster } from "../overlay/cluster.ts";
-import { buildCluster, type NodeAddresses } from "../overlay/leader/cluster-view.ts";
-import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
-import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
+import { buildCluster, type NodeAddresses } from "./allocation/cluster-view.ts";
+import { dcosNodeAddress } from "./allocation/dcos-id.ts";
+import { assignmentFromBody, networkFromBody } from "./allocation/fact-body.ts";
+import type { Cluster } from "./networks/cluster.ts";
 import { affectsStaticAddresses, locateStaticAddresses } from "./static-addresses.ts";
 
 /**

@@ -3,7 +3,7 @@ import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type TransportOptions } from "../gossip/transport.ts";
 import { replaceDurably } from "../lib/durable.ts";
 import type { Files } from "../lib/files.ts";
-import { loadOrCreateNodeId, readNodeId } from "../overlay/leader/node-id.ts";
+import { loadOrCreateNodeId, readNodeId } from "./allocation/node-id.ts";
 import { nodeIdPath } from "./state-paths.ts";
 
 const MAX_NAME = 60;

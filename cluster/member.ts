@@ -13,7 +13,7 @@ import { limitSegmentSize } from "../kernel/tcp.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
-import { isDcosNodeId } from "../overlay/leader/dcos-id.ts";
+import { isDcosNodeId } from "./allocation/dcos-id.ts";
 import { BulkLoad } from "./bulk-load.ts";
 import { PacedView } from "./paced-view.ts";
 import { withAbsentMembers } from "./saved-members.ts";

@@ -5,8 +5,8 @@ import { every } from "../lib/every.ts";
 import type { FileStat, Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { readTextFile } from "../lib/text-file.ts";
-import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
-import { parseNodesFile } from "../overlay/nodes-file.ts";
+import type { Cluster, ClusterNode } from "./networks/cluster.ts";
+import { parseNodesFile } from "./networks/nodes-file.ts";
 import type { KnownCluster } from "./source.ts";
 
 /**

@@ -1,7 +1,7 @@
 import type { LocalOverlay, LocalOverlays } from "../facts/sources/overlays.ts";
 import { contains, hostPrefix, type Prefix, parseIp } from "../lib/address.ts";
-import type { Cluster } from "../overlay/cluster.ts";
-import { listStaticAddresses } from "../overlay/flat.ts";
+import type { Cluster } from "./networks/cluster.ts";
+import { listStaticAddresses } from "./networks/flat.ts";
 
 /** This node's subnets in all overlays, for the task sources. */
 export class OwnSubnets implements LocalOverlays {

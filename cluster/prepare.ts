@@ -14,8 +14,8 @@ import {
   type OverlayNetwork,
   parseOverlayNetwork,
   parseOverlayNetworkText,
-} from "../overlay/leader/network.ts";
-import { defaultAllocationRequest } from "../overlay/leader/types.ts";
+} from "./allocation/network.ts";
+import { defaultAllocationRequest } from "./allocation/types.ts";
 import { readSavedId, resolveNodeId } from "./identity.ts";
 import { type AddressCriteria, type OwnAddresses, selectStartupAddresses } from "./own-address.ts";
 import { openKeyring } from "./secret.ts";

@@ -1,5 +1,5 @@
 import type { Snapshot } from "../facts/view.ts";
-import { findOverlayAssignment } from "../overlay/leader/overlay-entries.ts";
+import { findOverlayAssignment } from "./allocation/overlay-entries.ts";
 import { supportsDefinition } from "./definition/support.ts";
 
 /** Returns true if the overlay is closed and the node runs an older release, which does not see closed overlays. */

@@ -1,10 +1,10 @@
 import type { AssignmentFact } from "../facts/fact.ts";
 import type { Snapshot } from "../facts/view.ts";
 import { formatIp, parseIp } from "../lib/address.ts";
-import type { Allocations } from "../overlay/leader/backup.ts";
-import { dcosNodeAddress } from "../overlay/leader/dcos-id.ts";
-import { assignmentFromBody, networkFromBody } from "../overlay/leader/fact-body.ts";
-import type { NodeRecord } from "../overlay/leader/registry.ts";
+import type { Allocations } from "./allocation/backup.ts";
+import { dcosNodeAddress } from "./allocation/dcos-id.ts";
+import { assignmentFromBody, networkFromBody } from "./allocation/fact-body.ts";
+import type { NodeRecord } from "./allocation/registry.ts";
 import { underlayAddresses } from "./facts-cluster.ts";
 
 /** Placeholder address for a node that no longer has a node fact. */

@@ -3,7 +3,7 @@ import { changesFromGossip } from "../facts/gossiped.ts";
 import { loadSnapshot } from "../gossip/snapshot.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { readNodeId } from "../overlay/leader/node-id.ts";
+import { readNodeId } from "./allocation/node-id.ts";
 import { nodeIdPath, snapshotPath, staticSnapshotPath } from "./state-paths.ts";
 
 /** Returns the version of the agent that last saved a snapshot, or undefined if no usable snapshot exists. */

@@ -1,7 +1,7 @@
 import type { EndpointFact } from "../facts/kinds/endpoint.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { compareText } from "../lib/compare-text.ts";
-import type { Overlay } from "../overlay/cluster.ts";
+import type { Overlay } from "./networks/cluster.ts";
 
 /** A container that has an address on an overlay. */
 export interface AddressHolder {

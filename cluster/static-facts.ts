@@ -1,10 +1,10 @@
 import { type Fact, factName } from "../facts/fact.ts";
 import type { FactChange } from "../facts/view.ts";
 import { formatIp, networkPrefix } from "../lib/address.ts";
-import type { Cluster, ClusterNode } from "../overlay/cluster.ts";
-import { toAssignmentBody } from "../overlay/leader/fact-body.ts";
-import type { OverlayNetwork } from "../overlay/leader/network.ts";
-import { defaultAllocationRequest } from "../overlay/leader/types.ts";
+import { toAssignmentBody } from "./allocation/fact-body.ts";
+import type { OverlayNetwork } from "./allocation/network.ts";
+import { defaultAllocationRequest } from "./allocation/types.ts";
+import type { Cluster, ClusterNode } from "./networks/cluster.ts";
 
 /** Returns a node's addresses in canonical form, IPv4 first. */
 export function nodeAddresses({ address, address6 }: ClusterNode): string[] {

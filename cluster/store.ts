@@ -1,10 +1,10 @@
 import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
-import { createFileStore } from "../overlay/leader/file-store.ts";
-import type { LeaderStore } from "../overlay/leader/store.ts";
-import { createZooKeeperStore } from "../overlay/leader/zookeeper-store.ts";
-import { parseZooKeeperUrl, withDcosMasters } from "../overlay/leader/zookeeper-url.ts";
+import { createFileStore } from "./allocation/file-store.ts";
+import type { LeaderStore } from "./allocation/store.ts";
+import { createZooKeeperStore } from "./allocation/zookeeper-store.ts";
+import { parseZooKeeperUrl, withDcosMasters } from "./allocation/zookeeper-url.ts";
 
 /** ZooKeeper session timeout, after which another master can become the leader. */
 const SESSION_MS = 6000;

@@ -5,7 +5,7 @@ import type { FactView } from "../facts/view.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
-import { defaultAllocationRequest } from "../overlay/leader/types.ts";
+import { defaultAllocationRequest } from "./allocation/types.ts";
 import { LocalFacts } from "./local-facts.ts";
 
 export interface TaskViewOptions {

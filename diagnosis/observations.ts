@@ -1,5 +1,5 @@
+import type { ErrorSummary } from "../agent/health/error-summary.ts";
 import type { PendingRetry } from "../lib/retries.ts";
-import type { ErrorSummary } from "./error-summary.ts";
 import type { DnsDrop } from "./firewall/dns.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
 import type { PortExhaustion } from "./source-ports.ts";

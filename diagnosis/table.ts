@@ -1,5 +1,5 @@
-import type { DiagnosisRule } from "./rule.ts";
-import { AGENT_RULES } from "./rules/agent.ts";
+import type { DiagnosisRule } from "../agent/health/rule.ts";
+import { AGENT_RULES } from "../agent/health/rules/agent.ts";
 import { CAPACITY_RULES } from "./rules/capacity.ts";
 import { CONTAINER_RULES } from "./rules/containers.ts";
 import { FIREWALL_RULES } from "./rules/firewall.ts";

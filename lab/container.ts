@@ -5,7 +5,7 @@ import {
   netnsIdentity,
   type ProcessId,
   terminateProcesses,
-} from "../host/process.ts";
+} from "../agent/host/process.ts";
 import { formatIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";

@@ -1,6 +1,6 @@
 import { closeSync, openSync } from "node:fs";
-import { SCHEMA } from "../host/config.ts";
-import { identifyProcess, isAlive, type ProcessId } from "../host/process.ts";
+import { SCHEMA } from "../agent/config/config.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
 import { NetError } from "../lib/error.ts";
 import { readWhole } from "../lib/stream.ts";
 import { readLastLines } from "../lib/text-file.ts";

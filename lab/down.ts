@@ -1,5 +1,5 @@
 import { readFileSync, rmSync } from "node:fs";
-import { listProcessesIn, netnsIdentity, terminateProcesses } from "../host/process.ts";
+import { listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
 import { type LabContext, listLabNames, withLabLock } from "./lab.ts";

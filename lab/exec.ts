@@ -1,4 +1,4 @@
-import { CONFIG_VARIABLE } from "../host/config-sources.ts";
+import { CONFIG_VARIABLE } from "../agent/config/config-sources.ts";
 import type { Files } from "../lib/files.ts";
 import { containerEnvironment, findContainer, findProgram } from "./container.ts";
 import { dockerEnvironment } from "./docker.ts";

@@ -1,5 +1,5 @@
 import { readdirSync } from "node:fs";
-import type { Output } from "../host/output.ts";
+import type { Output } from "../agent/cli/output.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";

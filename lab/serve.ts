@@ -1,5 +1,5 @@
 import { networkInterfaces } from "node:os";
-import type { Output } from "../host/output.ts";
+import type { Output } from "../agent/cli/output.ts";
 
 const CHUNK = new Uint8Array(64 * 1024);
 const MAX_BYTES = 10 * 2 ** 30;

@@ -1,7 +1,7 @@
+import { formatAge, table } from "../agent/cli/output.ts";
+import { isAlive } from "../agent/host/process.ts";
+import { type AgentStatus, assessHealth, readStatus } from "../agent/status/status-file.ts";
 import type { ClusterSummary } from "../cluster/source.ts";
-import { formatAge, table } from "../host/output.ts";
-import { isAlive } from "../host/process.ts";
-import { type AgentStatus, assessHealth, readStatus } from "../host/status-file.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { threadPath } from "../kernel/thread.ts";

@@ -1,6 +1,6 @@
+import { DEFAULT_NETWORK } from "../cluster/allocation/network.ts";
 import { tryParsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import { DEFAULT_NETWORK } from "../overlay/leader/network.ts";
 
 /** The maximum number of hosts. The limit bounds memory use, because each agent needs about 60 MB. */
 export const MAX_NODES = 64;

@@ -1,13 +1,13 @@
 import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
+import { formatCount } from "../agent/cli/output.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
+import { assessHealth, readStatus } from "../agent/status/status-file.ts";
+import { parseOverlayNetworkText } from "../cluster/allocation/network.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../cluster/definition/kinds/encryption.ts";
 import { saveEncryption } from "../cluster/encryption/saved-mode.ts";
-import { formatCount } from "../host/output.ts";
-import { identifyProcess, isAlive, type ProcessId } from "../host/process.ts";
-import { assessHealth, readStatus } from "../host/status-file.ts";
+import { parseNodesFile } from "../cluster/networks/nodes-file.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
-import { parseOverlayNetworkText } from "../overlay/leader/network.ts";
-import { parseNodesFile } from "../overlay/nodes-file.ts";
 import { dockerSettings, requireDocker, startEngines } from "./docker.ts";
 import { labDown } from "./down.ts";
 import { inNamespace, type LabContext, type LabRecord, withLabLock } from "./lab.ts";

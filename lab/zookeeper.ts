@@ -1,6 +1,6 @@
 import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
-import { identifyProcess, isAlive, type ProcessId } from "../host/process.ts";
-import { parseSocketTable } from "../host/socket-table.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
+import { parseSocketTable } from "../agent/host/socket-table.ts";
 import { parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";

@@ -1,5 +1,5 @@
+import type { Cluster, ClusterNode, Overlay } from "../cluster/networks/cluster.ts";
 import { firstAddress, halves, type Ip, lastAddress, type Prefix } from "../lib/address.ts";
-import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 
 /** Announced by nodes whose release has a canary, even while it is turned off. */
 export const CANARY_FEATURE = "canary";

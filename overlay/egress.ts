@@ -1,9 +1,9 @@
+import type { Cluster } from "../cluster/networks/cluster.ts";
+import { listRanges } from "../cluster/networks/ranges.ts";
 import type { Route } from "../kernel/kernel.ts";
 import { formatPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/address-runs.ts";
-import type { Cluster } from "./cluster.ts";
 import { FAMILIES, forAddressFamily } from "./filter-commands.ts";
-import { listRanges } from "./ranges.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 

@@ -1,6 +1,6 @@
+import type { Overlay } from "../cluster/networks/cluster.ts";
+import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
 import { type Family, formatPrefix, type Prefix } from "../lib/address.ts";
-import type { Overlay } from "./cluster.ts";
-import { bridgeName, overlayRange } from "./subnet.ts";
 
 /** The overlay's nftables table. dcos-net owns all of its contents. */
 export const ISOLATION_TABLE = "dcos_overlay";

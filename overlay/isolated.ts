@@ -1,7 +1,8 @@
+import type { ClusterNode } from "../cluster/networks/cluster.ts";
+import { overlayRange } from "../cluster/networks/subnet.ts";
 import { type Family, formatIp, formatPrefix, networkPrefix } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
 import { recordBlocked } from "./blocked-services.ts";
-import type { ClusterNode } from "./cluster.ts";
 import {
   ACCEPT_ICMP_ERRORS,
   ADDRESS_TYPE,
@@ -18,7 +19,6 @@ import {
   REPLY,
   REQUEST,
 } from "./filter-commands.ts";
-import { overlayRange } from "./subnet.ts";
 
 export interface IsolationOptions {
   /** Refuses new TCP connections with an ICMP error instead of a reset. */

@@ -1,8 +1,8 @@
+import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import { type Family, formatIp, parseIp } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
 import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
 import { buildClosedCommands } from "./closed.ts";
-import type { ClusterNode } from "./cluster.ts";
 import {
   ADDRESS_TYPE,
   addChain,

@@ -1,3 +1,4 @@
+import { EXCLUSIVE_SCOPE } from "../cluster/networks/scope.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Files } from "../lib/files.ts";
@@ -5,7 +6,6 @@ import { planCniFileChanges } from "./cni-files.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import { observe, readHostNetwork } from "./observe.ts";
 import { isOwnLink, planOverlay } from "./plan.ts";
-import { EXCLUSIVE_SCOPE } from "./scope.ts";
 import type { DesiredState } from "./table.ts";
 
 /** Overlay resources left on a node that should have none. */

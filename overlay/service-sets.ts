@@ -1,6 +1,6 @@
+import type { Overlay } from "../cluster/networks/cluster.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
-import type { Overlay } from "./cluster.ts";
 import { ADDRESS_TYPE, addSet, FAMILIES, ISOLATION_TABLE } from "./filter-commands.ts";
 
 /**

@@ -1,5 +1,5 @@
+import type { Cluster } from "../cluster/networks/cluster.ts";
 import { NetError } from "../lib/error.ts";
-import type { Cluster } from "./cluster.ts";
 import type { HostNetworkState } from "./observe.ts";
 import { type DesiredStateInput, ROUTE_PROTOCOL } from "./table.ts";
 import { findUnderlay } from "./underlay.ts";

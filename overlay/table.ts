@@ -1,3 +1,9 @@
+import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "../cluster/networks/cluster.ts";
+import { listStaticAddresses } from "../cluster/networks/flat.ts";
+import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "../cluster/networks/mtu.ts";
+import { createExclusionLister, listRanges, listRuleSources } from "../cluster/networks/ranges.ts";
+import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
+import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
 import {
   type Family,
@@ -13,7 +19,6 @@ import {
 import { splitAround } from "../lib/address-runs.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import { listAllocated } from "./allocated.ts";
-import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "./cluster.ts";
 import type { LocalNetwork } from "./cni-config.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import {
@@ -23,14 +28,9 @@ import {
   listUnderlayAddresses,
 } from "./encryption/routing.ts";
 import type { FilteredOverlay } from "./filter-commands.ts";
-import { listStaticAddresses } from "./flat.ts";
 import type { IsolationOptions } from "./isolated.ts";
 import { buildIsolationCommands } from "./isolation.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
-import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "./mtu.ts";
-import { createExclusionLister, listRanges, listRuleSources } from "./ranges.ts";
-import { EXCLUSIVE_SCOPE, type OverlayScope } from "./scope.ts";
-import { bridgeName, overlayRange } from "./subnet.ts";
 import { listTunnelDevices, vtepName } from "./tunnel-devices.ts";
 import type { Underlay } from "./underlay.ts";
 

@@ -1,11 +1,11 @@
+import type { Cluster, ClusterNode, Overlay } from "../cluster/networks/cluster.ts";
+import { bridgeName, findOverlayContaining } from "../cluster/networks/subnet.ts";
 import type { Operation } from "../kernel/kernel.ts";
 import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
-import type { Cluster, ClusterNode, Overlay } from "./cluster.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { isEncryptedPeer } from "./encryption/routing.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
-import { bridgeName, findOverlayContaining } from "./subnet.ts";
 import { type DesiredState, listRoutedPrefixes, remoteEndpoint, routeMetric, subnetGateway } from "./table.ts";
 
 /** A kernel object on a packet's path. */

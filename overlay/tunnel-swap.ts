@@ -1,6 +1,6 @@
+import type { Cluster } from "../cluster/networks/cluster.ts";
 import type { Kernel, Link, Operation } from "../kernel/kernel.ts";
 import { networkPrefix, type Prefix } from "../lib/address.ts";
-import type { Cluster } from "./cluster.ts";
 import type { Plan } from "./plan.ts";
 import { OWNER_ALIAS, ROUTE_PROTOCOL } from "./table.ts";
 

@@ -1,6 +1,6 @@
+import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import type { Link, LinkAddress, Route } from "../kernel/kernel.ts";
 import { contains, equalIp } from "../lib/address.ts";
-import type { ClusterNode } from "./cluster.ts";
 
 /** The underlay's MTU constraints. */
 export interface Underlay {

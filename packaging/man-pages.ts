@@ -1,7 +1,7 @@
 import type { Argument, Command, Option } from "commander";
-import { createApp } from "../bin/app.ts";
+import { createApp } from "../agent/cli/app.ts";
+import { DEFAULT_CONFIG_FILE, environmentVariable, KEYS, SCHEMA } from "../agent/config/config.ts";
 import { buildCommandTree } from "../bin/cli.ts";
-import { DEFAULT_CONFIG_FILE, environmentVariable, KEYS, SCHEMA } from "../host/config.ts";
 import { VERSION } from "../lib/version.ts";
 
 /** A man page in man(7) format. */

@@ -10,10 +10,10 @@ import {
 } from "node:fs";
 import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
-import { createApp } from "../bin/app.ts";
+import { createApp } from "../agent/cli/app.ts";
+import { OWN_PLUGINS } from "../agent/host/cni-install.ts";
 import { buildCommandTree } from "../bin/cli.ts";
 import { bashCompletion, fishCompletion, zshCompletion } from "../bin/completion.ts";
-import { OWN_PLUGINS } from "../host/cni-install.ts";
 import { compileRelay } from "../scripts/relay.ts";
 import { generateManPages } from "./man-pages.ts";
 

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { createApp } from "../bin/app.ts";
+import { createApp } from "../agent/cli/app.ts";
 import { buildCommandTree } from "../bin/cli.ts";
 
 const HELP_COLUMNS = 100;

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { diagnose } from "../diagnosis/diagnose.ts";
-import type { Finding, Severity } from "../diagnosis/finding.ts";
+import { diagnose } from "../agent/health/diagnose.ts";
+import type { Finding, Severity } from "../agent/health/finding.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../test/support/diagnosis-examples.ts";
 import { RULES } from "../test/support/features.ts";
 import { formatCell } from "./markdown.ts";

@@ -1,4 +1,4 @@
-import { COMPATIBILITY, type CompatibilitySection } from "../agent/l7lb/compatibility.ts";
+import { COMPATIBILITY, type CompatibilitySection } from "../l7lb/agent/compatibility.ts";
 import type { CompatibilityEntry } from "../l7lb/compatibility.ts";
 import { formatCell } from "./markdown.ts";
 

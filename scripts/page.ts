@@ -6,7 +6,7 @@ import { join, resolve } from "node:path";
 const ROOT = join(import.meta.dir, "..");
 const TARGET = join(ROOT, "dist/ui");
 
-/** Builds the web UI into dist/ui, which api/ui/files.ts embeds. Returns the absolute paths of the bundled files. */
+/** Builds the web UI into dist/ui, which web/api/files.ts embeds. Returns the absolute paths of the bundled files. */
 export async function buildPage(): Promise<string[]> {
   const built = await Bun.build({
     entrypoints: [join(ROOT, "web/page.tsx"), join(ROOT, "web/page.css")],

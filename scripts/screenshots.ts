@@ -1,7 +1,7 @@
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
-import { FEATURES } from "../agent/features.ts";
-import { startApi } from "../api/server.ts";
+import { startApi } from "../agent/http/server.ts";
+import { FEATURES } from "../bin/features.ts";
 import { systemClock } from "../lib/clock.ts";
 import { createJsonLog } from "../lib/log.ts";
 import { ANYONE } from "../test/support/api-state.ts";

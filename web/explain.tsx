@@ -1,6 +1,6 @@
 import { type ComponentChildren, createContext } from "preact";
 import { useContext, useEffect, useRef, useState } from "preact/hooks";
-import type { FactSource } from "../api/ui/shape.ts";
+import type { FactSource } from "./api/shape.ts";
 import { COMMANDS } from "./commands.ts";
 import { UserText } from "./state.tsx";
 import { Age, formatDate } from "./time.tsx";

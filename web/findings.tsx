@@ -1,5 +1,5 @@
-import type { Condition, Problem, Verdict } from "../api/ui/shape.ts";
 import { linkTo } from "./address.ts";
+import type { Condition, Problem, Verdict } from "./api/shape.ts";
 import { Command } from "./explain.tsx";
 import { State, UserText } from "./state.tsx";
 import type { Column } from "./table.tsx";

@@ -1,7 +1,7 @@
 import { render } from "preact";
 import { useEffect, useState } from "preact/hooks";
-import type { Frame } from "../api/ui/shape.ts";
 import { type Address, linkTo, readAddress } from "./address.ts";
+import type { Frame } from "./api/shape.ts";
 import { COMMANDS } from "./commands.ts";
 import { ExplanationPanel } from "./explain.tsx";
 import { KeyHelp, useKeys } from "./keys.tsx";

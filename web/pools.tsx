@@ -1,4 +1,4 @@
-import type { AddressPool } from "../api/ui/shape.ts";
+import type { AddressPool } from "./api/shape.ts";
 import type { Column } from "./table.tsx";
 
 /** Shows usage as a number and a meter, which changes color from 90%. */

@@ -1,5 +1,5 @@
 import { type ComponentChildren, Fragment } from "preact";
-import type { Condition, OptionalLink } from "../api/ui/shape.ts";
+import type { Condition, OptionalLink } from "./api/shape.ts";
 
 /** Each condition has its own icon (dot, triangle, crossed square, broken ring), so color is never the only cue. */
 const SHAPES: Readonly<Record<Condition, string>> = {

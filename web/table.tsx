@@ -1,7 +1,7 @@
 import type { ComponentChildren } from "preact";
 import { useEffect, useRef, useState } from "preact/hooks";
-import type { FactSource, Rows } from "../api/ui/shape.ts";
 import { type Address, linkTo } from "./address.ts";
+import type { FactSource, Rows } from "./api/shape.ts";
 import { type Explanation, useExplain } from "./explain.tsx";
 import { navigate } from "./navigate.ts";
 

@@ -1,6 +1,6 @@
 import type { ComponentType } from "preact";
-import type { Views } from "../api/ui/shape.ts";
 import type { Address } from "./address.ts";
+import type { Views } from "./api/shape.ts";
 import type { Responses, Subscription } from "./stream.ts";
 
 export interface ViewProps {

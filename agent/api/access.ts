@@ -1,14 +1,14 @@
 import { existsSync, readFileSync } from "node:fs";
-import type { Access, Owner, Peer } from "../../api/access.ts";
-import { hostName } from "../../api/host.ts";
-import type { Config } from "../../host/config.ts";
-import { parseSocketTable } from "../../host/socket-table.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { type Destination, SocketDiag } from "../../kernel/socket-diag.ts";
 import { equalIp, type Ip, isLoopback, parseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
+import type { Config } from "../config/config.ts";
+import { parseSocketTable } from "../host/socket-table.ts";
+import type { Access, Owner, Peer } from "../http/access.ts";
+import { hostName } from "../http/host.ts";
 
 const USERS_FILE = "/etc/passwd";
 

@@ -1,5 +1,5 @@
-import { type Api, startApi } from "../../api/server.ts";
 import type { Feature } from "../feature.ts";
+import { type Api, startApi } from "../http/server.ts";
 import { buildAccessPolicy } from "./access.ts";
 import { PROCESS_METRICS } from "./metrics.ts";
 

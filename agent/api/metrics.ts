@@ -1,5 +1,5 @@
-import { counter, gauge, type Metric, toHistogramSamples } from "../../api/metric.ts";
 import { VERSION } from "../../lib/version.ts";
+import { counter, gauge, type Metric, toHistogramSamples } from "../http/metric.ts";
 
 /** Process and HTTP API metrics. The `process_*` names follow the Prometheus client libraries. */
 export const PROCESS_METRICS: readonly Metric[] = [

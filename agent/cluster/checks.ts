@@ -8,16 +8,16 @@ import { loadOverlayNetwork } from "../../cluster/prepare.ts";
 import { openKeyring } from "../../cluster/secret.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
 import { validateStore } from "../../cluster/store.ts";
-import { type Config, type Key, SCHEMA } from "../../host/config.ts";
-import { parseExhibitorUrl } from "../../host/dcos/exhibitor.ts";
-import { isAlive } from "../../host/process.ts";
-import { listBoundSockets } from "../../host/socket-table.ts";
-import { readStatus } from "../../host/status-file.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { splitWords } from "../../lib/words.ts";
 import { warnAboutMissingFiles } from "../check.ts";
+import { type Config, type Key, SCHEMA } from "../config/config.ts";
 import type { CheckContext } from "../feature.ts";
+import { isAlive } from "../host/process.ts";
+import { listBoundSockets } from "../host/socket-table.ts";
+import { readStatus } from "../status/status-file.ts";
+import { parseExhibitorUrl } from "./exhibitor.ts";
 
 export function listClusterChecks(context: CheckContext): (() => unknown)[] {
   const { config, kernel, files, log, isStatic } = context;

@@ -1,8 +1,8 @@
 import { hostname, release } from "node:os";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { hasUnfinishedLeave, leaveMarkerPath } from "../../host/membership-files.ts";
-import { bootId } from "../../host/process.ts";
 import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
+import { hasUnfinishedLeave, leaveMarkerPath } from "../host/membership-files.ts";
+import { bootId } from "../host/process.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
 import { probeMesosHost, probePeers } from "./peer-probe.ts";
 import { clusterRoutes } from "./routes.ts";
@@ -48,10 +48,9 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
     return new StaticCluster({ ...options, clock, random });
   }
   const { startClusterMode } = await import("../../cluster/cluster-mode.ts");
-  const lookUpHost = async (host: string) => (await import("../../host/host-lookup.ts")).lookUpHost(config, host);
+  const lookUpHost = async (host: string) => (await import("../host/host-lookup.ts")).lookUpHost(config, host);
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
-  const readExhibitor = async (url: string) =>
-    (await import("../../host/dcos/exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
+  const readExhibitor = async (url: string) => (await import("./exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
   const probeHost = (address: string) => probeMesosHost(kernel, clock, address);
   return startClusterMode({ ...options, probeHost, reachesAny, lookUpHost, readExhibitor, kernel });
 }

@@ -1,7 +1,7 @@
-import { countBy, counter, gauge, labelled, type Metric } from "../../api/metric.ts";
-import type { ApiState, GossipState } from "../../api/state.ts";
 import { KINDS, type TaskFact } from "../../facts/fact.ts";
 import { TrieMap } from "../../facts/trie.ts";
+import { countBy, counter, gauge, labelled, type Metric } from "../http/metric.ts";
+import type { ApiState, GossipState } from "../http/state.ts";
 
 const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;

@@ -1,14 +1,14 @@
-import { changeDrain, listDrainEntries } from "../../api/drains.ts";
-import { buildFactPage } from "../../api/facts.ts";
-import { changeNode, moveStore, showStore } from "../../api/masters.ts";
-import { listClusterHosts } from "../../api/nodes.ts";
-import { forgetNodes } from "../../api/overlay.ts";
-import { readQuery } from "../../api/query.ts";
-import type { Route } from "../../api/route.ts";
-import { get, ok, post, watchable, withoutQuery } from "../../api/route-builders.ts";
-import { secretRoutes } from "../../api/secrets.ts";
-import type { ApiState } from "../../api/state.ts";
-import { buildTaskPage } from "../../api/tasks.ts";
+import { forgetNodes } from "../../overlay/api/overlay.ts";
+import { changeDrain, listDrainEntries } from "../http/drains.ts";
+import { buildFactPage } from "../http/facts.ts";
+import { changeNode, moveStore, showStore } from "../http/masters.ts";
+import { listClusterHosts } from "../http/nodes.ts";
+import { readQuery } from "../http/query.ts";
+import type { Route } from "../http/route.ts";
+import { get, ok, post, watchable, withoutQuery } from "../http/route-builders.ts";
+import { secretRoutes } from "../http/secrets.ts";
+import type { ApiState } from "../http/state.ts";
+import { buildTaskPage } from "../http/tasks.ts";
 
 export function clusterRoutes(state: ApiState): Route[] {
   return [

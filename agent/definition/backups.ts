@@ -1,13 +1,13 @@
-import type { FeatureState } from "../../api/state.ts";
 import { createBackup } from "../../cluster/backup/create.ts";
 import { setsRequiredEncryption } from "../../cluster/backup/encryption.ts";
 import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../cluster/backup/format.ts";
 import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { requireReadyForRequired } from "../../diagnosis/encryption.ts";
 import { NetError } from "../../lib/error.ts";
+import { requireReadyForRequired } from "../../overlay/encryption/status.ts";
 import type { AgentEnvironment } from "../feature.ts";
+import type { FeatureState } from "../http/state.ts";
 
 /**
  * Returns the content of a backup file. Throws a NetError `busy` if this node's copy of the cluster definition may be

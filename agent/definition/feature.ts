@@ -1,6 +1,6 @@
-import { DEFINITION_RULES, type DefinitionObservations } from "../../diagnosis/rules/definition.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
+import { DEFINITION_RULES, type DefinitionObservations } from "../health/rules/definition.ts";
 import { DEFINITION_METRICS } from "./metrics.ts";
 import { backupRoutes } from "./routes.ts";
 

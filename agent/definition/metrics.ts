@@ -1,4 +1,4 @@
-import { gauge, labelled, type Metric } from "../../api/metric.ts";
+import { gauge, labelled, type Metric } from "../http/metric.ts";
 
 export const DEFINITION_METRICS: readonly Metric[] = [
   gauge(

@@ -3,8 +3,8 @@ import { poolKind } from "../../cluster/definition/kinds/pool.ts";
 import { openKeyring, readSecret } from "../../cluster/secret.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
-import { lookUpHost } from "../../host/host-lookup.ts";
-import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
+import { lookUpHost } from "../host/host-lookup.ts";
+import type { RollbackContext, RollbackEffect } from "../rollback/effects.ts";
 
 /** Covers the parts of cluster membership that were introduced together with the cluster definition. */
 export async function listRollbackEffects(context: RollbackContext): Promise<RollbackEffect[]> {

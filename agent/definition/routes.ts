@@ -1,10 +1,10 @@
 import * as v from "valibot";
-import { validateBody } from "../../api/body.ts";
-import { readQuery } from "../../api/query.ts";
-import type { Route } from "../../api/route.ts";
-import { get, ok, post } from "../../api/route-builders.ts";
-import type { ApiState } from "../../api/state.ts";
 import { strictObject } from "../../lib/schema.ts";
+import { validateBody } from "../http/body.ts";
+import { readQuery } from "../http/query.ts";
+import type { Route } from "../http/route.ts";
+import { get, ok, post } from "../http/route-builders.ts";
+import type { ApiState } from "../http/state.ts";
 
 const restoreRequest = strictObject({ id: v.pipe(v.string(), v.uuid()) });
 

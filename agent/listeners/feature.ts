@@ -1,8 +1,8 @@
-import type { Metric } from "../../api/metric.ts";
-import type { ApiState } from "../../api/state.ts";
-import { LISTENER_RULES, type ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import { type ListenerReport, reportListeners } from "../../lib/listeners/stats.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
+import { LISTENER_RULES, type ListenerObservations } from "../health/rules/listeners.ts";
+import type { Metric } from "../http/metric.ts";
+import type { ApiState } from "../http/state.ts";
 
 const METRICS: readonly Metric[] = [
   {

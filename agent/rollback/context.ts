@@ -1,3 +1,5 @@
+import { readStoredState } from "../../cluster/allocation/file-store.ts";
+import type { OverlayNetwork } from "../../cluster/allocation/network.ts";
 import { currentAllocations } from "../../cluster/backup/create.ts";
 import { loadDefinitionFile } from "../../cluster/definition/file.ts";
 import { APPOINTMENT_KEY, appointmentKind } from "../../cluster/definition/kinds/leadership.ts";
@@ -5,21 +7,19 @@ import { listClusterValues } from "../../cluster/definition/kinds/setting.ts";
 import { type DefinitionReader, RecordSet } from "../../cluster/definition/record-set.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { findLocalStore, findRole } from "../../cluster/masters/appointments.ts";
+import type { Overlay } from "../../cluster/networks/cluster.ts";
+import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
 import { loadSavedView } from "../../cluster/saved-cluster.ts";
 import { snapshotPath } from "../../cluster/state-paths.ts";
 import { storePath } from "../../cluster/store.ts";
 import { FactView } from "../../facts/view.ts";
-import type { Host } from "../../host/cleanup/host.ts";
-import { KEYS, type Settings } from "../../host/config.ts";
-import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
-import { withClusterValues } from "../../host/settings/scope.ts";
-import { readStatus } from "../../host/status-file.ts";
 import type { Files } from "../../lib/files.ts";
 import { readTextFile } from "../../lib/text-file.ts";
-import type { Overlay } from "../../overlay/cluster.ts";
-import { readStoredState } from "../../overlay/leader/file-store.ts";
-import type { OverlayNetwork } from "../../overlay/leader/network.ts";
-import { parseNodesFile } from "../../overlay/nodes-file.ts";
+import type { Host } from "../cleanup/host.ts";
+import { KEYS, type Settings } from "../config/config.ts";
+import { withClusterValues } from "../config/scope.ts";
+import { readStatus } from "../status/status-file.ts";
+import type { RollbackContext, RollbackEffect } from "./effects.ts";
 
 /** Returns true if a setting with this origin takes precedence over the configuration file. */
 export function overridesFile(origin: string): boolean {

@@ -1,22 +1,22 @@
+import { FEATURES } from "../../bin/features.ts";
 import { readSecret } from "../../cluster/secret.ts";
 import { isPassphrase } from "../../gossip/key.ts";
-import type { Host } from "../../host/cleanup/host.ts";
-import type { ManagedResource } from "../../host/cleanup/resource.ts";
-import { tableResources } from "../../host/cleanup/tables.ts";
-import { type Config, KEYS, SCHEMA, type Settings } from "../../host/config.ts";
-import { convertSettings, convertTaskFiles, type PlannedEdit } from "../../host/rollback/documents.ts";
-import type { RollbackContext, RollbackEffect } from "../../host/rollback/effects.ts";
-import { readJournal } from "../../host/rollback/journal.ts";
-import { isDcosMode } from "../../host/settings/dcos-mode.ts";
-import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../host/settings/inherited.ts";
-import { hasSetting } from "../../host/settings/releases.ts";
-import { withoutPassword } from "../../host/settings-status.ts";
 import type { Log } from "../../lib/log.ts";
 import { isBefore, type Release } from "../../lib/releases.ts";
+import type { Host } from "../cleanup/host.ts";
+import type { ManagedResource } from "../cleanup/resource.ts";
+import { tableResources } from "../cleanup/tables.ts";
+import { type Config, KEYS, SCHEMA, type Settings } from "../config/config.ts";
+import { isDcosMode } from "../config/dcos-mode.ts";
+import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../config/inherited.ts";
+import { hasSetting } from "../config/releases.ts";
+import { withoutPassword } from "../config/settings-status.ts";
 import { definitionFeature } from "../definition/feature.ts";
 import type { Feature } from "../feature.ts";
-import { FEATURES } from "../features.ts";
 import { overridesFile, readHostState, withAgentOverrides } from "./context.ts";
+import { convertSettings, convertTaskFiles, type PlannedEdit } from "./documents.ts";
+import type { RollbackContext, RollbackEffect } from "./effects.ts";
+import { readJournal } from "./journal.ts";
 
 export interface RollbackRequest extends Pick<Host, "kernel" | "files"> {
   readonly release: Release;

@@ -1,10 +1,10 @@
-import type { Config } from "../../host/config.ts";
-import { restoreFiles, rollbackJournalPath } from "../../host/rollback/journal.ts";
-import { clearRollbackMarker } from "../../host/rollback/marker.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import type { Config } from "../config/config.ts";
 import { isRunDirLocked } from "../run-dir.ts";
+import { restoreFiles, rollbackJournalPath } from "./journal.ts";
+import { clearRollbackMarker } from "./marker.ts";
 
 /** Restores the files that `dcos-net rollback` changed. Call this before the agent loads its settings. */
 export async function undoRollback(files: Files, config: Config, log: Log): Promise<void> {

@@ -1,4 +1,3 @@
-import type { SettingChange, SettingRequest } from "../../api/settings.ts";
 import {
   type ChangeSource,
   nodeName,
@@ -9,16 +8,17 @@ import {
 import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
-import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../../host/config.ts";
-import { requireClusterKey, type SettingValue, settingScope } from "../../host/settings/scope.ts";
+import { MIN_MTU, MIN_MTU_IPV6 } from "../../cluster/networks/mtu.ts";
+import { checkReservedOverlap } from "../../cluster/networks/subnet.ts";
 import { overlaps } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
-import { MIN_MTU, MIN_MTU_IPV6 } from "../../overlay/mtu.ts";
-import { checkReservedOverlap } from "../../overlay/subnet.ts";
+import { listNetworkRanges } from "../../overlay/agent/networks/plan.ts";
+import { networkInEffect } from "../../overlay/agent/networks/report.ts";
+import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../config/config.ts";
+import { requireClusterKey, type SettingValue, settingScope } from "../config/scope.ts";
 import type { FeatureContext } from "../feature.ts";
-import { listNetworkRanges } from "../network/plan.ts";
-import { networkInEffect } from "../network/report.ts";
+import type { SettingChange, SettingRequest } from "../http/settings.ts";
 import { CHECK_SETTING, listPoolRanges } from "./host-check.ts";
 import { validateUpstreams } from "./upstream-check.ts";
 

@@ -1,10 +1,10 @@
-import { validateBody } from "../../api/body.ts";
-import { post } from "../../api/route-builders.ts";
-import { settingRequest } from "../../api/settings.ts";
-import { SETTINGS_RULES, type SettingsObservations } from "../../diagnosis/rules/settings.ts";
 import { parseVipSettings } from "../../l4lb/settings.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
+import { SETTINGS_RULES, type SettingsObservations } from "../health/rules/settings.ts";
+import { validateBody } from "../http/body.ts";
+import { post } from "../http/route-builders.ts";
+import { settingRequest } from "../http/settings.ts";
 import { SharedSettings } from "./start.ts";
 
 const EXAMPLE = '{"action": "set", "key": "vxlan_port", "value": 4789} or {"action": "unset", "key": "vxlan_port"}';

@@ -1,19 +1,19 @@
 import * as v from "valibot";
 import type { ChangeSource } from "../../cluster/change-support.ts";
+import { listUsedRanges } from "../../cluster/networks/free-range.ts";
+import { overlayMtu } from "../../cluster/networks/mtu.ts";
+import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
 import { systemNetwork } from "../../dns/forward/network.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
-import { type Config, isKey, type Key, SCHEMA } from "../../host/config.ts";
-import { findDcosModeConflict } from "../../host/settings/dcos-mode.ts";
-import { needsRestart } from "../../host/settings/reload.ts";
-import { isSetLocally, settingScope } from "../../host/settings/scope.ts";
-import { listBoundSockets } from "../../host/socket-table.ts";
 import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import { contains, formatIp, overlaps, type Prefix } from "../../lib/address.ts";
-import { listUsedRanges } from "../../overlay/free-range.ts";
-import { overlayMtu } from "../../overlay/mtu.ts";
-import { overlayScopeOf } from "../../overlay/scope.ts";
+import { type Config, isKey, type Key, SCHEMA } from "../config/config.ts";
+import { findDcosModeConflict } from "../config/dcos-mode.ts";
+import { needsRestart } from "../config/reload.ts";
+import { isSetLocally, settingScope } from "../config/scope.ts";
 import type { FeatureContext } from "../feature.ts";
+import { listBoundSockets } from "../host/socket-table.ts";
 import { findUpstreamProblem } from "./upstream-check.ts";
 
 const checkRequest = v.object({ key: v.string(), value: v.union([v.string(), v.number()]) });

@@ -1,14 +1,14 @@
 import { supportsDefinition } from "../../cluster/definition/support.ts";
-import type { SettingsObservation } from "../../diagnosis/rules/settings.ts";
 import type { VipFact } from "../../facts/fact.ts";
 import { TrieMap } from "../../facts/trie.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import type { Config } from "../../host/config.ts";
 import { poolHas } from "../../l4lb/address.ts";
 import { parseVipSettings } from "../../l4lb/settings.ts";
 import { parseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { memoLast } from "../../lib/memo.ts";
+import type { Config } from "../config/config.ts";
+import type { SettingsObservation } from "../health/rules/settings.ts";
 
 /**
  * How long a mismatch must last before it is reported. After the virtual IP pool changes, even a node that uses the new

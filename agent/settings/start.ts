@@ -1,13 +1,13 @@
-import type { FeatureState } from "../../api/state.ts";
 import { isSynced } from "../../cluster/change-support.ts";
 import { listClusterValues, settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
-import type { SettingsObservation } from "../../diagnosis/rules/settings.ts";
-import { isSetLocally, type SettingValue, UNIFORM_KEYS, type UniformKey } from "../../host/settings/scope.ts";
 import { parseVipSettings } from "../../l4lb/settings.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { isSetLocally, type SettingValue, UNIFORM_KEYS, type UniformKey } from "../config/scope.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
+import type { SettingsObservation } from "../health/rules/settings.ts";
+import type { FeatureState } from "../http/state.ts";
 import { type ChangeContext, changeSetting } from "./change.ts";
 import { CHECK_SETTING, checkOnHost } from "./host-check.ts";
 import { PoolMismatches } from "./pool-mismatches.ts";

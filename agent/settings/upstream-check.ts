@@ -6,11 +6,11 @@ import { type ForwardZone, Routes, rejectSelfForwarding } from "../../dns/forwar
 import { validateResponse } from "../../dns/forward/validate.ts";
 import type { Name } from "../../dns/name.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
-import type { Config } from "../../host/config.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { asNetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
+import type { Config } from "../config/config.ts";
 
 /** All attempts together must be shorter than the timeout of the `settings.check` call. */
 const ATTEMPTS = 2;

@@ -1,6 +1,6 @@
+import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
-import { overlayFeature } from "../overlay/feature.ts";
 import { StatusWriter } from "./writer.ts";
 
 /** The status file, which lets `dcos-net status` work without the API. */

@@ -1,12 +1,12 @@
 import type { ClusterSource } from "../../cluster/source.ts";
-import { identifyProcess, type ProcessId } from "../../host/process.ts";
-import { buildSettingsStatus } from "../../host/settings-status.ts";
-import { type AgentStatus, writeStatus } from "../../host/status-file.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
+import type { RunningOverlay } from "../../overlay/agent/start.ts";
+import { buildSettingsStatus } from "../config/settings-status.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
-import type { RunningOverlay } from "../overlay/start.ts";
+import { identifyProcess, type ProcessId } from "../host/process.ts";
+import { type AgentStatus, writeStatus } from "./status-file.ts";
 
 /** Interval between checks for changes that no feature has reported. */
 const POLL_MS = 2000;

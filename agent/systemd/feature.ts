@@ -1,9 +1,9 @@
-import { assessHealth, readStatus } from "../../host/status-file.ts";
-import { findNotifySocket } from "../../host/systemd.ts";
+import { dnsFeature } from "../../dns/agent/feature.ts";
 import { sendUnixDatagram } from "../../kernel/unix-datagram.ts";
 import { clusterFeature } from "../cluster/feature.ts";
-import { dnsFeature } from "../dns/feature.ts";
 import type { Feature, FeatureContext } from "../feature.ts";
+import { findNotifySocket } from "../host/systemd.ts";
+import { assessHealth, readStatus } from "../status/status-file.ts";
 import { SystemdNotifier } from "./notifier.ts";
 
 /** Readiness and watchdog notifications for a unit with `Type=notify`. */

@@ -1,19 +1,19 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
+import type { App } from "../../agent/cli/app.ts";
+import { createDaemonLog } from "../../agent/cli/daemon.ts";
+import { formatFailure } from "../../agent/cli/failure.ts";
+import { type Key, requireValid, type Settings } from "../../agent/config/config.ts";
+import { readClusterValues } from "../../agent/config/effective-settings.ts";
+import { ROLES, type Role } from "../../agent/config/node.ts";
+import { RunningSettings } from "../../agent/config/running-settings.ts";
+import { requireRoot } from "../../agent/host/self.ts";
+import { findNotifySocket } from "../../agent/host/systemd.ts";
 import { undoRollback } from "../../agent/rollback/undo.ts";
-import { type Key, requireValid, type Settings } from "../../host/config.ts";
-import { readClusterValues } from "../../host/effective-settings.ts";
-import { RunningSettings } from "../../host/running-settings.ts";
-import { requireRoot } from "../../host/self.ts";
-import { ROLES, type Role } from "../../host/settings/node.ts";
-import { findNotifySocket } from "../../host/systemd.ts";
+import { failOverHost, readUsableSettings } from "../../dns/cli/dns-failover.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { Retries } from "../../lib/retries.ts";
-import type { App } from "../app.ts";
-import { formatFailure } from "../failure.ts";
-import { createDaemonLog } from "./daemon.ts";
-import { failOverHost, readUsableSettings } from "./dns-failover.ts";
 
 /** EX_CONFIG in sysexits.h. systemd does not restart the agent after this status (`RestartPreventExitStatus`). */
 const EXIT_INVALID_SETTINGS = 78;

@@ -1,16 +1,16 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
+import { rejectInDcosMode } from "../../agent/cleanup/dcos-mode.ts";
+import { formatCleanupSteps, isClean } from "../../agent/cleanup/resource.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { show } from "../../agent/cli/output.ts";
+import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
+import { DEFAULT_PLUGIN_DIR } from "../../agent/host/cni-install.ts";
+import { requireRoot } from "../../agent/host/self.ts";
 import { holdRunDir } from "../../agent/run-dir.ts";
+import { statusPath } from "../../agent/status/status-file.ts";
 import { storePath } from "../../cluster/store.ts";
-import { rejectInDcosMode } from "../../host/cleanup/dcos-mode.ts";
-import { formatCleanupSteps, isClean } from "../../host/cleanup/resource.ts";
-import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
-import { show } from "../../host/output.ts";
-import { requireRoot } from "../../host/self.ts";
-import { statusPath } from "../../host/status-file.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
-import { type App, EXIT } from "../app.ts";
-import { readTolerantConfig } from "../tolerant-config.ts";
 
 /** The warning for `--state` on a master that keeps its allocations in a local file. */
 const LAST_STORE_WARNING =
@@ -62,7 +62,7 @@ async function cleanup(app: App, options: Options): Promise<void> {
   const lock = dryRun ? undefined : holdRunDir(files, config.run_dir, process.pid, purpose);
   try {
     // Imported lazily because it loads every feature.
-    const { cleanHost } = await import("../../agent/clean-host.ts");
+    const { cleanHost } = await import("../../agent/cleanup/clean-host.ts");
     const plugins = resolve(cniBinDir);
     if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE_WARNING);
     const steps = await cleanHost(

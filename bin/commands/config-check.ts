@@ -1,13 +1,13 @@
 import type { Command } from "commander";
-import { KEYS, type Key, type Settings } from "../../host/config.ts";
-import { readEffectiveSettings } from "../../host/effective-settings.ts";
-import { show, table } from "../../host/output.ts";
-import { isAlive } from "../../host/process.ts";
-import { isSetLocally } from "../../host/settings/scope.ts";
-import { findChanges, type PendingChange, withAgentOverrides } from "../../host/settings-status.ts";
-import { readStatus } from "../../host/status-file.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { show, table } from "../../agent/cli/output.ts";
+import { KEYS, type Key, type Settings } from "../../agent/config/config.ts";
+import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import { isSetLocally } from "../../agent/config/scope.ts";
+import { findChanges, type PendingChange, withAgentOverrides } from "../../agent/config/settings-status.ts";
+import { isAlive } from "../../agent/host/process.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import type { Fields, Log } from "../../lib/log.ts";
-import { type App, EXIT } from "../app.ts";
 
 interface CheckResult {
   readonly valid: boolean;
@@ -61,7 +61,7 @@ function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
 async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {
   // These modules are imported lazily, because they load every feature.
   const { checkFeatures } = await import("../../agent/check.ts");
-  const { FEATURES } = await import("../../agent/features.ts");
+  const { FEATURES } = await import("../features.ts");
   const warn = (event: string, fields: Fields = {}): void =>
     void warnings.push(String(fields["problem"] ?? [event, ...Object.values(fields)].join(": ")));
   const log: Log = { debug: () => {}, info: () => {}, warn, error: warn };

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
-import type { SettingChange } from "../../api/settings.ts";
-import { show } from "../../host/output.ts";
-import { CLUSTER_KEYS, requireClusterKey } from "../../host/settings/scope.ts";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { withUsageErrors } from "../../agent/cli/checked.ts";
+import { show } from "../../agent/cli/output.ts";
+import { CLUSTER_KEYS, requireClusterKey } from "../../agent/config/scope.ts";
+import type { SettingChange } from "../../agent/http/settings.ts";
 import { truncateList } from "../../lib/log.ts";
-import type { App } from "../app.ts";
-import { withUsageErrors } from "../checked.ts";
-import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 const MAX_NODES_SHOWN = 10;
 

@@ -1,12 +1,12 @@
 import type { Command } from "commander";
-import { environmentVariable, isKey, KEYS, type Key, SCHEMA, suggestKey } from "../../host/config.ts";
-import { readEffectiveSettings } from "../../host/effective-settings.ts";
-import { show, table } from "../../host/output.ts";
-import { RELOAD_CLASSES } from "../../host/settings/reload.ts";
-import { type Scope, settingScope } from "../../host/settings/scope.ts";
-import { withoutPassword } from "../../host/settings-status.ts";
-import { type App, EXIT } from "../app.ts";
-import { UsageError } from "../checked.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { UsageError } from "../../agent/cli/checked.ts";
+import { show, table } from "../../agent/cli/output.ts";
+import { environmentVariable, isKey, KEYS, type Key, SCHEMA, suggestKey } from "../../agent/config/config.ts";
+import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import { RELOAD_CLASSES } from "../../agent/config/reload.ts";
+import { type Scope, settingScope } from "../../agent/config/scope.ts";
+import { withoutPassword } from "../../agent/config/settings-status.ts";
 import { addConfigCheck } from "./config-check.ts";
 import { addConfigSet } from "./config-set.ts";
 

@@ -1,9 +1,9 @@
 import { type Command, Option } from "commander";
-import type { FactPage } from "../../api/facts.ts";
+import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import type { FactPage } from "../../agent/http/facts.ts";
 import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
-import { formatAge, formatCount, show, table } from "../../host/output.ts";
-import type { App } from "../app.ts";
-import { type ApiOptions, queryAgentPages, withApi } from "./api-option.ts";
 
 interface Options extends ApiOptions {
   readonly kind?: FactKind;

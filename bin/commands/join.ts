@@ -1,13 +1,13 @@
 import { type Command, Option } from "commander";
+import type { App } from "../../agent/cli/app.ts";
+import { show } from "../../agent/cli/output.ts";
+import type { Config } from "../../agent/config/config.ts";
 import type { EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
+import { listUsedRanges } from "../../cluster/networks/free-range.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
-import type { Config } from "../../host/config.ts";
-import { show } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
-import { listUsedRanges } from "../../overlay/free-range.ts";
-import type { App } from "../app.ts";
 import { selectAdvertiseAddress } from "../membership/address.ts";
 import { checkClock } from "../membership/clock.ts";
 import { endAttempt, hasClusterSecret, parseJoinTarget, requestOffer, requestSecret } from "../membership/contact.ts";

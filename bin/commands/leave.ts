@@ -1,24 +1,24 @@
 import type { Command } from "commander";
-import { historyPath, holdRunDir } from "../../agent/run-dir.ts";
-import type { NodeEntry } from "../../api/nodes.ts";
-import { rejectInDcosMode } from "../../host/cleanup/dcos-mode.ts";
-import { stateResources } from "../../host/cleanup/files.ts";
+import { rejectInDcosMode } from "../../agent/cleanup/dcos-mode.ts";
+import { stateResources } from "../../agent/cleanup/files.ts";
 import {
   type CleanupStep,
   cleanUp,
   formatCleanupSteps,
   isClean,
   PROTECTS_CONTAINERS,
-} from "../../host/cleanup/resource.ts";
-import { DEFAULT_PLUGIN_DIR } from "../../host/cni-install.ts";
-import type { Config } from "../../host/config.ts";
-import { hasUnfinishedLeave, leaveMarkerPath } from "../../host/membership-files.ts";
-import { show } from "../../host/output.ts";
-import { requireRoot } from "../../host/self.ts";
-import { type AgentStatus, readStatus, statusPath } from "../../host/status-file.ts";
+} from "../../agent/cleanup/resource.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { show } from "../../agent/cli/output.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { DEFAULT_PLUGIN_DIR } from "../../agent/host/cni-install.ts";
+import { hasUnfinishedLeave, leaveMarkerPath } from "../../agent/host/membership-files.ts";
+import { requireRoot } from "../../agent/host/self.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { historyPath, holdRunDir } from "../../agent/run-dir.ts";
+import { type AgentStatus, readStatus, statusPath } from "../../agent/status/status-file.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
-import type { App } from "../app.ts";
 import { isRemoved } from "../membership/existing.ts";
 import { findConfigFile } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
@@ -55,7 +55,7 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   rejectInDcosMode(config, tried);
   const membership = readMembership(files, config) ?? (await restoreMembership(files, config, findConfigFile(app)));
   if (membership === undefined) throw noMembershipError(config, tried);
-  const { cleanHost } = await import("../../agent/clean-host.ts");
+  const { cleanHost } = await import("../../agent/cleanup/clean-host.ts");
   const options = { state: false, force, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
   const cleanResources = (dryRun: boolean) => cleanHost({ config, kernel, files }, { ...options, dryRun });
   const agent = readStatus(files, config.run_dir);

@@ -1,15 +1,15 @@
 import type { Command } from "commander";
-import type { NodeEntry } from "../../api/nodes.ts";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { withUsageErrors } from "../../agent/cli/checked.ts";
+import { show } from "../../agent/cli/output.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { isDcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import { publicKeySchema } from "../../cluster/definition/kinds/identity.ts";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
-import { show } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { validate } from "../../lib/schema.ts";
-import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
-import type { App } from "../app.ts";
-import { withUsageErrors } from "../checked.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
-import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 import { resolveNodeId } from "./node.ts";
 
 interface RemoveOptions extends ApiOptions {

@@ -1,12 +1,12 @@
 import type { Command } from "commander";
-import type { NodeEntry } from "../../api/nodes.ts";
-import { formatPeerState } from "../../diagnosis/encryption.ts";
-import { fields, formatAge, show, table } from "../../host/output.ts";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { fields, formatAge, show, table } from "../../agent/cli/output.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import type { StoreStatus } from "../../cluster/allocation/operations.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
-import type { StoreStatus } from "../../overlay/leader/operations.ts";
-import type { App } from "../app.ts";
-import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
+import { formatPeerState } from "../../overlay/encryption/status.ts";
 import { formatStoreStatus } from "./store.ts";
 
 const RESTORED_NOTE =

@@ -1,20 +1,20 @@
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
-import type { NodeEntry } from "../../api/nodes.ts";
-import { KEYS } from "../../host/config.ts";
-import { readEffectiveSettings } from "../../host/effective-settings.ts";
-import { formatCount, show } from "../../host/output.ts";
-import { requireRoot } from "../../host/self.ts";
-import { withoutPassword } from "../../host/settings-status.ts";
-import { assessHealth, readStatus } from "../../host/status-file.ts";
+import { queryAgent, resolveApiAddress } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { formatCount, show } from "../../agent/cli/output.ts";
+import { KEYS } from "../../agent/config/config.ts";
+import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import { withoutPassword } from "../../agent/config/settings-status.ts";
+import { requireRoot } from "../../agent/host/self.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import { assessHealth, readStatus } from "../../agent/status/status-file.ts";
 import { type Prefix, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { COMMIT, VERSION } from "../../lib/version.ts";
-import type { App } from "../app.ts";
 import { collect } from "../report/collect.ts";
 import { createRedactor } from "../report/redact.ts";
-import { queryAgent, resolveApiAddress } from "./api-option.ts";
 import { formatStatus } from "./status.ts";
 
 interface Options {

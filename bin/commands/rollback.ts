@@ -1,6 +1,6 @@
 import { type Command, InvalidArgumentError } from "commander";
+import type { App } from "../../agent/cli/app.ts";
 import { findEarlierRelease, RELEASE_NAMES, type Release } from "../../lib/releases.ts";
-import type { App } from "../app.ts";
 import type { RollbackOptions } from "../rollback.ts";
 
 const EARLIER = `${RELEASE_NAMES.slice(0, -1).join(", ")}; 0.1.0 means a5a9f4e`;

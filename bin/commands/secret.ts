@@ -1,10 +1,10 @@
 import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { show, table } from "../../agent/cli/output.ts";
+import { isDcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import type { NodeSecrets, SecretReport } from "../../cluster/trust/commands.ts";
-import { show, table } from "../../host/output.ts";
-import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
-import type { App } from "../app.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
-import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 const IDENTITY_LABELS: Readonly<Record<NodeSecrets["identity"], string>> = {
   trusted: "pinned",

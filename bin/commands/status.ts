@@ -1,25 +1,25 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
-import { findUnwritableDirectories, readDescriptorUsage } from "../../agent/diagnosis/host.ts";
-import type { ClusterSummary } from "../../cluster/source.ts";
-import { formatCanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
-import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../diagnosis/finding.ts";
-import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
-import { formatFlowCacheReport } from "../../flow-cache/report.ts";
-import { withAgentUnit } from "../../host/dcos/migration.ts";
-import { hasUnfinishedLeave } from "../../host/membership-files.ts";
-import { formatAge, formatCount, show } from "../../host/output.ts";
-import { findStandby } from "../../host/standby.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { formatAge, formatCount, show } from "../../agent/cli/output.ts";
+import { readTolerantSettings } from "../../agent/cli/tolerant-config.ts";
+import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../agent/health/finding.ts";
+import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
+import { findStandby } from "../../agent/host/standby.ts";
 import {
   type AgentHealth,
   type AgentStatus,
   assessHealth,
   readStatus,
   type VipStatus,
-} from "../../host/status-file.ts";
+} from "../../agent/status/status-file.ts";
+import type { ClusterSummary } from "../../cluster/source.ts";
+import { withAgentUnit } from "../../dcos/host/migration.ts";
+import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/agent/host.ts";
+import { formatCanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
+import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { formatDirectReport } from "../../overlay/direct/report.ts";
-import { type App, EXIT } from "../app.ts";
-import { readTolerantSettings } from "../tolerant-config.ts";
+import { formatFlowCacheReport } from "../../overlay/flow-cache/report.ts";
 
 const REPAIRS_SHOWN = 5;
 

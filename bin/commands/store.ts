@@ -1,12 +1,12 @@
 import type { Command } from "commander";
-import type { NodeEntry } from "../../api/nodes.ts";
-import { fields, show } from "../../host/output.ts";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { UsageError } from "../../agent/cli/checked.ts";
+import { fields, show } from "../../agent/cli/output.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import type { StoreStatus } from "../../cluster/allocation/operations.ts";
 import { NetError } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";
-import type { StoreStatus } from "../../overlay/leader/operations.ts";
-import type { App } from "../app.ts";
-import { UsageError } from "../checked.ts";
-import { type ApiOptions, queryAgent, withApi } from "./api-option.ts";
 
 const MAX_URL_FILE_BYTES = 4096;
 

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
-import type { TaskEntry, TaskPage } from "../../api/tasks.ts";
+import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { discoveryName, type TaskPort, taskKey } from "../../facts/task.ts";
-import { fields, formatAge, formatCount, show, table } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
-import type { App } from "../app.ts";
-import { type ApiOptions, queryAgentPages, withApi } from "./api-option.ts";
 
 interface Options extends ApiOptions {
   readonly framework?: string;

@@ -1,13 +1,13 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
+import type { App } from "../../agent/cli/app.ts";
+import { integerInRange } from "../../agent/cli/checked.ts";
+import { formatAge, show, table } from "../../agent/cli/output.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { requireRoot } from "../../agent/host/self.ts";
 import { deriveTokenKey, isWeakToken, newToken } from "../../cluster/join/token.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
-import type { Config } from "../../host/config.ts";
-import { formatAge, show, table } from "../../host/output.ts";
-import { requireRoot } from "../../host/self.ts";
 import { NetError } from "../../lib/error.ts";
-import type { App } from "../app.ts";
-import { integerInRange } from "../checked.ts";
 import { findAdvertisedAddress } from "../membership/address.ts";
 import { addTokenOptions, readChosenToken, type TokenOptions } from "../membership/token-input.ts";
 

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import { show } from "../../host/output.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { show } from "../../agent/cli/output.ts";
 import { COMMIT, VERSION } from "../../lib/version.ts";
-import type { App } from "../app.ts";
 
 /** `dcos-net version`: like `--version`, but also reports the commit. */
 export function addVersion(program: Command, { out }: App): void {

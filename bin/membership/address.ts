@@ -1,7 +1,7 @@
+import type { Config } from "../../agent/config/config.ts";
 import { isGuestBridge, selectOwnAddresses, usableAddresses } from "../../cluster/own-address.ts";
 import { addressCriteria } from "../../cluster/prepare.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
-import type { Config } from "../../host/config.ts";
 import type { Kernel, LinkAddress } from "../../kernel/kernel.ts";
 import { equalIp, formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";

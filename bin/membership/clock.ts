@@ -1,4 +1,4 @@
-import { formatAge } from "../../host/output.ts";
+import { formatAge } from "../../agent/cli/output.ts";
 import { NetError } from "../../lib/error.ts";
 
 /** A larger skew makes fact ages, token expiry times and log timestamps misleading. */

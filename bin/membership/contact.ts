@@ -1,4 +1,7 @@
 import { hostname } from "node:os";
+import type { App } from "../../agent/cli/app.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { lookUpHost } from "../../agent/host/host-lookup.ts";
 import { listEncryptionFeatures } from "../../cluster/encryption/support.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { requestJoin } from "../../cluster/join/client.ts";
@@ -8,14 +11,11 @@ import { deriveTokenKey } from "../../cluster/join/token.ts";
 import { readSecret } from "../../cluster/secret.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
-import type { Config } from "../../host/config.ts";
-import { lookUpHost } from "../../host/host-lookup.ts";
 import { equalIp, parseIp } from "../../lib/address.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { VERSION } from "../../lib/version.ts";
-import type { App } from "../app.ts";
 import { checkTcp } from "./reach.ts";
 import { parseSharedSettings } from "./shared-settings.ts";
 

@@ -1,11 +1,11 @@
-import { requestApi } from "../../api/client.ts";
+import type { App } from "../../agent/cli/app.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { requestApi } from "../../agent/http/client.ts";
 import { ENCRYPTION_OFF, type EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
 import { formatSavedEncryption, savedEncryptionPath } from "../../cluster/encryption/saved-mode.ts";
-import type { EncryptionStatus } from "../../diagnosis/encryption.ts";
-import type { Config } from "../../host/config.ts";
-import { findEncryptionProblem } from "../../host/wireguard/support.ts";
 import { NetError } from "../../lib/error.ts";
-import type { App } from "../app.ts";
+import { findEncryptionProblem } from "../../overlay/encryption/agent/wireguard/support.ts";
+import type { EncryptionStatus } from "../../overlay/encryption/status.ts";
 import { type ClusterPorts, firewallRemedy } from "./reach.ts";
 import type { PlannedFile } from "./settings-file.ts";
 

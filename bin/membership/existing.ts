@@ -1,14 +1,14 @@
+import type { App } from "../../agent/cli/app.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
 import { definitionPath, readDefinition } from "../../cluster/definition/file.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { readSecret } from "../../cluster/secret.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
-import type { Config } from "../../host/config.ts";
-import { hasUnfinishedLeave } from "../../host/membership-files.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import type { App } from "../app.ts";
 import { findAdvertisedAddress } from "./address.ts";
 import type { NewHost } from "./new-host.ts";
 import { planSettings, readMembership, type SetupRecord } from "./settings-file.ts";

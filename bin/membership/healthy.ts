@@ -1,5 +1,5 @@
-import { isAlive } from "../../host/process.ts";
-import { type AgentStatus, assessHealth, readStatus } from "../../host/status-file.ts";
+import { isAlive } from "../../agent/host/process.ts";
+import { type AgentStatus, assessHealth, readStatus } from "../../agent/status/status-file.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Service } from "./service.ts";

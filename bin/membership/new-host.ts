@@ -1,13 +1,13 @@
 import { existsSync } from "node:fs";
 import { dirname, resolve } from "node:path";
-import { type Config, DEFAULT_CONFIG_FILE } from "../../host/config.ts";
-import { CONFIG_VARIABLE } from "../../host/config-sources.ts";
-import { readEffectiveSettings } from "../../host/effective-settings.ts";
-import { isAlive } from "../../host/process.ts";
-import { requireRoot } from "../../host/self.ts";
-import { readStatus } from "../../host/status-file.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { type Config, DEFAULT_CONFIG_FILE } from "../../agent/config/config.ts";
+import { CONFIG_VARIABLE } from "../../agent/config/config-sources.ts";
+import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import { isAlive } from "../../agent/host/process.ts";
+import { requireRoot } from "../../agent/host/self.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { NetError } from "../../lib/error.ts";
-import type { App } from "../app.ts";
 import { preflight } from "../preflight.ts";
 
 /** A host that is about to create or join a cluster. */

@@ -1,6 +1,6 @@
-import { requestApi } from "../../api/client.ts";
-import type { NodeEntry } from "../../api/nodes.ts";
-import type { Config } from "../../host/config.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { requestApi } from "../../agent/http/client.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 
 /** Lists the nodes that the local agent knows. Returns undefined if the API is disabled or does not respond. */
 export async function listNodes({

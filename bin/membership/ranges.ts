@@ -1,8 +1,8 @@
-import { SCHEMA } from "../../host/config.ts";
+import { SCHEMA } from "../../agent/config/config.ts";
+import { DEFAULT_NETWORK } from "../../cluster/allocation/network.ts";
+import { findFreeRange, type UsedRange } from "../../cluster/networks/free-range.ts";
 import { formatIp, formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { findFreeRange, type UsedRange } from "../../overlay/free-range.ts";
-import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
 
 /** The address ranges selected for a new cluster. */
 export interface ChosenRanges {

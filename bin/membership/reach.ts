@@ -1,7 +1,7 @@
 import { checkUdpConnectivity } from "../../cluster/join/echo.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { probe } from "../../l4lb/probe.ts";
+import { probe } from "../../kernel/probe.ts";
 import { contains, equalIp, parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type ErrorCode, messageOf, NetError } from "../../lib/error.ts";

@@ -1,8 +1,8 @@
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { App } from "../../agent/cli/app.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { asNetError, type NetError } from "../../lib/error.ts";
-import type { App } from "../app.ts";
 import { hasClusterSecret, requestOffer, resolveJoinTarget } from "./contact.ts";
 import { alreadyMemberError, type ExistingSetup } from "./existing.ts";
 import { listNodes } from "./nodes.ts";

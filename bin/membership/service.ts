@@ -1,12 +1,12 @@
 import { closeSync, existsSync, mkdirSync, openSync } from "node:fs";
 import { dirname } from "node:path";
-import { DEFAULT_CONFIG_FILE } from "../../host/config.ts";
-import { DCOS_UNIT } from "../../host/dcos/migration.ts";
-import { runSystemProgram } from "../../host/dcos/program.ts";
-import { identifyProcess, isAlive, type ProcessId } from "../../host/process.ts";
-import { runProgram } from "../../host/run-program.ts";
-import { executable } from "../../host/self.ts";
-import { isSystemdHost } from "../../host/systemd.ts";
+import { DEFAULT_CONFIG_FILE } from "../../agent/config/config.ts";
+import { identifyProcess, isAlive, type ProcessId } from "../../agent/host/process.ts";
+import { runProgram } from "../../agent/host/run-program.ts";
+import { executable } from "../../agent/host/self.ts";
+import { isSystemdHost } from "../../agent/host/systemd.ts";
+import { DCOS_UNIT } from "../../dcos/host/migration.ts";
+import { runSystemProgram } from "../../dcos/host/program.ts";
 import { NetError } from "../../lib/error.ts";
 
 const UNIT = "dcos-net-agent";

@@ -1,6 +1,6 @@
 import { statSync } from "node:fs";
-import { type Config, type Key, SCHEMA } from "../../host/config.ts";
-import { membershipCopyPath, membershipPath } from "../../host/membership-files.ts";
+import { type Config, type Key, SCHEMA } from "../../agent/config/config.ts";
+import { membershipCopyPath, membershipPath } from "../../agent/host/membership-files.ts";
 import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";

@@ -1,10 +1,10 @@
 import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
 import { type Command, Option } from "commander";
+import type { App } from "../../agent/cli/app.ts";
+import type { Output } from "../../agent/cli/output.ts";
 import { deriveTokenKey, isWeakToken } from "../../cluster/join/token.ts";
-import type { Output } from "../../host/output.ts";
 import { NetError } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";
-import type { App } from "../app.ts";
 
 const MAX_LENGTH = 200;
 const TOKEN_VARIABLE = "DCOS_NET_TOKEN";

@@ -1,8 +1,8 @@
 import { readlinkSync } from "node:fs";
-import { type ApiAddress, exchange } from "../../api/client.ts";
-import type { Config } from "../../host/config.ts";
-import { agentUnitName, isDcosMode } from "../../host/settings/dcos-mode.ts";
-import { type AgentStatus, statusPath } from "../../host/status-file.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { agentUnitName, isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { type ApiAddress, exchange } from "../../agent/http/client.ts";
+import { type AgentStatus, statusPath } from "../../agent/status/status-file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { NftListing } from "../../kernel/nft/listing.ts";
 import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";

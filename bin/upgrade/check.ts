@@ -1,5 +1,5 @@
+import type { Host } from "../../agent/cleanup/host.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import type { Host } from "../../host/cleanup/host.ts";
 
 /** A host that runs or last ran an earlier release. `config` has the values that the new agent will use. */
 export interface UpgradeContext extends Host {

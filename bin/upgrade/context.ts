@@ -1,13 +1,13 @@
 import { hostname } from "node:os";
-import { requestAllPages, requestApi } from "../../api/client.ts";
-import type { FactPage } from "../../api/facts.ts";
+import type { Host } from "../../agent/cleanup/host.ts";
+import { isAlive } from "../../agent/host/process.ts";
+import { requestAllPages, requestApi } from "../../agent/http/client.ts";
+import type { FactPage } from "../../agent/http/facts.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { readSavedId } from "../../cluster/identity.ts";
 import { readCluster } from "../../cluster/nodes.ts";
 import { loadSavedStaticView, loadSavedView } from "../../cluster/saved-cluster.ts";
 import { FactView, type Snapshot } from "../../facts/view.ts";
-import type { Host } from "../../host/cleanup/host.ts";
-import { isAlive } from "../../host/process.ts";
-import { readStatus } from "../../host/status-file.ts";
 import type { UpgradeContext } from "./check.ts";
 
 /** Gives the checks access to the old agent's API and stored state. */

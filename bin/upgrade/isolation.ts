@@ -1,13 +1,17 @@
-import { type IsolatedContainer, inspectContainers, listCustomBridges } from "../../agent/isolation/containers.ts";
 import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
+import type { Overlay } from "../../cluster/networks/cluster.ts";
+import { findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import { isSharedPort, type Task } from "../../facts/task.ts";
 import { listDeclaredVips } from "../../l4lb/declare.ts";
 import { formatVip } from "../../l4lb/label.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { runSliced } from "../../lib/time-slice.ts";
-import type { Overlay } from "../../overlay/cluster.ts";
-import { findOverlayContaining } from "../../overlay/subnet.ts";
+import {
+  type IsolatedContainer,
+  inspectContainers,
+  listCustomBridges,
+} from "../../overlay/agent/isolation/containers.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
 
 /** The gaps in the isolation of 0.1.0. A check does not stop the upgrade unless it shows that a gap is in use. */

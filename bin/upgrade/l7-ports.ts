@@ -1,15 +1,15 @@
-import { createLabelTable } from "../../agent/l7lb/label-pool.ts";
-import { readSavedDefinitions } from "../../agent/l7lb/marathon.ts";
-import { listStandaloneProcesses } from "../../agent/l7lb/standalone/processes.ts";
+import type { Config } from "../../agent/config/config.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import { FactView, type Snapshot } from "../../facts/view.ts";
-import type { Config } from "../../host/config.ts";
+import { createLabelTable } from "../../l7lb/agent/label-pool.ts";
+import { readSavedDefinitions } from "../../l7lb/agent/marathon.ts";
+import { listStandaloneProcesses } from "../../l7lb/agent/standalone/processes.ts";
 import { simulateDeployment } from "../../l7lb/check/simulate.ts";
+import { loadTable } from "../../l7lb/cli/check/apps.ts";
+import { openTarget, SILENT_LOG, type Target } from "../../l7lb/cli/check/target.ts";
+import { withTemporaryDirectory } from "../../l7lb/cli/l7-check.ts";
 import type { LabelTable } from "../../l7lb/marathon-lb/table.ts";
 import { memoWeak } from "../../lib/memo.ts";
-import { withTemporaryDirectory } from "../commands/l7-check.ts";
-import { loadTable } from "../l7-check/apps.ts";
-import { openTarget, SILENT_LOG, type Target } from "../l7-check/target.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
 
 const PLACEHOLDER_CREDENTIALS = "realm:user:$6$salt$hashOfThePassword";

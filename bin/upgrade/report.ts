@@ -1,6 +1,6 @@
-import type { Key, Origins } from "../../host/config.ts";
-import { INHERITED_SETTINGS, isInheritedOrigin } from "../../host/settings/inherited.ts";
-import type { SettingValue } from "../../host/settings/scope.ts";
+import type { Key, Origins } from "../../agent/config/config.ts";
+import { INHERITED_SETTINGS, isInheritedOrigin } from "../../agent/config/inherited.ts";
+import type { SettingValue } from "../../agent/config/scope.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { CheckResult } from "../preflight.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";

@@ -1,7 +1,7 @@
 import type { Snapshot } from "../../facts/view.ts";
 import { asRecord } from "../../lib/object.ts";
-import { adopt } from "../../overlay/leader/adopt.ts";
-import { buildRegistry, createDraft } from "../../overlay/leader/registry.ts";
+import { adopt } from "../allocation/adopt.ts";
+import { buildRegistry, createDraft } from "../allocation/registry.ts";
 import { activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
 import { identityKind } from "../definition/kinds/identity.ts";

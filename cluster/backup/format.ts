@@ -2,9 +2,9 @@ import * as v from "valibot";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { validateJson } from "../../lib/schema.ts";
-import { type Allocations, parseBackup, serializeBackup } from "../../overlay/leader/backup.ts";
-import type { Tunnel } from "../../overlay/leader/fact-body.ts";
-import { unreadableDataError } from "../../overlay/leader/stored.ts";
+import { type Allocations, parseBackup, serializeBackup } from "../allocation/backup.ts";
+import type { Tunnel } from "../allocation/fact-body.ts";
+import { unreadableDataError } from "../allocation/stored.ts";
 import { type DefinitionRecord, recordSchema } from "../definition/record.ts";
 
 const MAX_BACKUP_BYTES = 128 * 1024 * 1024;

@@ -3,7 +3,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
-import { restoreAllocations } from "../../overlay/leader/backup.ts";
+import { restoreAllocations } from "../allocation/backup.ts";
 import { ClusterDefinition } from "../definition/definition.ts";
 import { definitionPath, loadDefinitionFile, unreadableDefinitionPath } from "../definition/file.ts";
 import { activeNetwork } from "../masters/records.ts";

@@ -6,7 +6,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { memoLast } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
-import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { earlyHostKind } from "../definition/kinds/dcos.ts";
 import { hasCompleteAssignments } from "../facts-cluster.ts";

@@ -1,5 +1,5 @@
 import type { Log } from "../../lib/log.ts";
-import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import type { OverlayNetwork } from "../allocation/network.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { DCOS_OVERLAYS_KEY, dcosOverlaysKind } from "../definition/kinds/dcos.ts";
 import { desiredNetwork, storeNetworkChange, toSpecs } from "../desired-network.ts";

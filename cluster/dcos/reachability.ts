@@ -1,7 +1,7 @@
 import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
-import { listOverlayAssignments } from "../../overlay/leader/overlay-entries.ts";
+import { dcosNodeId } from "../allocation/dcos-id.ts";
+import { listOverlayAssignments } from "../allocation/overlay-entries.ts";
 
 /** Describes which tasks on unmigrated hosts this node can reach. */
 export interface Reachability {

@@ -4,7 +4,7 @@ import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { StateFile } from "../../lib/state-file.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
-import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
+import { readStoredEpoch } from "../allocation/file-store.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import {
   APPOINTMENT_KEY,

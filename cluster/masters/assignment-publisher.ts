@@ -1,8 +1,8 @@
 import { messageOf } from "../../lib/error.ts";
-import { type Tunnel, toAssignmentBody } from "../../overlay/leader/fact-body.ts";
-import type { Publication } from "../../overlay/leader/leader.ts";
-import type { OverlayNetwork } from "../../overlay/leader/network.ts";
-import type { Assignment } from "../../overlay/leader/types.ts";
+import { type Tunnel, toAssignmentBody } from "../allocation/fact-body.ts";
+import type { Publication } from "../allocation/leader.ts";
+import type { OverlayNetwork } from "../allocation/network.ts";
+import type { Assignment } from "../allocation/types.ts";
 import { type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 
 /**

@@ -1,9 +1,9 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import { planImport } from "../../overlay/leader/adopt.ts";
-import { readStoredEpoch } from "../../overlay/leader/file-store.ts";
-import type { LeaderStore, Term } from "../../overlay/leader/store.ts";
-import { withChanges } from "../../overlay/leader/stored.ts";
+import { planImport } from "../allocation/adopt.ts";
+import { readStoredEpoch } from "../allocation/file-store.ts";
+import type { LeaderStore, Term } from "../allocation/store.ts";
+import { withChanges } from "../allocation/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";

@@ -4,7 +4,7 @@ import type { NodeView } from "../../facts/view.ts";
 import type { Clock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
-import type { OverlayNetwork } from "../../overlay/leader/network.ts";
+import type { OverlayNetwork } from "../allocation/network.ts";
 import type { AllocationFollower } from "../dcos/follower.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import type { NodeFacts } from "../node-facts.ts";

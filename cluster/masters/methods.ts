@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { isNodeId } from "../../overlay/leader/types.ts";
+import { isNodeId } from "../allocation/types.ts";
 import { storeSchema } from "../definition/kinds/leadership.ts";
 import { defineMethod } from "../rpc/rpc.ts";
 

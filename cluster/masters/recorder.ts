@@ -1,8 +1,8 @@
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
 import { formatIp } from "../../lib/address.ts";
-import { networkFromBody } from "../../overlay/leader/fact-body.ts";
-import type { NodeRecord } from "../../overlay/leader/registry.ts";
-import { serializeNetwork } from "../../overlay/leader/stored.ts";
+import { networkFromBody } from "../allocation/fact-body.ts";
+import type { NodeRecord } from "../allocation/registry.ts";
+import { serializeNetwork } from "../allocation/stored.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind, allocationKind } from "../definition/kinds/allocation.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { recordsFromAssignments } from "../remembered.ts";

@@ -1,10 +1,10 @@
 import type { Snapshot } from "../../facts/view.ts";
 import { formatIp, formatPrefix } from "../../lib/address.ts";
-import type { Allocations } from "../../overlay/leader/backup.ts";
-import type { Tunnel } from "../../overlay/leader/fact-body.ts";
-import type { OverlayNetwork } from "../../overlay/leader/network.ts";
-import { listAllocatedBlocks, type NodeRecord, type Registry } from "../../overlay/leader/registry.ts";
-import { readNetwork, readRecord, serializeRecord } from "../../overlay/leader/stored.ts";
+import type { Allocations } from "../allocation/backup.ts";
+import type { Tunnel } from "../allocation/fact-body.ts";
+import type { OverlayNetwork } from "../allocation/network.ts";
+import { listAllocatedBlocks, type NodeRecord, type Registry } from "../allocation/registry.ts";
+import { readNetwork, readRecord, serializeRecord } from "../allocation/stored.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import {
   ACTIVE_NETWORK_KEY,

@@ -1,4 +1,4 @@
-import type { MastersReport } from "../../overlay/leader/operations.ts";
+import type { MastersReport } from "../allocation/operations.ts";
 import type { Appointment } from "../definition/kinds/leadership.ts";
 import { supportsDefinition } from "../definition/support.ts";
 import { liveMasters, type MastersMember, nodeName } from "./context.ts";

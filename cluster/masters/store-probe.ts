@@ -1,6 +1,6 @@
 import { NetError } from "../../lib/error.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
-import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
+import { parseZooKeeperUrl } from "../allocation/zookeeper-url.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
 import { importAllocations, openStoreAt } from "./checked-store.ts";
 import type { StoreContext } from "./context.ts";

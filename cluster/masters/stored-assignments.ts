@@ -1,9 +1,9 @@
 import { type AssignmentFact, factName } from "../../facts/fact.ts";
 import type { FactChange, FactView } from "../../facts/view.ts";
-import { adopt } from "../../overlay/leader/adopt.ts";
-import { buildAssignment } from "../../overlay/leader/assignment.ts";
-import { toAssignmentBody } from "../../overlay/leader/fact-body.ts";
-import { buildRegistry, createDraft } from "../../overlay/leader/registry.ts";
+import { adopt } from "../allocation/adopt.ts";
+import { buildAssignment } from "../allocation/assignment.ts";
+import { toAssignmentBody } from "../allocation/fact-body.ts";
+import { buildRegistry, createDraft } from "../allocation/registry.ts";
 import type { DefinitionReader } from "../definition/record-set.ts";
 import { claimedEpoch, STORED_OWNER } from "../facts-cluster.ts";
 import { activeNetwork, allocationsFromDefinition } from "./records.ts";

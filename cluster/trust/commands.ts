@@ -1,7 +1,7 @@
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
-import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
 import { olderReleaseError } from "../definition/support.ts";

@@ -1,6 +1,6 @@
 import { LIMIT } from "../../facts/limit.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { dcosNodeId, isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import { dcosNodeId, isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind, type Pin } from "../definition/kinds/identity.ts";
 import type { Keyring } from "./keyring.ts";

@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { isDcosNodeId } from "../../overlay/leader/dcos-id.ts";
+import { isDcosNodeId } from "../allocation/dcos-id.ts";
 
 const names = v.pipe(v.array(v.pipe(v.string(), v.maxLength(256))), v.maxLength(100_000));
 

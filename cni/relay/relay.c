@@ -21,7 +21,7 @@ long trap(long a, long b, long c, long d, long e, long number);
 enum { AF_UNIX = 1, STREAM_NONBLOCK_CLOEXEC = 0x80801, MSG_NOSIGNAL = 0x4000, F_SETFL = 4, POLLIN = 1 };
 enum { SOL_SOCKET = 1, SO_PEERCRED = 17, SO_RCVTIMEO = 20, SO_SNDTIMEO = 21, SIGKILL = 9 };
 enum { EINTR = 4, EAGAIN = 11, ECONNRESET = 104 };
-/* The agent normally replaces a hung server before REPLY_SECONDS have passed (agent/cni-server/supervisor.ts). */
+/* The agent normally replaces a hung server before REPLY_SECONDS have passed (containers/cni-server/supervisor.ts). */
 enum { GREETING_SECONDS = 2, SEND_SECONDS = 2, REPLY_SECONDS = 15 };
 enum { GREETING = 1, DECLINED = 255, PART = 2 << 20, PATH_MAX = 4096 };
 static struct { unsigned environment, input; char bytes[2 * PART]; } call;

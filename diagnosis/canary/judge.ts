@@ -1,5 +1,5 @@
+import type { Severity } from "../../agent/health/finding.ts";
 import type { CaptureResult, Evidence, Explanation } from "../evidence/model.ts";
-import type { Severity } from "../finding.ts";
 import { isConclusive, type PathTraits } from "./report.ts";
 
 /** The packet reached the server, whose program did not take it. */

@@ -1,6 +1,6 @@
+import type { Severity, Subject } from "../../agent/health/finding.ts";
 import { formatAge } from "../../lib/age.ts";
 import type { Explanation } from "../evidence/model.ts";
-import type { Severity, Subject } from "../finding.ts";
 
 /** The kinds of checks. They are metric label values and JSON keys. */
 export const CHECK_KINDS = ["dns", "upstream", "peer", "vip", "host-port", "masquerade", "backend"] as const;

@@ -1,3 +1,5 @@
+import { type Finding, SEVERITIES, subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import { truncateList } from "../../lib/log.ts";
 import {
   type CanaryFailure,
@@ -7,9 +9,7 @@ import {
   isConclusive,
 } from "../canary/report.ts";
 import type { Explanation } from "../evidence/model.ts";
-import { type Finding, SEVERITIES, subjectsOf } from "../finding.ts";
 import type { Observations } from "../observations.ts";
-import type { DiagnosisRule, RuleMatch } from "../rule.ts";
 
 export interface CanaryObservations extends Pick<Observations, "self"> {
   /** Absent while the canary is off. */

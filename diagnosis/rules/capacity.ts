@@ -1,6 +1,6 @@
-import { subjectsOf } from "../finding.ts";
+import { subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import type { Observations } from "../observations.ts";
-import type { DiagnosisRule } from "../rule.ts";
 
 export interface CapacityObservations {
   /** Set while the connection tracking table is nearly full. `isFull` means that it recently reached its limit. */

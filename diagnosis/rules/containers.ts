@@ -1,7 +1,7 @@
-import { subjectsOf } from "../finding.ts";
+import { subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { diagnoseListener } from "../listening.ts";
 import type { ContainerFault } from "../observations.ts";
-import type { DiagnosisRule } from "../rule.ts";
 import { explainExhaustion } from "../source-ports.ts";
 
 function describeContainer({ container, address }: Pick<ContainerFault, "container" | "address">): string {

@@ -1,7 +1,7 @@
+import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import { HOST_LINK } from "../firewall/dns.ts";
 import type { DropRule } from "../firewall/ruleset.ts";
 import type { BlockingRule, DnsBlockingRule, Observations } from "../observations.ts";
-import type { DiagnosisRule, RuleMatch } from "../rule.ts";
 import type { CanaryObservations } from "./canary.ts";
 
 const TRAFFIC: Readonly<Record<BlockingRule["traffic"], { readonly description: string; readonly impact: string }>> = {

@@ -1,5 +1,5 @@
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import type { UnwritableDirectory } from "../observations.ts";
-import type { DiagnosisRule } from "../rule.ts";
 
 const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
   full: "the disk is full",

@@ -1,5 +1,5 @@
-import { subjectsOf } from "../finding.ts";
-import type { DiagnosisRule } from "../rule.ts";
+import { subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 
 /** Rules that detect missing masters, and problems that follow the replacement of a master. */
 export const MASTER_RULES: readonly DiagnosisRule[] = [

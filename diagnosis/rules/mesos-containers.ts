@@ -1,6 +1,6 @@
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { truncateList } from "../../lib/log.ts";
 import { EXECUTOR_REMEDY } from "../../lib/mesos-agent-port.ts";
-import type { DiagnosisRule } from "../rule.ts";
 
 const MAX_NAMES_SHOWN = 5;
 

@@ -1,5 +1,5 @@
-import { subjectsOf } from "../finding.ts";
-import type { DiagnosisRule } from "../rule.ts";
+import { subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 
 const NO_OVERLAY_IMPACT = "containers on this node may fail to attach to the overlay or to reach other nodes";
 const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";

@@ -1,9 +1,9 @@
+import { subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { formatAge } from "../../lib/age.ts";
-import { subjectsOf } from "../finding.ts";
+import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
 import type { MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
-import type { DiagnosisRule } from "../rule.ts";
-import type { EncryptionObservations } from "./encryption.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;

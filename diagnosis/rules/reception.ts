@@ -1,5 +1,5 @@
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { quoteWord } from "../evidence/wording.ts";
-import type { DiagnosisRule } from "../rule.ts";
 import { isCutOff } from "./paths.ts";
 
 /** The symptoms of a host that receives nothing. Their fixes point to other nodes and resolvers. */

@@ -1,6 +1,6 @@
-import { type Finding, subjectsOf } from "../finding.ts";
+import { type Finding, subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
 import type { PathObservation, RemoteFinding } from "../observations.ts";
-import type { DiagnosisRule, RuleMatch } from "../rule.ts";
 
 /** Relays problems reported by other nodes, because the affected clients may be on any node. */
 export const REMOTE_RULES: readonly DiagnosisRule[] = [

@@ -1,4 +1,4 @@
-import type { DiagnosisRule } from "../rule.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
 
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",

@@ -1,5 +1,5 @@
+import type { ClusterNode } from "../../cluster/networks/cluster.ts";
 import { contains, equalIp, type Family, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
-import type { ClusterNode } from "../cluster.ts";
 import { ipKey, prefixKey } from "../key.ts";
 import { describeOwnObstacle, describePeerObstacle, findUplinkObstacle, type UplinkObstacle } from "./obstacles.ts";
 import { type DirectRange, findProbeAddress, findSubnet } from "./ranges.ts";

@@ -1,7 +1,7 @@
+import type { ClusterNode, Overlay } from "../../cluster/networks/cluster.ts";
+import { overlayRange } from "../../cluster/networks/subnet.ts";
 import { contains, firstAddress, halves, type Ip, lastAddress, type Prefix } from "../../lib/address.ts";
 import { findSpareAddress, isOpenOverlay } from "../canary.ts";
-import type { ClusterNode, Overlay } from "../cluster.ts";
-import { overlayRange } from "../subnet.ts";
 
 /** Each range costs a namespace, and up to three routing rules that other packets pass too. */
 export const MAX_RANGES = 8;

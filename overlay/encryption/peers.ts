@@ -1,3 +1,4 @@
+import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import type {
   WireguardChange,
   WireguardEndpoint,
@@ -7,7 +8,6 @@ import type {
   WireguardState,
 } from "../../kernel/wireguard.ts";
 import { equalIp, hostPrefix, type Prefix, parseIp } from "../../lib/address.ts";
-import type { Cluster, ClusterNode } from "../cluster.ts";
 import { prefixKey } from "../key.ts";
 import { listRoutedPrefixes, remoteEndpoint } from "../table.ts";
 import { listTunnelAddresses, listUnderlayAddresses } from "./routing.ts";

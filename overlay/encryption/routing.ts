@@ -1,6 +1,6 @@
+import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import type { Link, Route } from "../../kernel/kernel.ts";
 import { hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
-import type { Cluster, ClusterNode } from "../cluster.ts";
 import { isWireguardLink, type TunnelMode, WIREGUARD_DEVICE } from "./model.ts";
 
 /** The choice of tunnels that the overlay applies. Immutable, so that callers can detect changes by identity. */

@@ -1,5 +1,5 @@
+import type { Overlay } from "../../cluster/networks/cluster.ts";
 import type { NetworkGuard } from "../../lib/network-guard.ts";
-import type { Overlay } from "../cluster.ts";
 import type { LocalNetwork } from "../cni-config.ts";
 import { ISOLATION_TABLE } from "../filter-commands.ts";
 

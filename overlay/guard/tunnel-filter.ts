@@ -1,5 +1,5 @@
+import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
-import type { Cluster } from "../cluster.ts";
 import { ADDRESS_TYPE } from "../filter-commands.ts";
 
 export const TUNNEL_TABLE = "dcos_tunnel";

@@ -1,3 +1,9 @@
+import { buildAssignment } from "../../cluster/allocation/assignment.ts";
+import { toAssignmentBody } from "../../cluster/allocation/fact-body.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { register } from "../../cluster/allocation/register.ts";
+import { buildRegistry, createDraft } from "../../cluster/allocation/registry.ts";
+import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
 import type { NodeBody } from "../../facts/fact.ts";
 import { Publisher, type Statement } from "../../facts/publisher.ts";
 import { keyOfTask, type Task } from "../../facts/task.ts";
@@ -13,12 +19,6 @@ import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import type { Log } from "../../lib/log.ts";
-import { buildAssignment } from "../../overlay/leader/assignment.ts";
-import { toAssignmentBody } from "../../overlay/leader/fact-body.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
-import { register } from "../../overlay/leader/register.ts";
-import { buildRegistry, createDraft } from "../../overlay/leader/registry.ts";
-import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 
 export const TASKS_PER_NODE = 10;

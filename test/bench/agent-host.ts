@@ -1,5 +1,5 @@
 import { mkdirSync, writeFileSync } from "node:fs";
-import { requestApi } from "../../api/client.ts";
+import { requestApi } from "../../agent/http/client.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { EXECUTABLE } from "../support/lab.ts";

@@ -1,5 +1,5 @@
 import { Resolver } from "node:dns/promises";
-import { type AgentStatus, readStatus } from "../../host/status-file.ts";
+import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
 import { eventually } from "../support/lab.ts";

@@ -1,6 +1,6 @@
+import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
+import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
 import type { Operation } from "../../kernel/kernel.ts";
-import type { Cluster, ClusterNode } from "../../overlay/cluster.ts";
-import { parseNodesFile } from "../../overlay/nodes-file.ts";
 import type { KernelState, Plan } from "../../overlay/plan.ts";
 import { connectedRoute, planOverlay } from "../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../overlay/table.ts";

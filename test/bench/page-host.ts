@@ -1,5 +1,5 @@
-import { FEATURES } from "../../agent/features.ts";
-import { startApi } from "../../api/server.ts";
+import { startApi } from "../../agent/http/server.ts";
+import { FEATURES } from "../../bin/features.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import { createJsonLog } from "../../lib/log.ts";

@@ -1,5 +1,5 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
-import { readStatus } from "../../host/status-file.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { runTool } from "./host.ts";

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { join, resolve } from "node:path";
+import { buildContents, buildDeclarations, EDGE_SETS, TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { ipBytes, parseIp } from "../../lib/address.ts";
-import { buildContents, buildDeclarations, EDGE_SETS, TRAFFIC_TABLE } from "../../traffic/table.ts";
 import type { Container } from "../support/overlay-network.ts";
 import { PolicyNetwork } from "../support/policy-network.ts";
 import { Host, measureMs } from "./host.ts";

@@ -1,6 +1,6 @@
 import { join } from "node:path";
+import { TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { TRAFFIC_TABLE } from "../../traffic/table.ts";
 import { runDockerContainer } from "../support/lab-docker.ts";
 import { runIn, setRealFrames } from "../support/namespace-shell.ts";
 import { PolicyLab } from "../support/policy-lab.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { writePoolFile } from "../released/lab-node.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";

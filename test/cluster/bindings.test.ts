@@ -1,7 +1,7 @@
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { HealthBody } from "../../api/health.ts";
-import type { VipEntry } from "../../api/vips.ts";
+import type { HealthBody } from "../../agent/http/health.ts";
+import type { VipEntry } from "../../l4lb/api/vips.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../agent/health/finding.ts";
 import { ClientLab, OUTSIDE } from "../support/canary-clients.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";

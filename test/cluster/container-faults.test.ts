@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { TraceOutput } from "../../bin/trace/hop.ts";
+import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
 import { ClientLab, OUTSIDE } from "../support/canary-clients.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";

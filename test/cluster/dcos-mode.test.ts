@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { REFRESH_FAILURE_FILE } from "../../host/dcos/refresh-failure.ts";
+import { REFRESH_FAILURE_FILE } from "../../dcos/host/refresh-failure.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { Machine } from "../support/peer-machine.ts";
 import { PLUGINS } from "../support/peer-needs.ts";

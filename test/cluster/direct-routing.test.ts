@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { DirectRoute } from "../../bin/direct-route.ts";
+import type { DirectRoute } from "../../overlay/direct/cli/route.ts";
 import type { Trace } from "../../overlay/trace.ts";
 import { DirectCluster, findIpv6 } from "../support/direct-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

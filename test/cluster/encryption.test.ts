@@ -1,6 +1,6 @@
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { EncryptionCluster, pathWithout } from "../support/encryption-cluster.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";

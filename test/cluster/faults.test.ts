@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../agent/health/finding.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { FAULTS, type Fault, type RunPrinted } from "../support/faults.ts";

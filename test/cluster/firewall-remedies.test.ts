@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import { expect } from "chai";
-import type { TraceOutput } from "../../bin/trace/hop.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../agent/health/finding.ts";
+import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";

@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { TrafficReport } from "../../traffic/report.ts";
+import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import {
   drain,
   expectCut,

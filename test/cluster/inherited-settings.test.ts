@@ -1,8 +1,8 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
+import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../agent/config/inherited.ts";
 import type { UpgradeResult } from "../../bin/upgrade/report.ts";
-import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../host/settings/inherited.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

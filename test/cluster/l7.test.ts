@@ -1,8 +1,8 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { PoolNodeEntry } from "../../api/pool-nodes.ts";
-import type { NodeResult } from "../../api/pool-status.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../agent/health/finding.ts";
+import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
+import type { NodeResult } from "../../l7lb/api/pool-status.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";

@@ -1,9 +1,9 @@
 import { closeSync, existsSync, openSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { PeerView } from "../../bin/overlay-view.ts";
-import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "../../host/process.ts";
+import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "../../agent/host/process.ts";
 import type { LabStatus } from "../../lab/status.ts";
+import type { PeerView } from "../../overlay/cli/overlay-view.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

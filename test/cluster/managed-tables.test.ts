@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { FEATURES } from "../../agent/features.ts";
+import { FEATURES } from "../../bin/features.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import type { StoreStatus } from "../../cluster/allocation/operations.ts";
 import { requireZooKeeper, ZOOKEEPER_URL } from "../../lab/zookeeper.ts";
-import type { StoreStatus } from "../../overlay/leader/operations.ts";
 import { ClusterLab, LabZooKeeper } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";

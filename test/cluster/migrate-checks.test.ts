@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { REFRESH_FAILURE_FILE } from "../../host/dcos/refresh-failure.ts";
+import { REFRESH_FAILURE_FILE } from "../../dcos/host/refresh-failure.ts";
 import { DcosCluster, type Host } from "../support/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
 import { atFullLevel } from "../support/level.ts";

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, readlinkSync, realpathSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { CheckResult } from "../../bin/preflight.ts";
-import type { MigrationPlan } from "../../migrate/plan.ts";
+import type { MigrationPlan } from "../../dcos/migrate/plan.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { MASTER_FILES, withDaemonKeys } from "../support/dcos-files.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

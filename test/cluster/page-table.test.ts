@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { FEATURES } from "../../agent/features.ts";
-import { type Api, startApi } from "../../api/server.ts";
+import { type Api, startApi } from "../../agent/http/server.ts";
+import { FEATURES } from "../../bin/features.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { ANYONE } from "../support/api-state.ts";

@@ -1,6 +1,6 @@
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { DenialsBody } from "../../api/policy-audit.ts";
+import type { DenialsBody } from "../../policy/api/policy-audit.ts";
 import { formatDeniedPort, formatParty } from "../../policy/denials/denial.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { EnforcementBody } from "../../api/policies.ts";
 import { contains, parseIp } from "../../lib/address.ts";
+import type { EnforcementBody } from "../../policy/api/policies.ts";
 import type { Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -1,6 +1,6 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import type { PolicyListBody } from "../../api/policies.ts";
+import type { PolicyListBody } from "../../policy/api/policies.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

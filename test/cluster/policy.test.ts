@@ -1,6 +1,6 @@
 import { join } from "node:path";
 import { expect } from "chai";
-import type { CheckBody } from "../../api/policy-check.ts";
+import type { CheckBody } from "../../policy/api/policy-check.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

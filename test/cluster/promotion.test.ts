@@ -1,6 +1,6 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";

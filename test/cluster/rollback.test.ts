@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { RollbackReport } from "../../bin/rollback.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { NetworkEntry } from "../../api/networks.ts";
-import { readStatus } from "../../host/status-file.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
+import type { NetworkEntry } from "../../overlay/api/networks.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { TraceOutput } from "../../bin/trace/hop.ts";
-import { MIN_ATTEMPTS } from "../../bin/trace/repeat.ts";
+import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
+import { MIN_ATTEMPTS } from "../../diagnosis/trace/repeat.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { VipEntry } from "../../api/vips.ts";
+import type { VipEntry } from "../../l4lb/api/vips.ts";
 import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -1,8 +1,8 @@
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
-import type { EncryptionStatus } from "../../diagnosis/encryption.ts";
 import { hasKernelWireguard } from "../../kernel/wireguard-netlink.ts";
+import type { EncryptionStatus } from "../../overlay/encryption/status.ts";
 import { LocalHost } from "../hosts/local-host.ts";
 import { EncryptedLab } from "../support/encrypted-lab.ts";
 import { FIND_WIREGUARD_GO } from "../support/encryption-suite.ts";

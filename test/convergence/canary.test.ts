@@ -1,4 +1,4 @@
-import type { AgentStatus } from "../../host/status-file.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { SECRET_FILE, TASK_DIR } from "./host.ts";

@@ -1,5 +1,5 @@
 import { renameSync, rmSync } from "node:fs";
-import type { AgentStatus } from "../../host/status-file.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
 import { readText } from "../../lib/text-file.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { Machine, type RunResult } from "../support/peer-machine.ts";

@@ -1,5 +1,5 @@
-import type { Finding } from "../../diagnosis/finding.ts";
-import type { AgentStatus } from "../../host/status-file.ts";
+import type { Finding } from "../../agent/health/finding.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
 import { PROBE_SECONDS } from "../support/wait.ts";
 import type { Host } from "./host.ts";
 

@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { ShortNameEntry } from "../../api/short-names.ts";
+import type { ShortNameEntry } from "../../dns/api/short-names.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";

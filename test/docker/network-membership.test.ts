@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { NetworkDetails, NetworkEntry } from "../../api/networks.ts";
+import type { NetworkDetails, NetworkEntry } from "../../overlay/api/networks.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDocker } from "../support/docker-engines.ts";
 import { atFullLevel } from "../support/level.ts";

@@ -1,7 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { DenialsBody } from "../../api/policy-audit.ts";
 import type { HostPortsFact } from "../../facts/fact.ts";
+import type { DenialsBody } from "../../policy/api/policy-audit.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { sweepLabs } from "../support/lab.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { ShortNameEntry } from "../../api/short-names.ts";
+import type { ShortNameEntry } from "../../dns/api/short-names.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDockers } from "../support/docker-engines.ts";
 import { atFullLevel } from "../support/level.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { ProjectResult } from "../../bin/compose/project.ts";
+import type { ProjectResult } from "../../containers/compose/project.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { describeDockers } from "../support/docker-engines.ts";
 import { atFullLevel } from "../support/level.ts";

@@ -1,12 +1,12 @@
 import type { Command } from "commander";
-import { FEATURES } from "../../agent/features.ts";
-import type { Events } from "../../api/events.ts";
-import type { MetricsPage } from "../../api/metrics.ts";
-import { routes } from "../../api/routes.ts";
-import type { ApiState } from "../../api/state.ts";
-import { createApp } from "../../bin/app.ts";
+import { createApp } from "../../agent/cli/app.ts";
+import { KEYS, SCHEMA } from "../../agent/config/config.ts";
+import type { Events } from "../../agent/http/events.ts";
+import type { MetricsPage } from "../../agent/http/metrics.ts";
+import { routes } from "../../agent/http/routes.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import { buildCommandTree } from "../../bin/cli.ts";
-import { KEYS, SCHEMA } from "../../host/config.ts";
+import { FEATURES } from "../../bin/features.ts";
 
 /** The public interface that external programs may rely on. */
 export interface PublicInterface {

@@ -1,6 +1,6 @@
 import { release } from "node:os";
 import { expect } from "chai";
-import { SERVER, SERVER_PORT, TrialNetwork } from "../../host/trial-network.ts";
+import { SERVER, SERVER_PORT, TrialNetwork } from "../../agent/host/trial-network.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { delayPackets } from "../../kernel/qdisc.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";

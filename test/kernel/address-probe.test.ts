@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { probeAddresses } from "../../agent/l4lb/address-probe.ts";
 import { FactView } from "../../facts/view.ts";
+import { probeAddresses } from "../../l4lb/agent/address-probe.ts";
 import { parseIp } from "../../lib/address.ts";
 import { addAddresses, ClosedNetwork } from "../support/closed-network.ts";
 import { nodeFact } from "../support/facts.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { ContainerInspector } from "../../agent/diagnosis/container-inspector.ts";
+import { ContainerInspector } from "../../diagnosis/agent/container-inspector.ts";
 import { ChangeWatch, MAX_REVISION_AGE_MS } from "../../kernel/change-watch.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";

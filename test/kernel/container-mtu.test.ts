@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { ContainerMtus } from "../../agent/overlay/container-mtu.ts";
 import { ensureBridge } from "../../cnm-driver/bridge.ts";
 import { parsePrefix } from "../../lib/address.ts";
+import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
 import { SILENT_LOG } from "../support/definition.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type OverlayNetwork, openOverlayNetwork, plug, type TestNamespace } from "../support/overlay-network.ts";

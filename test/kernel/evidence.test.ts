@@ -1,10 +1,10 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
-import { EgressLinks } from "../../agent/canary/egress-links.ts";
-import type { CaptureCoordinator } from "../../agent/evidence/coordinator.ts";
-import { inspectNat } from "../../agent/evidence/nat-state.ts";
-import type { Scene } from "../../agent/evidence/scene.ts";
-import { listTraceTables } from "../../agent/evidence/tables.ts";
+import { EgressLinks } from "../../diagnosis/canary/agent/egress-links.ts";
+import type { CaptureCoordinator } from "../../diagnosis/evidence/agent/coordinator.ts";
+import { inspectNat } from "../../diagnosis/evidence/agent/nat-state.ts";
+import type { Scene } from "../../diagnosis/evidence/agent/scene.ts";
+import { listTraceTables } from "../../diagnosis/evidence/agent/tables.ts";
 import { explain } from "../../diagnosis/evidence/explain.ts";
 import type { CaptureResult, NodeCapture } from "../../diagnosis/evidence/model.ts";
 import { explainRouteChange } from "../../diagnosis/evidence/other-routes.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { ContainerFirewallReconciler } from "../../agent/container-firewall/reconciler.ts";
-import { diagnose } from "../../diagnosis/diagnose.ts";
+import { diagnose } from "../../agent/health/diagnose.ts";
+import { ContainerFirewallReconciler } from "../../containers/firewall/reconciler.ts";
 import { HOST_RULES } from "../../diagnosis/rules/host.ts";
 import { addFirewall, gcFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import { withFirewallLock } from "../../firewall/lock.ts";

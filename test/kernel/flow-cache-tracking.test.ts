@@ -1,13 +1,13 @@
 import type { Socket, TCPSocketListener } from "bun";
 import { expect } from "chai";
-import type { Tuple } from "../../flow-cache/kernel/datapath.ts";
-import { LinuxPaths } from "../../flow-cache/paths.ts";
-import { findObstacle, type Tracked, Tracking } from "../../flow-cache/tracking.ts";
-import { WatchFile } from "../../flow-cache/watch-file.ts";
 import { onForwardingChange } from "../../kernel/changes.ts";
 import { type ConntrackEntries, openConntrackEntries, TCP_FLAG } from "../../kernel/conntrack-entry.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
+import type { Tuple } from "../../overlay/flow-cache/kernel/datapath.ts";
+import { LinuxPaths } from "../../overlay/flow-cache/paths.ts";
+import { findObstacle, type Tracked, Tracking } from "../../overlay/flow-cache/tracking.ts";
+import { WatchFile } from "../../overlay/flow-cache/watch-file.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { retry } from "../support/wait.ts";

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { type Connection, invertTuple } from "../../flow-cache/kernel/datapath.ts";
-import { ECN, TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { checksum } from "../../kernel/echo.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
+import { type Connection, invertTuple } from "../../overlay/flow-cache/kernel/datapath.ts";
+import { ECN, TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
 import { AT, type FrameOptions, fixIpChecksum } from "../support/flow-frames.ts";
 import {
   BPF_F_TEST_SKB_CHECKSUM_COMPLETE,

@@ -1,14 +1,14 @@
 import { expect } from "chai";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
+import type { OverlayScope } from "../../cluster/networks/scope.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Operation } from "../../kernel/kernel.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { createOverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
-import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
-import { parseNodesFile } from "../../overlay/nodes-file.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import { releaseTunnel } from "../../overlay/release.ts";
-import type { OverlayScope } from "../../overlay/scope.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type Fixture, openRealFixture, snapshot } from "./fixture.ts";
 

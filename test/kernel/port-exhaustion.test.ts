@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { ContainerFaults } from "../../agent/diagnosis/container-faults.ts";
-import { inspectContainers } from "../../agent/diagnosis/containers.ts";
+import { ContainerFaults } from "../../diagnosis/agent/container-faults.ts";
+import { inspectContainers } from "../../diagnosis/agent/containers.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type Fixture, openRealFixture } from "./fixture.ts";

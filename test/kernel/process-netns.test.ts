@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { findMajorityNetns, listActiveNetns, listProcessesIn, netnsIdentity } from "../../host/process.ts";
+import { findMajorityNetns, listActiveNetns, listProcessesIn, netnsIdentity } from "../../agent/host/process.ts";
 import { inNetns, openNetns } from "../../kernel/netns.ts";
 import { needsRoot } from "../support/needs-root.ts";
 

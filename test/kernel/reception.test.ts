@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { ReceptionCheck } from "../../agent/diagnosis/reception.ts";
-import { diagnose } from "../../diagnosis/diagnose.ts";
+import { diagnose } from "../../agent/health/diagnose.ts";
+import { ReceptionCheck } from "../../diagnosis/agent/reception.ts";
 import type { Observations } from "../../diagnosis/observations.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../support/diagnosis-examples.ts";
 import { EvidenceNetwork } from "../support/evidence-network.ts";

@@ -3,10 +3,11 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import * as packet from "dns-packet";
-import { locateEndpoints } from "../../agent/short-names/namespaces.ts";
-import { shortNameResources } from "../../agent/short-names/resources.ts";
+import type { Config } from "../../agent/config/config.ts";
 import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
+import { locateEndpoints } from "../../containers/short-names/namespaces.ts";
+import { shortNameResources } from "../../containers/short-names/resources.ts";
 import { MAX_RELAYED } from "../../dns/sandbox/relay.ts";
 import {
   APPEAR_TIMEOUT_MS,
@@ -16,7 +17,6 @@ import {
   type SandboxResolverOptions,
 } from "../../dns/sandbox/resolver.ts";
 import { listenTcp } from "../../dns/tcp.ts";
-import type { Config } from "../../host/config.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { systemClock } from "../../lib/clock.ts";

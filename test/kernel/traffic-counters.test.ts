@@ -1,12 +1,12 @@
 import { expect } from "chai";
+import { TrafficCounters } from "../../diagnosis/traffic/counters.ts";
+import { CheckpointFile, checkpointPaths } from "../../diagnosis/traffic/counters-file.ts";
+import { type EdgeTraffic, edgeKey } from "../../diagnosis/traffic/edge.ts";
+import { MAX_COUNTERS, type TableInput, TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { TimedSetReader } from "../../kernel/nft/timed-set.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock as clock } from "../../lib/clock.ts";
-import { TrafficCounters } from "../../traffic/counters.ts";
-import { CheckpointFile, checkpointPaths } from "../../traffic/counters-file.ts";
-import { type EdgeTraffic, edgeKey } from "../../traffic/edge.ts";
-import { MAX_COUNTERS, type TableInput, TRAFFIC_TABLE } from "../../traffic/table.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { type FirewallNetwork, openFirewallNetwork, requestTcp, serve, udpClient } from "./firewall-network.ts";
 

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { withSelfTest } from "../../agent/l4lb/trial.ts";
 import { preflight } from "../../bin/preflight.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
+import { withSelfTest } from "../../l4lb/agent/trial.ts";
 import { chooseDataplane } from "../../l4lb/choose-dataplane.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { systemClock } from "../../lib/clock.ts";

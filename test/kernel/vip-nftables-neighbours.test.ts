@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import type { Overlay } from "../../cluster/networks/cluster.ts";
 import { buildAddCommands } from "../../firewall/commands.ts";
 import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
@@ -6,7 +7,6 @@ import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import type { Overlay } from "../../overlay/cluster.ts";
 import { buildIsolationCommands } from "../../overlay/isolation.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { withSyncConntrack } from "../support/sync-conntrack.ts";

@@ -1,6 +1,6 @@
 import { appendFileSync, existsSync, mkdirSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../agent/health/finding.ts";
 import { type BareHost, startBareHost } from "../support/bare-hosts.ts";
 import { installSystemctl } from "../support/manual-hosts.ts";
 import type { Machine } from "../support/peer-machine.ts";

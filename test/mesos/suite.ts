@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { TaskPage } from "../../api/tasks.ts";
+import type { TaskPage } from "../../agent/http/tasks.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { retry } from "../support/wait.ts";

@@ -2,7 +2,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { CleanupStep } from "../../host/cleanup/resource.ts";
+import type { CleanupStep } from "../../agent/cleanup/resource.ts";
 import { type BpfSandbox, openBpfSandbox } from "../support/bpf-sandbox.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { eventually, type Finished, sweepLabs } from "../support/lab.ts";

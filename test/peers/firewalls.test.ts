@@ -1,8 +1,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import type { Finding } from "../../diagnosis/finding.ts";
-import type { AgentStatus } from "../../host/status-file.ts";
+import type { Finding } from "../../agent/health/finding.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { EXECUTABLE, eventually, eventuallyEquals } from "../support/lab.ts";
 import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { createTransport } from "../../agent/l7lb/acme.ts";
 import { AcmeClient, type AcmeOptions } from "../../l7lb/acme/client.ts";
 import { AcmeError } from "../../l7lb/acme/errors.ts";
 import type { AcmeResponse } from "../../l7lb/acme/session.ts";
 import { AcmeStorage } from "../../l7lb/acme/storage.ts";
+import { createTransport } from "../../l7lb/agent/acme.ts";
 import { findCertificateFor } from "../../l7lb/tls/identities.ts";
 import { readRenewalId } from "../../l7lb/tls/x509.ts";
 import type { Clock } from "../../lib/clock.ts";

@@ -1,6 +1,6 @@
 import { createServer } from "node:https";
 import { expect } from "chai";
-import { listDocumentEntries, writePool } from "../../api/pools.ts";
+import { listDocumentEntries, writePool } from "../../l7lb/api/pools.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { L7Balancer } from "../support/l7-balancer.ts";

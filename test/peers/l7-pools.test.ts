@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { listDocumentEntries, writePool } from "../../api/pools.ts";
+import { listDocumentEntries, writePool } from "../../l7lb/api/pools.ts";
 import { freePort } from "../support/free-port.ts";
 import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";

@@ -1,7 +1,7 @@
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import { ENDPOINTS } from "../../agent/l7lb/standalone/compatibility.ts";
-import { identifyProcess } from "../../host/process.ts";
+import { identifyProcess } from "../../agent/host/process.ts";
+import { ENDPOINTS } from "../../l7lb/agent/standalone/compatibility.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
 import { shownCertificate } from "../support/l7-clients.ts";

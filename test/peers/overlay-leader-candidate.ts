@@ -1,13 +1,13 @@
 // A test master that runs for leader on the given ZooKeeper. It reads new nodes from standard input as `<id> <address>`
 // lines and prints everything that it publishes as JSON lines.
 import { createInterface } from "node:readline";
+import { startCampaign } from "../../cluster/allocation/campaign.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { defaultAllocationRequest, type NodeRequest } from "../../cluster/allocation/types.ts";
+import { createZooKeeperStore } from "../../cluster/allocation/zookeeper-store.ts";
+import { parseZooKeeperUrl } from "../../cluster/allocation/zookeeper-url.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { startCampaign } from "../../overlay/leader/campaign.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
-import { defaultAllocationRequest, type NodeRequest } from "../../overlay/leader/types.ts";
-import { createZooKeeperStore } from "../../overlay/leader/zookeeper-store.ts";
-import { parseZooKeeperUrl } from "../../overlay/leader/zookeeper-url.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 

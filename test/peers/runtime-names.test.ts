@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { SEARCH_DOMAIN } from "../../bin/netavark/names.ts";
+import { SEARCH_DOMAIN } from "../../containers/netavark/names.ts";
 import { SHORT_NAME_DOMAIN } from "../../lib/container-records.ts";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
 import { restAtFullLevel } from "../support/level.ts";

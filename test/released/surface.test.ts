@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { isKey, SCHEMA } from "../../host/config.ts";
+import { isKey, SCHEMA } from "../../agent/config/config.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 

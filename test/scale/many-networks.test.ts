@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { NetworkEntry, NetworkResult } from "../../api/networks.ts";
+import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, eventually, sweepLabs } from "../support/lab.ts";

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { serializeBackup } from "../../cluster/allocation/backup.ts";
 import { createBackup } from "../../cluster/backup/create.ts";
 import { formatClusterBackup, parseClusterBackup } from "../../cluster/backup/format.ts";
 import { planRestore } from "../../cluster/backup/restore.ts";
@@ -6,9 +7,8 @@ import { contactKind } from "../../cluster/definition/kinds/contact.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { heldAllocations } from "../../cluster/masters/records.ts";
-import { PolicyStore } from "../../cluster/policy-store.ts";
 import { replaceDurably } from "../../lib/durable.ts";
-import { serializeBackup } from "../../overlay/leader/backup.ts";
+import { PolicyStore } from "../../policy/agent/policy-store.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import { SEED } from "../support/seed.ts";
 import { type Agent, SECRET_FILE, startAgent } from "./operations/agent.ts";

@@ -1,4 +1,6 @@
 import { expect } from "chai";
+import { dcosNodeId } from "../../cluster/allocation/dcos-id.ts";
+import { parseDcosState } from "../../cluster/allocation/dcos-state.ts";
 import { startDiscovery } from "../../cluster/dcos/discovery.ts";
 import { AllocationFollower } from "../../cluster/dcos/follower.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
@@ -6,8 +8,6 @@ import { Masters } from "../../cluster/masters/masters.ts";
 import { keyOfTask } from "../../facts/task.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { Retries } from "../../lib/retries.ts";
-import { dcosNodeId } from "../../overlay/leader/dcos-id.ts";
-import { parseDcosState } from "../../overlay/leader/dcos-state.ts";
 import { overlayState } from "../support/dcos-overlay-state.ts";
 import { SILENT_LOG } from "../support/definition.ts";
 import { sampleTask } from "../support/facts.ts";

@@ -1,9 +1,9 @@
 import { expect } from "chai";
+import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { keyOfTask } from "../../facts/task.ts";
 import { FactView } from "../../facts/view.ts";
-import { defaultAllocationRequest } from "../../overlay/leader/types.ts";
 import { sampleTask } from "../support/facts.ts";
 import { type Host, World } from "./world.ts";
 

@@ -1,4 +1,7 @@
 import { expect } from "chai";
+import { restoreAllocations } from "../../cluster/allocation/backup.ts";
+import { createFileStore } from "../../cluster/allocation/file-store.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import { allocationKind } from "../../cluster/definition/kinds/allocation.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
@@ -10,9 +13,6 @@ import { storePath } from "../../cluster/store.ts";
 import { decodeSnapshot, encodeSnapshot } from "../../gossip/snapshot.ts";
 import type { NodeState } from "../../gossip/state.ts";
 import { messageOf } from "../../lib/error.ts";
-import { restoreAllocations } from "../../overlay/leader/backup.ts";
-import { createFileStore } from "../../overlay/leader/file-store.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../overlay/leader/network.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { SILENT_LOG } from "../support/definition.ts";
 import { SEED } from "../support/seed.ts";

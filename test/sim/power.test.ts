@@ -1,19 +1,19 @@
 import { expect } from "chai";
+import { createFileStore } from "../../cluster/allocation/file-store.ts";
+import { OverlayLeader, type Publication } from "../../cluster/allocation/leader.ts";
+import { loadOrCreateNodeId } from "../../cluster/allocation/node-id.ts";
+import type { Assignment } from "../../cluster/allocation/types.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { loadSnapshot, saveSnapshot, saveSnapshotInSteps } from "../../gossip/snapshot.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { createFileStore } from "../../overlay/leader/file-store.ts";
-import { OverlayLeader, type Publication } from "../../overlay/leader/leader.ts";
-import { loadOrCreateNodeId } from "../../overlay/leader/node-id.ts";
-import type { Assignment } from "../../overlay/leader/types.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { byLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
-import { network, node, silentLog } from "../unit/overlay/leader/fixture.ts";
+import { network, node, silentLog } from "../unit/cluster/allocation/fixture.ts";
 
 // Repeatedly cuts a master's power at random file operations. Everything it has published must remain valid.
 

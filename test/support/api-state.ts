@@ -1,7 +1,7 @@
-import type { Access } from "../../api/access.ts";
-import { History } from "../../api/history.ts";
-import type { ApiState, MasterState, MemberState, SourceState } from "../../api/state.ts";
-import { diagnose } from "../../diagnosis/diagnose.ts";
+import { diagnose } from "../../agent/health/diagnose.ts";
+import type { Access } from "../../agent/http/access.ts";
+import type { ApiState, MasterState, MemberState, SourceState } from "../../agent/http/state.ts";
+import { History } from "../../diagnosis/history.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";
 import { FactView } from "../../facts/view.ts";

@@ -1,8 +1,8 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
+import type { Finding } from "../../agent/health/finding.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
 import type { CheckKind, CheckReport } from "../../diagnosis/canary/report.ts";
-import type { Finding } from "../../diagnosis/finding.ts";
-import type { AgentStatus } from "../../host/status-file.ts";
 import { ClusterLab } from "./cluster-lab.ts";
 import { retry } from "./wait.ts";
 

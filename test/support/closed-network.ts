@@ -1,10 +1,10 @@
 import { expect } from "chai";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { overlayRange } from "../../cluster/networks/subnet.ts";
 import type { Operation } from "../../kernel/kernel.ts";
-import { probe } from "../../l4lb/probe.ts";
+import { probe } from "../../kernel/probe.ts";
 import { contains, formatIp, offsetIp, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import type { Cluster } from "../../overlay/cluster.ts";
-import { overlayRange } from "../../overlay/subnet.ts";
 import {
   type Container,
   type NodeOptions,

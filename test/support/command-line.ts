@@ -1,4 +1,4 @@
-import { createApp } from "../../bin/app.ts";
+import { createApp } from "../../agent/cli/app.ts";
 import { runCommandLine } from "../../bin/cli.ts";
 
 export interface Outcome {

@@ -1,6 +1,6 @@
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { PUBLISHER_API_PORT } from "../../host/dcos/publisher.ts";
+import { PUBLISHER_API_PORT } from "../../dcos/host/publisher.ts";
 import { computePreferredAddress } from "../../l4lb/address.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import type { MesosSpec, MesosTask } from "./dcos-mesos.ts";

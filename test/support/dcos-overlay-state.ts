@@ -1,4 +1,4 @@
-import { DEFAULT_NETWORK } from "../../overlay/leader/network.ts";
+import { DEFAULT_NETWORK } from "../../cluster/allocation/network.ts";
 
 interface Overlay {
   readonly name: string;

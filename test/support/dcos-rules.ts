@@ -1,6 +1,6 @@
-import { DcosRules } from "../../agent/dcos-rules/reconciler.ts";
-import { type Config, readConfig } from "../../host/config.ts";
-import { runSystemProgram, type SystemProgramRunner } from "../../host/dcos/program.ts";
+import { type Config, readConfig } from "../../agent/config/config.ts";
+import { DcosRules } from "../../dcos/agent/rules/reconciler.ts";
+import { runSystemProgram, type SystemProgramRunner } from "../../dcos/host/program.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Log } from "../../lib/log.ts";
 

@@ -1,4 +1,9 @@
+import type { DefinitionObservations } from "../../agent/health/rules/definition.ts";
+import type { ListenerObservations } from "../../agent/health/rules/listeners.ts";
+import type { NetworkObservations, SettingsObservations } from "../../agent/health/rules/settings.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
+import type { CniServerObservations } from "../../containers/cni-server/rules.ts";
+import type { MigrationObservations } from "../../dcos/agent/findings.ts";
 import type {
   BlockingRule,
   DnsBlockingRule,
@@ -6,25 +11,20 @@ import type {
   PathObservation,
   UnreachableNode,
 } from "../../diagnosis/observations.ts";
-import type { BalancerObservations } from "../../diagnosis/rules/balancers.ts";
 import type { CanaryObservations } from "../../diagnosis/rules/canary.ts";
 import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
-import type { TlsObservations } from "../../diagnosis/rules/certificates.ts";
-import type { CniServerObservations } from "../../diagnosis/rules/cni-server.ts";
-import type { DefinitionObservations } from "../../diagnosis/rules/definition.ts";
-import type { DnsObservations } from "../../diagnosis/rules/dns.ts";
-import type { EncryptionObservations } from "../../diagnosis/rules/encryption.ts";
-import type { IsolationObservations } from "../../diagnosis/rules/isolation.ts";
-import type { ListenerObservations } from "../../diagnosis/rules/listeners.ts";
 import type { MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
-import type { MigrationObservations } from "../../diagnosis/rules/migration.ts";
-import type { PolicyObservations } from "../../diagnosis/rules/policy.ts";
-import type { PolicyLabelObservations } from "../../diagnosis/rules/policy-labels.ts";
-import type { PoolObservations } from "../../diagnosis/rules/pools.ts";
-import type { NetworkObservations, SettingsObservations } from "../../diagnosis/rules/settings.ts";
-import type { SharingObservations } from "../../diagnosis/rules/sharing.ts";
-import type { TunnelFilterObservations } from "../../diagnosis/rules/tunnel-filter.ts";
-import type { VipObservations } from "../../diagnosis/rules/vips.ts";
+import type { DnsObservations } from "../../dns/agent/rules.ts";
+import type { SharingObservations } from "../../l4lb/agent/rules/sharing.ts";
+import type { VipObservations } from "../../l4lb/agent/rules/vips.ts";
+import type { BalancerObservations } from "../../l7lb/agent/rules/balancers.ts";
+import type { TlsObservations } from "../../l7lb/agent/rules/certificates.ts";
+import type { PoolObservations } from "../../l7lb/agent/rules/pools.ts";
+import type { IsolationObservations } from "../../overlay/agent/isolation/rules.ts";
+import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
+import type { TunnelFilterObservations } from "../../overlay/guard/agent/rules.ts";
+import type { PolicyObservations } from "../../policy/agent/rules/policy.ts";
+import type { PolicyLabelObservations } from "../../policy/agent/rules/policy-labels.ts";
 import { CANARY_EXAMPLES } from "./canary-examples.ts";
 import { ISOLATION_EXAMPLES } from "./diagnosis-isolation-examples.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";

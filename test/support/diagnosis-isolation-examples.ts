@@ -1,5 +1,5 @@
-import type { IsolationObservations } from "../../diagnosis/rules/isolation.ts";
 import type { MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
+import type { IsolationObservations } from "../../overlay/agent/isolation/rules.ts";
 
 /** The examples for the findings about isolation and Mesos containers, by kind. */
 export const ISOLATION_EXAMPLES = {

@@ -1,10 +1,10 @@
 import { mkdirSync, readdirSync, symlinkSync } from "node:fs";
 import { release } from "node:os";
 import { expect } from "chai";
-import type { EncryptionStatus, PeerState } from "../../diagnosis/encryption.ts";
-import { WireguardDevice } from "../../host/wireguard/device.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
+import { WireguardDevice } from "../../overlay/encryption/agent/wireguard/device.ts";
+import type { EncryptionStatus, PeerState } from "../../overlay/encryption/status.ts";
 import { EXECUTABLE } from "./lab.ts";
 import { type VipContainer, VipLab } from "./vip-lab.ts";
 import { expectServed } from "./vip-load-assertions.ts";

@@ -1,5 +1,5 @@
-import type { PeerEncryption } from "../../diagnosis/encryption.ts";
-import type { EncryptionObservations } from "../../diagnosis/rules/encryption.ts";
+import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
+import type { PeerEncryption } from "../../overlay/encryption/status.ts";
 
 const CHECK = "run `dcos-net status` on n2";
 const NO_PROGRAM = {

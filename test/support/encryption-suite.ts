@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import type { EncryptionStatus } from "../../diagnosis/encryption.ts";
 import type { WireguardImplementation } from "../../kernel/wireguard.ts";
+import type { EncryptionStatus } from "../../overlay/encryption/status.ts";
 import type { EncryptedLab } from "./encrypted-lab.ts";
 import { printsLogsOfFailures } from "./failure-logs.ts";
 import { casesByLevel, IS_FULL, itAtFullLevel } from "./level.ts";

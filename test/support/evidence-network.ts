@@ -1,10 +1,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { CaptureCoordinator } from "../../agent/evidence/coordinator.ts";
-import { FINISH_CAPTURE, START_CAPTURE } from "../../agent/evidence/protocol.ts";
-import { CaptureSessions } from "../../agent/evidence/sessions.ts";
 import { RpcDispatcher } from "../../cluster/rpc/dispatcher.ts";
+import { CaptureCoordinator } from "../../diagnosis/evidence/agent/coordinator.ts";
+import { FINISH_CAPTURE, START_CAPTURE } from "../../diagnosis/evidence/agent/protocol.ts";
+import { CaptureSessions } from "../../diagnosis/evidence/agent/sessions.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";

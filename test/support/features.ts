@@ -1,6 +1,6 @@
-import { collectDiagnosisRules, observe } from "../../agent/diagnosis/observe.ts";
-import { FEATURES } from "../../agent/features.ts";
-import type { ApiState } from "../../api/state.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { FEATURES } from "../../bin/features.ts";
+import { collectDiagnosisRules, observe } from "../../diagnosis/agent/observe.ts";
 
 export const METRICS = FEATURES.flatMap(({ metrics = [] }) => metrics);
 export const RULES = collectDiagnosisRules(FEATURES);

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
-import type { FlowCacheReport } from "../../flow-cache/report.ts";
-import { readStatus } from "../../host/status-file.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { createFlowKernel } from "../../overlay/flow-cache/kernel/linux.ts";
+import type { FlowCacheReport } from "../../overlay/flow-cache/report.ts";
 import { printsLogsOfFailures } from "./failure-logs.ts";
 import { isKernelAtLeast } from "./kernel-release.ts";
 import { sweepLabs } from "./lab.ts";

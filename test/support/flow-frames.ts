@@ -1,8 +1,8 @@
-import type { Tuple } from "../../flow-cache/kernel/datapath.ts";
-import { PROTOCOL, TCP_FLAG } from "../../flow-cache/kernel/headers.ts";
 import { checksum } from "../../kernel/echo.ts";
 import type { Mac } from "../../kernel/kernel.ts";
 import { ipBytes } from "../../lib/address.ts";
+import type { Tuple } from "../../overlay/flow-cache/kernel/datapath.ts";
+import { PROTOCOL, TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
 
 /** Offsets in a frame. An encapsulated frame has the inner frame at `inner`. */
 export const AT = { ip: 14, outerUdp: 34, vxlan: 42, inner: 50 } as const;

@@ -322,7 +322,7 @@ export const TESTED_ELSEWHERE: Readonly<Record<string, string>> = {
   "docs/guides/networks/runtimes.md: podman run --detach --name web --network dcos": "test/peers/podman5.test.ts",
   "docs/guides/networks/runtimes.md: ctr": "test/peers/containerd.test.ts",
   "docs/reference/api.md: dcos-net node forget n3": "test/cluster/manual.test.ts",
-  "docs/reference/api.md: curl -sN": "test/unit/api/events.test.ts",
+  "docs/reference/api.md: curl -sN": "test/unit/agent/http/events.test.ts",
   "docs/troubleshooting/hosts-do-not-reach.md: dcos-net trace --from": "test/cluster/vips.test.ts",
 };
 

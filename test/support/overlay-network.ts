@@ -1,12 +1,12 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { formatIp, type Ip, offsetIp, parsePrefix } from "../../lib/address.ts";
 import { createOverlayReconciler, type OverlayOptions, type OverlayReport } from "../../overlay/apply.ts";
-import type { Cluster } from "../../overlay/cluster.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import type { DesiredState } from "../../overlay/table.ts";
 import { Namespaces } from "./namespaces.ts";

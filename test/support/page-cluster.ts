@@ -1,6 +1,6 @@
-import { RunningHistory } from "../../agent/diagnosis/history.ts";
-import type { ApiState } from "../../api/state.ts";
-import { FindingTracker } from "../../diagnosis/journal.ts";
+import { FindingTracker } from "../../agent/health/journal.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { RunningHistory } from "../../diagnosis/agent/history.ts";
 import { resolveLocalRecords } from "../../dns/answer.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";
 import { buildDomainAliases } from "../../dns/naming.ts";

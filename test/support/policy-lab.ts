@@ -1,12 +1,12 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { EnforcementBody, PolicyChangeBody, PolicyListBody } from "../../api/policies.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { type Attachment, attach, buildPluginConfigs, detach } from "../../lab/runtime.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { conflistFileName } from "../../overlay/cni-config.ts";
+import type { EnforcementBody, PolicyChangeBody, PolicyListBody } from "../../policy/api/policies.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { ClusterLab } from "./cluster-lab.ts";
 import { type Namespace, Namespaces } from "./namespaces.ts";

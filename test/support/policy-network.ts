@@ -1,5 +1,5 @@
-import { describeTopology, detectIpvs, type Topology } from "../../agent/policy/table-input.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { describeTopology, detectIpvs, type Topology } from "../../policy/agent/table-input.ts";
 import { type AppliedChange, PolicyTable } from "../../policy/apply.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";

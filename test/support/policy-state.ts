@@ -1,4 +1,4 @@
-import type { PolicyState } from "../../api/policies.ts";
+import type { PolicyState } from "../../policy/api/policies.ts";
 
 const COVERAGE = { responded: 1, incomplete: [] };
 const REVIEW = { tests: [], warnings: [] };

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { probe } from "../../l4lb/probe.ts";
+import { probe } from "../../kernel/probe.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { PROBE_MS, REPLY_MS, until } from "./wait.ts";

@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
-import { FEATURES } from "../../agent/features.ts";
-import type { Access } from "../../api/access.ts";
-import { startApi } from "../../api/server.ts";
-import type { ApiState } from "../../api/state.ts";
+import type { Access } from "../../agent/http/access.ts";
+import { startApi } from "../../agent/http/server.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { FEATURES } from "../../bin/features.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { L7State } from "../../l7lb/report.ts";
 import { systemClock } from "../../lib/clock.ts";

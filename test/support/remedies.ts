@@ -1,4 +1,4 @@
-import type { Finding } from "../../diagnosis/finding.ts";
+import type { Finding } from "../../agent/health/finding.ts";
 import type { ClusterLab } from "./cluster-lab.ts";
 import { eventually } from "./lab.ts";
 import { HANG_MS } from "./wait.ts";

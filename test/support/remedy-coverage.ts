@@ -1,4 +1,4 @@
-import { diagnose } from "../../diagnosis/diagnose.ts";
+import { diagnose } from "../../agent/health/diagnose.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "./diagnosis-examples.ts";
 import { RULES } from "./features.ts";
 import { listCommands } from "./remedies.ts";

@@ -1,7 +1,7 @@
-import { FEATURES } from "../../agent/features.ts";
-import { type Api, startApi } from "../../api/server.ts";
-import type { ApiState } from "../../api/state.ts";
-import { silentLog } from "../unit/overlay/leader/fixture.ts";
+import { type Api, startApi } from "../../agent/http/server.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { FEATURES } from "../../bin/features.ts";
+import { silentLog } from "../unit/cluster/allocation/fixture.ts";
 import { ANYONE } from "./api-state.ts";
 import { fakeClock } from "./fake-clock.ts";
 

@@ -1,15 +1,15 @@
 import { expect } from "chai";
-import { IsolationServices } from "../../agent/isolation/services.ts";
+import { createExclusionLister } from "../../cluster/networks/ranges.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import { FactView } from "../../facts/view.ts";
 import { buildAddCommands, type FirewallEntry } from "../../firewall/commands.ts";
 import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../firewall/portmap-rules.ts";
-import { probe } from "../../l4lb/probe.ts";
+import { probe } from "../../kernel/probe.ts";
 import { type Prefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { IsolationServices } from "../../overlay/agent/isolation/services.ts";
 import type { IsolationOptions } from "../../overlay/isolated.ts";
-import { createExclusionLister } from "../../overlay/ranges.ts";
 import { buildRestrictedCluster, ClosedNetwork, type Restrictions } from "./closed-network.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
 import type { Container, TestNamespace } from "./overlay-network.ts";

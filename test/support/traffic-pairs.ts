@@ -1,5 +1,5 @@
-import { zeroCounts } from "../../traffic/pairs.ts";
-import type { PairTraffic, TrafficReport } from "../../traffic/report.ts";
+import { zeroCounts } from "../../diagnosis/traffic/pairs.ts";
+import type { PairTraffic, TrafficReport } from "../../diagnosis/traffic/report.ts";
 
 export const NO_TRAFFIC: TrafficReport = {
   seconds: 0,

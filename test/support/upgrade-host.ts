@@ -1,8 +1,8 @@
 import { mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
-import { createFlowKernel } from "../../flow-cache/kernel/linux.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
+import { createFlowKernel } from "../../overlay/flow-cache/kernel/linux.ts";
 import type { BareHost } from "./bare-hosts.ts";
 import { type Peer, startPeer } from "./vip-peers.ts";
 import { retry } from "./wait.ts";

@@ -1,9 +1,9 @@
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { VipEntry } from "../../api/vips.ts";
-import { type AgentStatus, statusPath } from "../../host/status-file.ts";
+import { type AgentStatus, statusPath } from "../../agent/status/status-file.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
+import type { VipEntry } from "../../l4lb/api/vips.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { backendName, type Service, serviceName } from "../../l4lb/service.ts";

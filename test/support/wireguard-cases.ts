@@ -2,13 +2,13 @@ import { deepStrictEqual, ok, rejects } from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { WireguardDevice } from "../../host/wireguard/device.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import type { Wireguard, WireguardKey } from "../../kernel/wireguard.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
+import { WireguardDevice } from "../../overlay/encryption/agent/wireguard/device.ts";
 import { Namespaces } from "./namespaces.ts";
 import { retry } from "./wait.ts";
 

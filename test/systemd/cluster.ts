@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { NodeEntry } from "../../api/nodes.ts";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { waitForStatus } from "../hosts/agent.ts";
 import { buildDeb } from "../hosts/deb.ts";
 import type { ImageName } from "../hosts/image.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
 import { expect } from "chai";
-import type { VipEntry } from "../../api/vips.ts";
+import type { VipEntry } from "../../l4lb/api/vips.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { imageScript } from "../support/peer-image.ts";
 import type { LoadOptions, LoadReport } from "../support/vip-load-protocol.ts";

@@ -41,7 +41,7 @@ const CASES: readonly Case[] = [
   {
     rule: "Node.js and npm imports outside application directories are allowlisted",
     bad: { "overlay/apply.ts": use("node:fs") },
-    good: { "agent/overlay/start.ts": use("node:fs"), "test/unit/a.ts": use("chai") },
+    good: { "overlay/agent/start.ts": use("node:fs"), "test/unit/a.ts": use("chai") },
   },
   {
     rule: "plugin startup loads no Node.js or npm module",

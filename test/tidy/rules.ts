@@ -68,7 +68,7 @@ const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
 };
 const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
 /** The web UI is compiled for browsers, so it shares only these types with the agent. */
-const PAGE_TYPES = "api/ui/shape.ts";
+const PAGE_TYPES = "web/api/shape.ts";
 /** The CLI and the web UI share the traffic report and its formats. These files import only each other. */
 const SHARED_WITH_PAGE = /^traffic\/(?:report|format|pairs)\.ts$/;
 /** The built web UI, which the executable embeds. */
@@ -84,7 +84,7 @@ const KERNEL_USERS = new Set([
   "dns/server.ts",
   "dns/fast/worker.ts",
   "dns/fast/workers.ts",
-  "l4lb/probe.ts",
+  "kernel/probe.ts",
 ]);
 const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/", "dns/sandbox/"];
 const KERNEL_TYPES = new Set([
@@ -105,11 +105,11 @@ const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.
  * services. None is loaded at plugin startup; kernel/file.ts loads its module lazily.
  */
 const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  "api/client.ts": ["node:http"],
+  "agent/http/client.ts": ["node:http"],
   "cluster/encryption/tunnel-key.ts": ["node:crypto"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/mesos-sources.ts": ["node:dns/promises"],
-  "cluster/policy-store.ts": ["node:zlib"],
+  "policy/agent/policy-store.ts": ["node:zlib"],
   "cluster/rpc/protocol.ts": ["node:crypto"],
   "cluster/rpc/tls-channel.ts": ["node:stream", "node:tls"],
   "cluster/secret.ts": ["node:fs"],
@@ -144,11 +144,11 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
  * safe. The kernel bounds files in /proc.
  */
 const OTHER_READERS: Readonly<Record<string, string>> = {
-  "api/events.ts": "the agent's own responses",
-  "api/ui/routes.ts": "files embedded in the executable",
-  "agent/diagnosis/port-holder.ts": "files in /proc",
-  "agent/l7lb/certificates.ts": "certificates and keys that the operator names",
-  "agent/l7lb/haproxy.ts": "the user list and HAProxy's configuration check output",
+  "agent/http/events.ts": "the agent's own responses",
+  "web/api/routes.ts": "files embedded in the executable",
+  "agent/host/port-holder.ts": "files in /proc",
+  "l7lb/agent/certificates.ts": "certificates and keys that the operator names",
+  "l7lb/agent/haproxy.ts": "the user list and HAProxy's configuration check output",
   "web/traffic/poll.ts": "the agent's own responses",
   "bin/report/collect.ts": "the last lines of the journal",
   "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
@@ -169,9 +169,9 @@ const ENTRIES: Readonly<Record<string, string>> = {
   "bin/dcos-net.ts": "the executable's entry point",
   "dns/fast/worker.ts": "the UDP worker's entry point",
   "kernel/conntrack-worker.ts": "the entry point of the thread that counts connections",
-  "agent/l7lb/compatibility.ts": "the source of docs/reference/l7-compatibility.md",
+  "l7lb/agent/compatibility.ts": "the source of docs/reference/l7-compatibility.md",
   "web/page.tsx": "the web UI's entry point",
-  "api/ui/embedded.d.ts": "the type of files that the build embeds",
+  "web/api/embedded.d.ts": "the type of files that the build embeds",
 };
 
 /** The plugin startup path consists of this entry point and every file in the directories below. */

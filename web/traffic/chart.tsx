@@ -1,6 +1,6 @@
 import { useEffect, useRef, useState } from "preact/hooks";
 import type uPlot from "uplot";
-import { type Counts, MINUTE_MS, type TrafficReport } from "../../traffic/report.ts";
+import { type Counts, MINUTE_MS, type TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { formatTime } from "../time.tsx";
 import { useIsDark, useWidth } from "./hooks.ts";
 

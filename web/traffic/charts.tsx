@@ -1,5 +1,5 @@
-import { formatBytes, formatMissingNodes } from "../../traffic/format.ts";
-import type { TrafficReport } from "../../traffic/report.ts";
+import { formatBytes, formatMissingNodes } from "../../diagnosis/traffic/format.ts";
+import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { formatTrafficCommand } from "../commands.ts";
 import { lazy } from "../lazy.ts";
 import { State, UserText } from "../state.tsx";

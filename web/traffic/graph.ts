@@ -1,6 +1,6 @@
-import { formatPairPort } from "../../traffic/format.ts";
-import { addCounts, compareTraffic, trafficPartyKey, zeroCounts } from "../../traffic/pairs.ts";
-import type { Counts, PairTraffic, TrafficParty } from "../../traffic/report.ts";
+import { formatPairPort } from "../../diagnosis/traffic/format.ts";
+import { addCounts, compareTraffic, trafficPartyKey, zeroCounts } from "../../diagnosis/traffic/pairs.ts";
+import type { Counts, PairTraffic, TrafficParty } from "../../diagnosis/traffic/report.ts";
 
 /** All traffic from one party to another. */
 export interface Arrow extends Counts {

@@ -1,5 +1,5 @@
 import dagre from "@dagrejs/dagre";
-import { trafficPartyKey } from "../../traffic/pairs.ts";
+import { trafficPartyKey } from "../../diagnosis/traffic/pairs.ts";
 import type { ServiceGraph } from "./graph.ts";
 
 export interface Point {

@@ -1,7 +1,7 @@
 import { useMemo, useRef, useState } from "preact/hooks";
-import { formatByteRate, formatRate, formatTrafficParty } from "../../traffic/format.ts";
-import { isNamed, trafficPartyKey, weigh } from "../../traffic/pairs.ts";
-import type { Counts, TrafficParty } from "../../traffic/report.ts";
+import { formatByteRate, formatRate, formatTrafficParty } from "../../diagnosis/traffic/format.ts";
+import { isNamed, trafficPartyKey, weigh } from "../../diagnosis/traffic/pairs.ts";
+import type { Counts, TrafficParty } from "../../diagnosis/traffic/report.ts";
 import { StatusIcon } from "../state.tsx";
 import {
   type Arrow,

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { TrafficReport } from "../../traffic/report.ts";
+import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import type { ApiError } from "../stream.ts";
 import { browserNow } from "../time.tsx";
 

@@ -1,6 +1,12 @@
-import { formatByteRate, formatBytes, formatPairPort, formatRate, formatTrafficParty } from "../../traffic/format.ts";
-import { pairKey, weigh } from "../../traffic/pairs.ts";
-import type { Counts, NodeTraffic, PairTraffic, TrafficParty, TrafficReport } from "../../traffic/report.ts";
+import {
+  formatByteRate,
+  formatBytes,
+  formatPairPort,
+  formatRate,
+  formatTrafficParty,
+} from "../../diagnosis/traffic/format.ts";
+import { pairKey, weigh } from "../../diagnosis/traffic/pairs.ts";
+import type { Counts, NodeTraffic, PairTraffic, TrafficParty, TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { linkTo } from "../address.ts";
 import { formatTrafficCommand } from "../commands.ts";
 import { State, UserText } from "../state.tsx";

@@ -1,5 +1,5 @@
-import { formatByteRate, formatRate } from "../../traffic/format.ts";
-import type { TrafficReport } from "../../traffic/report.ts";
+import { formatByteRate, formatRate } from "../../diagnosis/traffic/format.ts";
+import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { linkTo } from "../address.ts";
 import { navigate } from "../navigate.ts";
 import { UserText } from "../state.tsx";

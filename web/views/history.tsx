@@ -1,6 +1,6 @@
 import { Fragment } from "preact";
-import type { HistoryEntry, HistoryView } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { HistoryEntry, HistoryView } from "../api/shape.ts";
 import { navigate } from "../navigate.ts";
 import { StatusIcon, UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";

@@ -1,5 +1,5 @@
-import type { L7Row, L7View } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { L7Row, L7View } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { findingLink, stateColumn } from "../findings.tsx";
 import { LinkList, State, TruncatedList, UserText } from "../state.tsx";

@@ -1,5 +1,5 @@
 import { useEffect, useState } from "preact/hooks";
-import type { LookupView } from "../../api/ui/shape.ts";
+import type { LookupView } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { LinkList, State, UserText } from "../state.tsx";
 import { Table } from "../table.tsx";

@@ -1,5 +1,5 @@
-import type { NamesView, NameView, Upstream } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { NamesView, NameView, Upstream } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Findings } from "../findings.tsx";
 import { navigate } from "../navigate.ts";

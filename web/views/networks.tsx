@@ -1,5 +1,5 @@
-import type { NetworkRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { NetworkRow } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Findings, stateColumn, VerdictText } from "../findings.tsx";
 import { POOLS_COLUMN, Pool, UsageMeter } from "../pools.tsx";

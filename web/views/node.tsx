@@ -1,5 +1,5 @@
-import type { NodeView } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { NodeView } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Value } from "../explain.tsx";
 import { Findings, stateColumn, VerdictText } from "../findings.tsx";

@@ -1,5 +1,5 @@
-import type { Condition, NodePath, NodeRow, NodeState } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { Condition, NodePath, NodeRow, NodeState } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { stateColumn } from "../findings.tsx";
 import { State, TruncatedList, UserText } from "../state.tsx";

@@ -1,6 +1,6 @@
 import type { ComponentChildren } from "preact";
-import type { AttentionItem, Condition, OverviewView, Problem } from "../../api/ui/shape.ts";
 import { linkTo } from "../address.ts";
+import type { AttentionItem, Condition, OverviewView, Problem } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { type Explanation, Value } from "../explain.tsx";
 import { Findings } from "../findings.tsx";

@@ -1,5 +1,5 @@
-import type { Hop, L7RouteView, ServerRow } from "../../api/ui/shape.ts";
 import type { Address } from "../address.ts";
+import type { Hop, L7RouteView, ServerRow } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command } from "../explain.tsx";
 import { Findings, stateColumn, VerdictText } from "../findings.tsx";

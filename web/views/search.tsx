@@ -1,6 +1,6 @@
-import type { SearchResult } from "../../api/ui/shape.ts";
 import type { Address } from "../address.ts";
 import { linkTo } from "../address.ts";
+import type { SearchResult } from "../api/shape.ts";
 import { UserText } from "../state.tsx";
 import { createSubscription } from "../stream.ts";
 import { formatDate } from "../time.tsx";

@@ -1,5 +1,5 @@
-import type { EndedTask, TaskView } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { EndedTask, TaskView } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command } from "../explain.tsx";
 import { Findings, VerdictText } from "../findings.tsx";

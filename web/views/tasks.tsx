@@ -1,5 +1,5 @@
-import type { Rows, TaskRow } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { Rows, TaskRow } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { stateColumn } from "../findings.tsx";
 import { TruncatedList, UserText } from "../state.tsx";

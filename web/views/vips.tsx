@@ -1,5 +1,5 @@
-import type { BackendRow, Condition, Hop, VipRowView } from "../../api/ui/shape.ts";
 import { type Address, linkTo } from "../address.ts";
+import type { BackendRow, Condition, Hop, VipRowView } from "../api/shape.ts";
 import { COMMANDS } from "../commands.ts";
 import { Command, Value } from "../explain.tsx";
 import { Findings, stateColumn, VerdictText } from "../findings.tsx";

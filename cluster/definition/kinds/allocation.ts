@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { readNetwork, readRecord } from "../../../overlay/leader/stored.ts";
+import { readNetwork, readRecord } from "../../allocation/stored.ts";
 import type { RecordKind } from "../record.ts";
 
 /** A node's tunnel endpoint and subnets. Key: the node ID. */

@@ -7,7 +7,7 @@ export const POLICY_FEATURE = "policy";
 export interface StoredPolicies {
   /** Unix time of the write in milliseconds, increased if necessary so that it exceeds every earlier write. */
   readonly at: number;
-  /** The policies as JSON, compressed with gzip and encoded in base64. See cluster/policy-store.ts. */
+  /** The policies as JSON, compressed with gzip and encoded in base64. See policy/agent/policy-store.ts. */
   readonly entries: string;
 }
 

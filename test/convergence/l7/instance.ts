@@ -1,11 +1,11 @@
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { removeObsoleteBalancers } from "../../../agent/l7lb/resources.ts";
-import { RunningL7 } from "../../../agent/l7lb/start.ts";
+import { type Config, SCHEMA } from "../../../agent/config/config.ts";
 import { factName, type TaskFact } from "../../../facts/fact.ts";
-import { type Config, SCHEMA } from "../../../host/config.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
+import { removeObsoleteBalancers } from "../../../l7lb/agent/resources.ts";
+import { RunningL7 } from "../../../l7lb/agent/start.ts";
 import type { PoolReport } from "../../../l7lb/report.ts";
 import { createSelfSigned } from "../../../l7lb/tls/make.ts";
 import { createJsonLog } from "../../../lib/log.ts";

@@ -1,3 +1,4 @@
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../cluster/allocation/network.ts";
 import type { MastersContext } from "../../../cluster/masters/context.ts";
 import { Masters } from "../../../cluster/masters/masters.ts";
 import { PoolDocuments } from "../../../cluster/pool-documents.ts";
@@ -6,7 +7,6 @@ import { NodeTrust } from "../../../cluster/trust/node-trust.ts";
 import type { NodeState } from "../../../gossip/state.ts";
 import { replaceDurably } from "../../../lib/durable.ts";
 import { Retries } from "../../../lib/retries.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../overlay/leader/network.ts";
 import { SILENT_LOG } from "../../support/definition.ts";
 import type { Host, Network } from "./network.ts";
 import { type Replica, STATE_DIR, startReplica } from "./replica.ts";

@@ -1,3 +1,4 @@
+import { defaultAllocationRequest } from "../../../cluster/allocation/types.ts";
 import { ContainerCounter } from "../../../cluster/containers.ts";
 import { hasLeft } from "../../../cluster/definition/contacts.ts";
 import { ClusterDefinition } from "../../../cluster/definition/definition.ts";
@@ -10,7 +11,6 @@ import { OwnFacts } from "../../../cluster/own-facts.ts";
 import { deriveClusterKey, type KeyRing } from "../../../gossip/key.ts";
 import type { NodeState } from "../../../gossip/state.ts";
 import { every } from "../../../lib/every.ts";
-import { defaultAllocationRequest } from "../../../overlay/leader/types.ts";
 import { SILENT_LOG } from "../../support/definition.ts";
 import { type Host, HostProcess, type Network } from "./network.ts";
 

@@ -1,9 +1,9 @@
 import { expect } from "chai";
+import { readConfig } from "../../../agent/config/config.ts";
+import { RunningSettings } from "../../../agent/config/running-settings.ts";
 import type { AppliedOverlay, Feature, FeatureContext } from "../../../agent/feature.ts";
+import { StateSlot } from "../../../agent/http/state-slot.ts";
 import { Lifecycle } from "../../../agent/lifecycle.ts";
-import { StateSlot } from "../../../api/state-slot.ts";
-import { readConfig } from "../../../host/config.ts";
-import { RunningSettings } from "../../../host/running-settings.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { every } from "../../../lib/every.ts";
 import { startLoop } from "../../../lib/loop.ts";

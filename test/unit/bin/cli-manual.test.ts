@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import type { Command } from "commander";
-import { createApp } from "../../../bin/app.ts";
+import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { GENERATED_PAGES } from "../../../scripts/docs.ts";
 import { parseSteps, ROOT, readPage } from "../../support/manual.ts";

@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Command } from "commander";
-import { createApp } from "../../../bin/app.ts";
+import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree, runCommandLine } from "../../../bin/cli.ts";
 import { VERSION } from "../../../lib/version.ts";
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { createApp } from "../../../bin/app.ts";
+import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 
 describe("the list of commands", () => {

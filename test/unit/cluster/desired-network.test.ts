@@ -1,8 +1,8 @@
 import { expect } from "chai";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../cluster/allocation/network.ts";
 import { overlayKind } from "../../../cluster/definition/kinds/overlay.ts";
 import { settingKind } from "../../../cluster/definition/kinds/setting.ts";
 import { desiredNetwork, desiredTunnel, resolveNetwork } from "../../../cluster/desired-network.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../overlay/leader/network.ts";
 import { memoryDefinition } from "../../support/definition.ts";
 
 const NETWORK = parseOverlayNetwork(DEFAULT_NETWORK);

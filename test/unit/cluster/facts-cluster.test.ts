@@ -1,4 +1,9 @@
 import { expect } from "chai";
+import { buildAssignment } from "../../../cluster/allocation/assignment.ts";
+import { toAssignmentBody } from "../../../cluster/allocation/fact-body.ts";
+import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../cluster/allocation/network.ts";
+import { register } from "../../../cluster/allocation/register.ts";
+import { buildRegistry, createDraft } from "../../../cluster/allocation/registry.ts";
 import {
   claimedEpoch,
   clusterFromFacts,
@@ -8,14 +13,9 @@ import {
 import type { Fact } from "../../../facts/fact.ts";
 import { FactView } from "../../../facts/view.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
-import { buildAssignment } from "../../../overlay/leader/assignment.ts";
-import { toAssignmentBody } from "../../../overlay/leader/fact-body.ts";
-import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../../overlay/leader/network.ts";
-import { register } from "../../../overlay/leader/register.ts";
-import { buildRegistry, createDraft } from "../../../overlay/leader/registry.ts";
 import { computeDesiredState } from "../../../overlay/table.ts";
 import { nodeFact } from "../../support/facts.ts";
-import { network, node } from "../overlay/leader/fixture.ts";
+import { network, node } from "./allocation/fixture.ts";
 
 const TUNNEL = { vni: 1024, port: 64_000 };
 

@@ -15,7 +15,7 @@ import { eventually } from "../../support/lab.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
 import { HANG_MS } from "../../support/wait.ts";
-import { silentLog } from "../overlay/leader/fixture.ts";
+import { silentLog } from "./allocation/fixture.ts";
 
 const random = seededRandom(SEED);
 

@@ -1,12 +1,12 @@
 import { expect } from "chai";
-import { History } from "../../../api/history.ts";
 import { ContainerCounter } from "../../../cluster/containers.ts";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { OwnFacts } from "../../../cluster/own-facts.ts";
+import { History } from "../../../diagnosis/history.ts";
 import { findStatus } from "../../../facts/find-status.ts";
 import { changesFromGossip } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import { FactView } from "../../../facts/view.ts";
-import type { Cluster } from "../../../overlay/cluster.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { nodeFact } from "../../support/facts.ts";
 

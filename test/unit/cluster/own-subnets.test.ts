@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { OwnSubnets } from "../../../cluster/own-subnets.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import type { Cluster } from "../../../overlay/cluster.ts";
 
 /** Node `n<i>` has the subnet `10.<k>.<i>.0/24` in overlay number `k`. */
 function clusterOf(nodeCount: number, ...names: readonly string[]): Cluster {

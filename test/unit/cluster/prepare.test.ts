@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { defaultAllocationRequest } from "../../../cluster/allocation/types.ts";
 import { allocationRequestFor } from "../../../cluster/prepare.ts";
-import { defaultAllocationRequest } from "../../../overlay/leader/types.ts";
 
 describe("a node's allocation request", () => {
   for (const [role, subnets, as] of [

@@ -1,15 +1,15 @@
 import { expect } from "chai";
 import fc from "fast-check";
+import { buildAssignment } from "../../../cluster/allocation/assignment.ts";
+import { toAssignmentBody } from "../../../cluster/allocation/fact-body.ts";
+import { register } from "../../../cluster/allocation/register.ts";
+import { buildRegistry, createDraft } from "../../../cluster/allocation/registry.ts";
+import { defaultAllocationRequest } from "../../../cluster/allocation/types.ts";
 import { allocationsFromView } from "../../../cluster/remembered.ts";
 import { FactView } from "../../../facts/view.ts";
 import { formatIp } from "../../../lib/address.ts";
-import { buildAssignment } from "../../../overlay/leader/assignment.ts";
-import { toAssignmentBody } from "../../../overlay/leader/fact-body.ts";
-import { register } from "../../../overlay/leader/register.ts";
-import { buildRegistry, createDraft } from "../../../overlay/leader/registry.ts";
-import { defaultAllocationRequest } from "../../../overlay/leader/types.ts";
 import { assignmentFact, nodeFact } from "../../support/facts.ts";
-import { network, node } from "../overlay/leader/fixture.ts";
+import { network, node } from "./allocation/fixture.ts";
 
 describe("allocations recovered from the view", () => {
   it("match the leader's store", () => {

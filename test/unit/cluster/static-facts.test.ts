@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { clusterFromFacts } from "../../../cluster/facts-cluster.ts";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { buildStaticFacts, diffStaticFacts } from "../../../cluster/static-facts.ts";
 import { canonicalizeFact } from "../../../facts/codec.ts";
 import { FactView } from "../../../facts/view.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { nodeFact } from "../../support/facts.ts";
 
 const cluster = (...names: readonly string[]) => {

@@ -1,10 +1,10 @@
 import { expect } from "chai";
-import { fetchDnsFlags } from "../../../agent/mesos-task-dns/flags.ts";
-import { RunningMesosTaskDns } from "../../../agent/mesos-task-dns/start.ts";
-import { buildSampleConfig } from "../../../bin/cni-samples.ts";
+import { readConfig } from "../../../agent/config/config.ts";
 import { createBridgePlugin } from "../../../cni/bridge.ts";
+import { buildSampleConfig } from "../../../containers/cli/cni-samples.ts";
+import { fetchDnsFlags } from "../../../containers/mesos-task-dns/flags.ts";
+import { RunningMesosTaskDns } from "../../../containers/mesos-task-dns/start.ts";
 import type { HttpSend } from "../../../facts/sources/mesos-http.ts";
-import { readConfig } from "../../../host/config.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import type { Files } from "../../../lib/files.ts";
 import { mesosTaskDnsPath } from "../../../lib/mesos-task-dns.ts";

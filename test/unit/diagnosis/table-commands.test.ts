@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Command } from "commander";
-import { createApp } from "../../../bin/app.ts";
+import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { FAULTS } from "../../support/faults.ts";
 import {

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { diagnose } from "../../../diagnosis/diagnose.ts";
+import { diagnose } from "../../../agent/health/diagnose.ts";
 import { findingsPage } from "../../../scripts/findings-page.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../support/diagnosis-examples.ts";
 import { RULES } from "../../support/features.ts";

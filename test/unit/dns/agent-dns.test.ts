@@ -1,11 +1,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
+import { type Config, readConfig } from "../../../agent/config/config.ts";
 import { AgentDns } from "../../../dns/agent-dns.ts";
 import { InterfaceEndpoints } from "../../../dns/interface-endpoints.ts";
 import { type DnsSettings, parseDnsSettings } from "../../../dns/settings.ts";
 import { FactView } from "../../../facts/view.ts";
-import { type Config, readConfig } from "../../../host/config.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
@@ -13,7 +13,7 @@ import { decoded, queryBytes } from "../../support/dns.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { freePort } from "../../support/free-port.ts";
 import { until } from "../../support/wait.ts";
-import { silentLog } from "../overlay/leader/fixture.ts";
+import { silentLog } from "../cluster/allocation/fixture.ts";
 
 function settingsWith(changes: Partial<Config>): DnsSettings {
   return parseDnsSettings({ ...readConfig({ text: undefined, file: "none", env: {} }).config, ...changes });

@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { type Config, readConfig } from "../../../agent/config/config.ts";
 import { parseDnsSettings } from "../../../dns/settings.ts";
-import { type Config, readConfig } from "../../../host/config.ts";
 import { formatIp } from "../../../lib/address.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";
 

@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { listOverlayRanges, selectReserved } from "../../../agent/bindings/reserved.ts";
-import { VIP_FINDINGS } from "../../../agent/l4lb/findings.ts";
 import { type Fact, factName, type NodeBody } from "../../../facts/fact.ts";
 import type { Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
+import { listOverlayRanges, selectReserved } from "../../../l4lb/agent/bindings/reserved.ts";
+import { VIP_FINDINGS } from "../../../l4lb/agent/findings.ts";
 import { formatVip } from "../../../l4lb/label.ts";
 import { LabelRules } from "../../../l4lb/label-rules.ts";
 import { VipTable } from "../../../l4lb/table.ts";

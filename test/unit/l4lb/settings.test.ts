@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../host/config.ts";
+import { readConfig } from "../../../agent/config/config.ts";
 import { parseVipSettings, vipRanges } from "../../../l4lb/settings.ts";
 import { formatIp, formatPrefix } from "../../../lib/address.ts";
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { buildLabNodes, parseOverlay, renderNodesFile } from "../../../lab/topology.ts";
 import { formatPrefix } from "../../../lib/address.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 
 describe("the topology of a lab", () => {
   it("numbers hosts and gives each an underlay address of both families", () => {

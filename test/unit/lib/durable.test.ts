@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { replaceDurably } from "../../../lib/durable.ts";
-import { rejectionOf } from "../overlay/leader/fixture.ts";
+import { rejectionOf } from "../cluster/allocation/fixture.ts";
 
 // test/sim/power.test.ts covers power failures.
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { Retries } from "../../../lib/retries.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
-import { silentLog } from "../overlay/leader/fixture.ts";
+import { silentLog } from "../cluster/allocation/fixture.ts";
 
 describe("Retries", () => {
   const clock = fakeClock(1_000_000);

@@ -1,9 +1,9 @@
 import { expect } from "chai";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
 import { listAllocated } from "../../../overlay/allocated.ts";
-import type { Cluster } from "../../../overlay/cluster.ts";
 import { buildEgressCommands } from "../../../overlay/egress.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 
 function clusterWith(...subnets: string[]): Cluster {
   const nodes = subnets.map((dcos, at) => ({ name: `n${at}`, address: `10.0.0.${at + 1}`, subnets: { dcos } }));

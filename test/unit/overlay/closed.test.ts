@@ -1,8 +1,8 @@
 import { expect } from "chai";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
+import { EXCLUSIVE_SCOPE, type OverlayScope } from "../../../cluster/networks/scope.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
-import type { Cluster } from "../../../overlay/cluster.ts";
 import { generateCniFiles } from "../../../overlay/cni-config.ts";
-import { EXCLUSIVE_SCOPE, type OverlayScope } from "../../../overlay/scope.ts";
 import { computeDesiredState, type DesiredState } from "../../../overlay/table.ts";
 import { testCluster } from "../../support/overlay-suite.ts";
 

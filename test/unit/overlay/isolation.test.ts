@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { parsePrefix } from "../../../lib/address.ts";
-import type { Overlay } from "../../../overlay/cluster.ts";
 import { buildIsolationCommands, buildIsolationRemoval, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { describeOperation } from "../../../kernel/encode.ts";
 import type { Link, Operation } from "../../../kernel/kernel.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { isEmpty, type KernelState, planOverlay } from "../../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../../overlay/table.ts";
 import { settled } from "../../bench/overlay.ts";

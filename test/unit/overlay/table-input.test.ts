@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { parsePrefix } from "../../../lib/address.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { readHostNetwork } from "../../../overlay/observe.ts";
 import { ROUTE_PROTOCOL } from "../../../overlay/table.ts";
 import { collectDesiredStateInput } from "../../../overlay/table-input.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import {
   computeDesiredState,
   type DesiredState,

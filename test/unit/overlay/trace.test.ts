@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import { parseIp } from "../../../lib/address.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { type KernelState, planOverlay } from "../../../overlay/plan.ts";
 import { computeDesiredState } from "../../../overlay/table.ts";
 import { type Trace, traceAddress } from "../../../overlay/trace.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import { parseNodesFile } from "../../../cluster/networks/nodes-file.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { parsePrefix } from "../../../lib/address.ts";
-import { parseNodesFile } from "../../../overlay/nodes-file.ts";
 import { findUnderlay } from "../../../overlay/underlay.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
 

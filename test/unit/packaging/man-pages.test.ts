@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { createApp } from "../../../bin/app.ts";
+import { createApp } from "../../../agent/cli/app.ts";
+import { KEYS } from "../../../agent/config/config.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { collectCompletionNodes } from "../../../bin/completion.ts";
-import { KEYS } from "../../../host/config.ts";
 import { generateManPages } from "../../../packaging/man-pages.ts";
 
 describe("the manual pages", () => {

@@ -2,8 +2,8 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { INSTALLED_EXECUTABLE } from "../../../migrate/executable.ts";
-import { DROP_IN_NAME, renderAgentDropIn } from "../../../migrate/unit-files.ts";
+import { INSTALLED_EXECUTABLE } from "../../../dcos/migrate/executable.ts";
+import { DROP_IN_NAME, renderAgentDropIn } from "../../../dcos/migrate/unit-files.ts";
 
 const STEPS = join(import.meta.dir, "../../../packaging/steps.sh");
 /** These commands and functions only print their names, so that the steps cannot change this machine. */

@@ -12,11 +12,15 @@ import {
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { KEYS, readConfig, type Settings } from "../../../../agent/config/config.ts";
+import { withInheritedValues } from "../../../../agent/config/inherited.ts";
+import { hasSetting, NEW_SETTINGS } from "../../../../agent/config/releases.ts";
 import type { Feature } from "../../../../agent/feature.ts";
-import { FEATURES } from "../../../../agent/features.ts";
+import { applyEdit, recordEdits } from "../../../../agent/rollback/journal.ts";
 import { planRollback, type RollbackPlan } from "../../../../agent/rollback/plan.ts";
 import { undoRollback } from "../../../../agent/rollback/undo.ts";
 import { holdRunDir } from "../../../../agent/run-dir.ts";
+import { FEATURES } from "../../../../bin/features.ts";
 import { formatDefinitionFile } from "../../../../cluster/definition/file.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../../../../cluster/definition/kinds/allocation.ts";
 import { bindingKind } from "../../../../cluster/definition/kinds/binding.ts";
@@ -25,10 +29,6 @@ import { identityKind } from "../../../../cluster/definition/kinds/identity.ts";
 import { APPOINTMENT_KEY, appointmentKind } from "../../../../cluster/definition/kinds/leadership.ts";
 import { anonymousRecord, type DefinitionRecord, encodeRecord } from "../../../../cluster/definition/record.ts";
 import { RecordSet } from "../../../../cluster/definition/record-set.ts";
-import { KEYS, readConfig, type Settings } from "../../../../host/config.ts";
-import { applyEdit, recordEdits } from "../../../../host/rollback/journal.ts";
-import { withInheritedValues } from "../../../../host/settings/inherited.ts";
-import { hasSetting, NEW_SETTINGS } from "../../../../host/settings/releases.ts";
 import { linuxFiles as files } from "../../../../kernel/file.ts";
 import { IpvsPortRules } from "../../../../l4lb/dataplanes/ipvs-port-rules.ts";
 import { formatPrefix, parseIp } from "../../../../lib/address.ts";
@@ -49,7 +49,7 @@ describe("release declarations", () => {
 
   it("cover every feature and setting", () => {
     for (const { name, since } of FEATURES) expect(since, name).to.be.oneOf(RELEASE_NAMES);
-    expect(Object.values(NEW_SETTINGS).flat(), "host/settings/releases.ts").to.have.members(KEYS);
+    expect(Object.values(NEW_SETTINGS).flat(), "agent/config/releases.ts").to.have.members(KEYS);
   });
 
   for (const commit of RELEASES) {

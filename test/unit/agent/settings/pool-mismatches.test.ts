@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import type { Config } from "../../../../agent/config/config.ts";
 import { PoolMismatches } from "../../../../agent/settings/pool-mismatches.ts";
 import { FactView } from "../../../../facts/view.ts";
-import type { Config } from "../../../../host/config.ts";
 import { nodeFact, vipFact } from "../../../support/facts.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 

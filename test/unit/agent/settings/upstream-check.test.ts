@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import { type Config, readConfigFromEnv } from "../../../../agent/config/config.ts";
 import { findUpstreamProblem, validateUpstreams } from "../../../../agent/settings/upstream-check.ts";
 import type { UpstreamNetwork } from "../../../../dns/forward/network.ts";
-import { type Config, readConfigFromEnv } from "../../../../host/config.ts";
 import { formatEndpoint } from "../../../../lib/endpoint.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 

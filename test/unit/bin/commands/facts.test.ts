@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import type { Api } from "../../../../api/server.ts";
+import type { Api } from "../../../../agent/http/server.ts";
 import { formatFacts } from "../../../../bin/commands/facts.ts";
 import { sampleState } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";

@@ -1,14 +1,14 @@
 import { expect } from "chai";
-import type { NodeEntry } from "../../../../api/nodes.ts";
-import type { Api } from "../../../../api/server.ts";
+import type { NodeEntry } from "../../../../agent/http/nodes.ts";
+import type { Api } from "../../../../agent/http/server.ts";
 import { formatNodes, resolveNodeId } from "../../../../bin/commands/node.ts";
 import { describeMissingMaster } from "../../../../bin/commands/node-identity.ts";
-import { buildRegistry } from "../../../../overlay/leader/registry.ts";
+import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
 import { member, type SampleState, sampleState } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";
 import { assignmentFact, nodeFact } from "../../../support/facts.ts";
 import { sampleApi } from "../../../support/sample-api.ts";
-import { network } from "../../overlay/leader/fixture.ts";
+import { network } from "../../cluster/allocation/fixture.ts";
 
 describe("dcos-net node", () => {
   let sample: SampleState;

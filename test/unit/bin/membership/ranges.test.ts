@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { chooseRanges, renderOverlayNetwork } from "../../../../bin/membership/ranges.ts";
+import { parseOverlayNetworkText } from "../../../../cluster/allocation/network.ts";
+import type { UsedRange } from "../../../../cluster/networks/free-range.ts";
 import { formatPrefix, parsePrefix } from "../../../../lib/address.ts";
-import type { UsedRange } from "../../../../overlay/free-range.ts";
-import { parseOverlayNetworkText } from "../../../../overlay/leader/network.ts";
 
 const used = (...prefixes: readonly string[]): UsedRange[] =>
   prefixes.map((prefix) => ({ prefix: parsePrefix(prefix), by: `a route to ${prefix}` }));

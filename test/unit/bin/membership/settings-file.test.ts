@@ -2,7 +2,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { createApp } from "../../../../bin/app.ts";
+import { createApp } from "../../../../agent/cli/app.ts";
 import {
   planSettings,
   readMembership,

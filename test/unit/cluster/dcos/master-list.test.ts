@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { parseZooKeeperUrl, withDcosMasters } from "../../../../cluster/allocation/zookeeper-url.ts";
 import { DcosMasterList } from "../../../../cluster/dcos/master-list.ts";
 import { listMesosMasterUrls } from "../../../../cluster/mesos-sources.ts";
 import { deriveClusterAddresses } from "../../../../dns/cluster-addresses.ts";
@@ -6,7 +7,6 @@ import { generateRecords } from "../../../../dns/naming.ts";
 import { formatRecordData } from "../../../../dns/record.ts";
 import { FactView } from "../../../../facts/view.ts";
 import { Retries } from "../../../../lib/retries.ts";
-import { parseZooKeeperUrl, withDcosMasters } from "../../../../overlay/leader/zookeeper-url.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { SILENT_LOG } from "../../../support/definition.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";

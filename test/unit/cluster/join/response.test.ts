@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
+import { type Config, SCHEMA } from "../../../../agent/config/config.ts";
 import type { ClusterDefinition } from "../../../../cluster/definition/definition.ts";
 import {
   ENCRYPTION_KEY,
@@ -14,11 +15,10 @@ import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/resp
 import { deriveTokenKey } from "../../../../cluster/join/token.ts";
 import { JoinTokens } from "../../../../cluster/join/tokens.ts";
 import type { KnownMember } from "../../../../cluster/member.ts";
+import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../../../gossip/stream-seal.ts";
-import { type Config, SCHEMA } from "../../../../host/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
-import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
 import { memoryDefinition } from "../../../support/definition.ts";
 import { localFacts } from "../../../support/l7-source.ts";
 

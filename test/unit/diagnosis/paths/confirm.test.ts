@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { diagnose } from "../../../../diagnosis/diagnose.ts";
+import { diagnose } from "../../../../agent/health/diagnose.ts";
 import type { PathObservation } from "../../../../diagnosis/observations.ts";
 import { confirmPath } from "../../../../diagnosis/paths/confirm.ts";
 import { PATH_RULES } from "../../../../diagnosis/rules/paths.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import type { Finding } from "../../../../agent/health/finding.ts";
 import { formatCanaryReport } from "../../../../diagnosis/canary/report.ts";
-import type { Finding } from "../../../../diagnosis/finding.ts";
 import { markContradictions } from "../../../../diagnosis/rules/canary.ts";
 
 const AT = "2026-01-01T12:00:00.000Z";

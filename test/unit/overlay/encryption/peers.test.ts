@@ -1,9 +1,9 @@
 import { expect } from "chai";
+import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
+import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import type { WireguardPeer, WireguardState } from "../../../../kernel/wireguard.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../../../lib/address.ts";
-import type { Cluster, ClusterNode } from "../../../../overlay/cluster.ts";
 import { computePeers, type DesiredPeer, planDevice, recoverKeys } from "../../../../overlay/encryption/peers.ts";
-import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
 
 const PORT = 64_001;
 const PRIVATE_KEY = `00${"11".repeat(30)}40`;

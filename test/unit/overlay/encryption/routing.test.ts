@@ -1,8 +1,8 @@
 import { expect } from "chai";
+import type { ClusterNode } from "../../../../cluster/networks/cluster.ts";
+import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatPrefix, parseIp } from "../../../../lib/address.ts";
-import type { ClusterNode } from "../../../../overlay/cluster.ts";
 import type { EncryptionSetup } from "../../../../overlay/encryption/routing.ts";
-import { parseNodesFile } from "../../../../overlay/nodes-file.ts";
 import { planOverlay } from "../../../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../../../overlay/table.ts";
 import { traceAddress } from "../../../../overlay/trace.ts";

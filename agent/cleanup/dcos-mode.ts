@@ -1,0 +1,13 @@
+import { NetError } from "../../lib/error.ts";
+import type { Config } from "../config/config.ts";
+import { isDcosMode } from "../config/dcos-mode.ts";
+
+/** Throws in the DC/OS mode, in which the tunnel, the DNS addresses and the virtual IPs belong to DC/OS. */
+export function rejectInDcosMode(config: Config, tried: string): void {
+  if (!isDcosMode(config)) return;
+  throw new NetError("conflict", {
+    tried,
+    said: "this host runs in the DC/OS mode, and DC/OS needs the network resources that the agent maintains",
+    remedy: "run `dcos-net migrate undo` to return them to the DC/OS daemon; nothing was changed",
+  });
+}

@@ -1,0 +1,21 @@
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { isDcosMode } from "../config/dcos-mode.ts";
+import type { Host } from "./host.ts";
+import type { ManagedResource } from "./resource.ts";
+
+type TableHost = Pick<Host, "config" | "kernel">;
+
+/** Checks for an inet table. In the DC/OS mode, even a query must not make the kernel load nf_tables. */
+export function hasTable({ config, kernel }: TableHost, name: string): boolean {
+  return !isDcosMode(config) && new ManagedTable(kernel.nftables, name).exists();
+}
+
+/** Lists an inet table as a managed resource if it exists. */
+export function listTable(
+  host: TableHost,
+  name: string,
+  traits: Pick<ManagedResource, "since" | "isProtection">,
+): ManagedResource[] {
+  const remove = (): void => new ManagedTable(host.kernel.nftables, name).remove();
+  return hasTable(host, name) ? [{ ...traits, what: `table inet ${name}`, remove }] : [];
+}

@@ -1,0 +1,89 @@
+import type { Command } from "commander";
+import { tryParseIp } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { type ApiAddress, requestAllPages, requestApi } from "../http/client.ts";
+import { classifyApiError } from "../http/error-cause.ts";
+import type { App } from "./app.ts";
+import { UsageError, withUsageErrors } from "./checked.ts";
+import { readTolerantConfig } from "./tolerant-config.ts";
+
+/** Options shared by all commands that query the agent. */
+export interface ApiOptions {
+  readonly api?: ApiAddress;
+  readonly json?: boolean;
+}
+
+export function withApi(command: Command): Command {
+  return command
+    .option(
+      "--api <address>",
+      "agent API address (overrides the api_address and api_port settings)",
+      withUsageErrors(parseApiAddress),
+    )
+    .option("--json", "print JSON");
+}
+
+/** Sends a request to the selected agent; see {@link requestApi}. A request rejected as invalid is a usage error. */
+export function queryAgent(
+  app: App,
+  options: ApiOptions,
+  path: string,
+  body?: object,
+  timeoutMs?: number,
+): Promise<unknown> {
+  return requestApi(resolveApiAddress(app, options), path, body, timeoutMs).catch((error: unknown) => {
+    throw toCliError(error);
+  });
+}
+
+/** Fetches a paginated list from the selected agent; see {@link requestAllPages}. */
+export function queryAgentPages<P extends { readonly next?: string }, T>(
+  app: App,
+  options: ApiOptions,
+  path: string,
+  filters: Readonly<Record<string, string | undefined>>,
+  entriesOf: (page: P) => readonly T[],
+): Promise<T[]> {
+  return requestAllPages(resolveApiAddress(app, options), path, filters, entriesOf).catch((error: unknown) => {
+    throw toCliError(error);
+  });
+}
+
+function toCliError(error: unknown): unknown {
+  if (!(error instanceof NetError)) return error;
+  const { code, tried, said: reason, remedy } = error;
+  if (code === "invalid")
+    return new UsageError(code, { tried, ...(reason && { said: reason }), ...(remedy && { remedy }) });
+  if (classifyApiError(error) !== "unknown-path") return error;
+  return new NetError("unsupported", {
+    tried: "query this node's agent",
+    said: "the agent does not support this request, because its cluster is static (a nodes file) or it is an older version",
+    remedy: "in a static cluster, use `dcos-net overlay peers` to list nodes and `dcos-net status` to check this node",
+  });
+}
+
+/** Returns the `--api` address, or else the local agent's address. Throws a NetError if the local API is disabled. */
+export function resolveApiAddress(app: App, { api }: ApiOptions): ApiAddress {
+  if (api !== undefined) return api;
+  const { api_address, api_port } = readTolerantConfig(app);
+  if (api_address !== "") return { address: api_address, port: api_port };
+  throw new NetError("unavailable", {
+    tried: "query the agent",
+    said: "the API is disabled (setting api_address)",
+    remedy: "set api_address, for example to 127.0.0.1, and restart the agent",
+  });
+}
+
+/** Parses `127.0.0.1:62080` or `[::1]:62080`. Throws a NetError for any other format. */
+function parseApiAddress(text: string): ApiAddress {
+  const [, bracketed, plain, digits] = /^(?:\[([^\]]+)\]|([^:]+)):(\d{1,5})$/.exec(text) ?? [];
+  const address = bracketed ?? plain ?? "";
+  const port = Number(digits);
+  const expectedFamily = bracketed === undefined ? 4 : 6;
+  if (tryParseIp(address)?.family === expectedFamily && port >= 1 && port <= 65_535) return { address, port };
+  throw new NetError("invalid", {
+    tried: `use ${JSON.stringify(text.slice(0, 100))} as the API address`,
+    said: "expected an IP address and a port",
+    remedy: "use the format 127.0.0.1:62080 or [::1]:62080",
+  });
+}

@@ -1,0 +1,71 @@
+export { formatAge } from "../../lib/age.ts";
+export { formatCount } from "../../lib/count.ts";
+
+/** A command's output streams. Tests substitute an in-memory implementation. */
+export interface Output {
+  /** Writes a line of the result to standard output. */
+  line(text: string): void;
+  /** Writes progress or a warning to standard error. */
+  note(text: string): void;
+  /** Returns true once the output is closed, so that a command that only prints can stop early. */
+  readonly isClosed?: () => boolean;
+}
+
+/** The first write error on standard output. */
+let writeError: NodeJS.ErrnoException | undefined;
+
+/**
+ * Handles write errors. If a reader such as `head` closes the pipe, the command continues normally. Any other error,
+ * such as a full disk, is a failure.
+ */
+export function guardOutput(): void {
+  process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+    if (writeError === undefined && error.code !== "EPIPE") {
+      terminal.note(`dcos-net: cannot write the output: ${error.message}`);
+      // The error may arrive after the command has returned.
+      process.exitCode = 1;
+    }
+    writeError ??= error;
+  });
+  // Ignore write errors on standard error, because they cannot be reported anywhere.
+  process.stderr.on("error", () => {});
+}
+
+/** Returns true if a write failed for any reason other than a closed pipe. */
+export function hasLostOutput(): boolean {
+  return writeError !== undefined && writeError.code !== "EPIPE";
+}
+
+export const terminal: Output = {
+  line: (text) => void process.stdout.write(`${text}\n`),
+  note: (text) => void process.stderr.write(`${text}\n`),
+  isClosed: () => writeError !== undefined,
+};
+
+/** Prints `value` as one JSON document, or as the text that `lines` returns. */
+export function show<T>(out: Output, json: boolean, value: T, lines: (value: T) => readonly string[]): void {
+  if (json) out.line(JSON.stringify(value, null, 2));
+  else for (const line of lines(value)) out.line(line);
+}
+
+/** Formats aligned `  name  value` lines, omitting empty values. */
+export function fields(values: Readonly<Record<string, string | undefined>>): string[] {
+  const rows = Object.entries(values).filter(([, value]) => value !== undefined && value !== "");
+  const width = Math.max(...rows.map(([name]) => name.length));
+  return rows.map(([name, value]) => `  ${name.padEnd(width)}  ${value}`);
+}
+
+/** Formats a table with two spaces between columns. `right` lists the indexes of right-aligned columns. */
+export function table(header: readonly string[], rows: readonly (readonly string[])[], right: readonly number[] = []) {
+  const all = [header, ...rows];
+  const widths = header.map((_, column) => Math.max(...all.map((row) => row[column]?.length ?? 0)));
+  return all.map((row) =>
+    row
+      .map((cell, column) => {
+        const width = widths[column] ?? 0;
+        return right.includes(column) ? cell.padStart(width) : cell.padEnd(width);
+      })
+      .join("  ")
+      .trimEnd(),
+  );
+}

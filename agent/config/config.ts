@@ -1,0 +1,183 @@
+import { DOCKER_SETTINGS } from "../../containers/docker/settings.ts";
+import { DNS_SETTINGS } from "../../dns/agent/settings.ts";
+import { VIPS_SETTINGS } from "../../l4lb/agent/settings.ts";
+import { L7_SETTINGS } from "../../l7lb/agent/schema/l7.ts";
+import { findDuplicateKeys, readDocument, syntaxForPath } from "../../lib/document.ts";
+import { DocumentError, formatTextPosition } from "../../lib/encoding.ts";
+import { NetError } from "../../lib/error.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
+import { isObject } from "../../lib/object.ts";
+import { OVERLAY_SETTINGS } from "../../overlay/agent/settings.ts";
+import { CLUSTER_SETTINGS } from "./cluster.ts";
+import { DCOS_SETTINGS } from "./dcos.ts";
+import { findDcosModeConflict } from "./dcos-mode.ts";
+import type { Setting } from "./kinds.ts";
+import { NODE_SETTINGS } from "./node.ts";
+import { TASKS_SETTINGS } from "./tasks.ts";
+
+/** Used if `--config` is absent. The file is optional. */
+export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
+const ENVIRONMENT_PREFIX = "DCOS_NET_";
+const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
+
+/** The definitions of all settings. */
+export const SCHEMA = {
+  ...NODE_SETTINGS,
+  ...CLUSTER_SETTINGS,
+  ...OVERLAY_SETTINGS,
+  ...DOCKER_SETTINGS,
+  ...TASKS_SETTINGS,
+  ...VIPS_SETTINGS,
+  ...L7_SETTINGS,
+  ...DNS_SETTINGS,
+  ...DCOS_SETTINGS,
+} as const satisfies Readonly<Record<string, Setting>>;
+
+export type Key = keyof typeof SCHEMA;
+/** A validated value for every key. */
+export type Config = { readonly [K in Key]: (typeof SCHEMA)[K]["fallback"] };
+/** The source of each value: `default`, `cluster`, a release, the file path, an environment variable or a flag. */
+export type Origins = Readonly<Record<Key, string>>;
+
+export interface ConfigSources {
+  /** The content of the configuration file, or undefined if it does not exist. */
+  readonly text: Uint8Array | string | undefined;
+  /** The file path, for messages. */
+  readonly file: string;
+  readonly env: Readonly<Record<string, string | undefined>>;
+}
+
+/** The loaded settings and their validation results. Invalid values are replaced with defaults. */
+export interface Settings {
+  readonly config: Config;
+  readonly origins: Origins;
+  /** Error messages, each starting with its location. */
+  readonly problems: readonly string[];
+  /** Warnings, each starting with its location, about input that is accepted only for backward compatibility. */
+  readonly warnings: readonly string[];
+}
+
+export const KEYS = Object.keys(SCHEMA) as Key[];
+
+/** Environment variable that overrides a key: `DCOS_NET_RUN_DIR` for `run_dir`. */
+export function environmentVariable(key: Key): string {
+  return `${ENVIRONMENT_PREFIX}${key.toUpperCase()}`;
+}
+
+/**
+ * Returns the environment variable with which a systemd unit can change a setting's default. A value in the
+ * configuration file overrides that variable.
+ */
+function defaultEnvironmentVariable(key: Key): string {
+  return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
+}
+
+export function isKey(word: string): word is Key {
+  return Object.hasOwn(SCHEMA, word);
+}
+
+/**
+ * Returns the effective settings. Throws a NetError `invalid` that lists every invalid value and unknown key, with
+ * spelling suggestions.
+ */
+export function readConfig(sources: ConfigSources): Settings {
+  return requireValid(inspectConfig(sources));
+}
+
+/** Returns the settings if they are valid. Otherwise, throws like {@link readConfig}. */
+export function requireValid(settings: Settings): Settings {
+  const { problems } = settings;
+  if (problems.length === 0) return settings;
+  throw new NetError("invalid", { tried: "read the configuration", said: problems.join("; "), remedy: REMEDY });
+}
+
+/** Returns the defaults with the overrides in `env`, without reading a configuration file. */
+export function readConfigFromEnv(env: ConfigSources["env"]): Config {
+  return readConfig({ text: undefined, file: DEFAULT_CONFIG_FILE, env }).config;
+}
+
+/** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
+export function inspectConfig({ text, file, env }: ConfigSources): Settings {
+  const { given, positionOf, problems, warnings = [] } = openFile(text, file);
+  for (const key of Object.keys(given)) {
+    if (!isKey(key)) problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(key)}`);
+  }
+  const values: Partial<Record<Key, string | number>> = {};
+  const origins: Partial<Record<Key, string>> = {};
+  const isDcosMode = SCHEMA.migration_mode.accept(findRawValue("migration_mode", given, file, env)[0]) === "dcos";
+  for (const key of KEYS) {
+    const [value, origin] = findRawValue(key, given, file, env);
+    const locate = (): string => (origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`);
+    const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
+    if (accepted === undefined) {
+      problems.push(`${locate()} must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
+    }
+    const wanted = accepted ?? SCHEMA[key].fallback;
+    const isGiven = value !== undefined && accepted !== undefined;
+    const conflict = isDcosMode ? findDcosModeConflict(key, wanted) : undefined;
+    if (conflict !== undefined && isGiven) problems.push(`${locate()} ${conflict.problem}`);
+    values[key] = conflict?.replacement ?? wanted;
+    origins[key] = isGiven && conflict === undefined ? origin : "default";
+  }
+  return { config: values as Config, origins: origins as Origins, problems, warnings };
+}
+
+/** Returns a key's raw value and its source. The value is undefined if the key is not set. */
+function findRawValue(
+  key: Key,
+  given: Readonly<Record<string, unknown>>,
+  file: string,
+  env: ConfigSources["env"],
+): [value: unknown, origin: string] {
+  const variable = environmentVariable(key);
+  if (env[variable] !== undefined) return [env[variable], variable];
+  if (given[key] !== undefined) return [given[key], file];
+  const defaultVariable = defaultEnvironmentVariable(key);
+  return [env[defaultVariable], defaultVariable];
+}
+
+const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
+
+/** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
+export function suggestKey(key: string): string {
+  const suggestion = findClosestMatch(key, KEYS);
+  return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
+}
+
+export function describeType({ article, type }: (typeof SCHEMA)[Key]): string {
+  return article === undefined ? type : `${article} ${type}`;
+}
+
+interface OpenedFile {
+  readonly given: Readonly<Record<string, unknown>>;
+  /** Returns the file name and position of a key. */
+  readonly positionOf: (key: string) => string;
+  readonly problems: string[];
+  readonly warnings?: readonly string[];
+}
+
+function openFile(content: ConfigSources["text"], file: string): OpenedFile {
+  const invalidFile = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
+  if (content === undefined) return { given: {}, positionOf: () => file, problems: [] };
+  try {
+    const { value, positionOf } = readDocument(content, syntaxForPath(file));
+    if (!isObject(value)) return invalidFile(`${file}: must be a JSON object`);
+    const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
+    if (other !== undefined) return invalidFile(`${file}: this is ${other[1]}`);
+    const formatKeyPosition = (key: string): string => `${file}, ${formatTextPosition(positionOf(key))}`;
+    return { given: value, positionOf: formatKeyPosition, problems: [], warnings: findDuplicateKeys(content, file) };
+  } catch (error) {
+    if (error instanceof DocumentError) return invalidFile(`${file}, ${error.message}`);
+    throw error;
+  }
+}
+
+/** Files that users may confuse with the configuration file, each recognized by a characteristic key. */
+const OTHER_FILES: readonly (readonly [key: string, what: string])[] = [
+  ["nodes", "a nodes file: use it with the nodes_file setting or `dcos-net agent --nodes`"],
+  ["overlays", "a list of overlays: use it with the overlay_network_file setting"],
+  ["cniVersion", "a CNI configuration: move it to cni_dir"],
+  ["tasks", "a task file: move it to task_dir"],
+  ["masters", "a Mesos-DNS configuration: use it with the mesos_dns_file setting"],
+  ["resolvers", "a Mesos-DNS configuration: use it with the mesos_dns_file setting"],
+];

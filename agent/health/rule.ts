@@ -1,0 +1,34 @@
+import type { Observations } from "../../diagnosis/observations.ts";
+import type { Area, Finding, Severity, Subject } from "./finding.ts";
+
+/** The fields of a finding that a rule derives from the observations. */
+export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" | "owner" | "impact" | "blocks"> {
+  /** Start of the problem in Unix milliseconds. Defaults to the time of first detection. */
+  readonly since?: number;
+  /** Overrides the rule's severity. */
+  readonly severity?: Severity;
+  /** Overrides the rule's area. */
+  readonly area?: Area;
+  /** Defaults to the node in `owner`, or else the local node. */
+  readonly subjects?: readonly Subject[];
+  /** Overrides the kinds that the rule suppresses. */
+  readonly suppresses?: readonly string[];
+  /** The kinds of findings that suppress this one, in addition to those that list it in `suppresses`. */
+  readonly explainedBy?: readonly string[];
+  /** A node ID or resource name that links this finding to the findings it causes. */
+  readonly scope?: string;
+}
+
+/** A rule that detects one kind of problem. */
+export interface DiagnosisRule<Input = Observations> {
+  readonly kind: string;
+  readonly severity: Severity;
+  /** Defaults to `network`. */
+  readonly area?: Area;
+  /**
+   * The kinds of findings to suppress, because they are consequences of this problem. If a match has a scope, it
+   * suppresses only findings with the same scope.
+   */
+  readonly suppresses?: readonly string[];
+  find(observations: Input): Iterable<RuleMatch>;
+}

@@ -1,0 +1,16 @@
+import type { Cancel, Clock } from "../../lib/clock.ts";
+import { every, WAKE_UP_MS } from "../../lib/every.ts";
+import { Histogram } from "../../lib/histogram.ts";
+
+/** Bucket bounds in seconds. */
+const BOUNDS = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10];
+
+/** Creates the histogram of event loop delays, which affect gossip, queries and reconciliation. */
+export function createLoopDelayHistogram(): Histogram {
+  return new Histogram(BOUNDS);
+}
+
+/** Samples the event loop delay until canceled. Any stall longer than the wake-up interval is detected. */
+export function watchLoop(clock: Clock, delays: Histogram): Cancel {
+  return every(clock, WAKE_UP_MS, (lateMs) => delays.observe(lateMs / 1000));
+}

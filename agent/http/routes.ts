@@ -1,0 +1,52 @@
+import { dcosRoutes } from "../../dcos/api/dcos-routes.ts";
+import { VERSION } from "../../lib/version.ts";
+import { pageRoutes } from "../../web/api/routes.ts";
+import type { Events } from "./events.ts";
+import type { Metric } from "./metric.ts";
+import { METRICS_TYPE, type MetricsPage } from "./metrics.ts";
+import { readQuery } from "./query.ts";
+import type { Route } from "./route.ts";
+import { get, withoutQuery } from "./route-builders.ts";
+import type { ApiState } from "./state.ts";
+
+/** The routes and metrics that a feature adds to the API. */
+export interface ApiExtension {
+  routes?(state: ApiState): readonly Route[];
+  readonly metrics?: readonly Metric[];
+}
+
+/** Returns all routes of a node's API. */
+export function routes(
+  extensions: readonly ApiExtension[],
+  state: ApiState,
+  metrics: MetricsPage,
+  events: Events,
+): readonly Route[] {
+  const all: Route[] = [
+    ...extensions.flatMap((extension) => extension.routes?.(state) ?? []),
+    get(
+      "/v1/version",
+      withoutQuery(() => ({ Service: "dcos-net", Version: VERSION })),
+    ),
+    get("/v1/events", ({ query }) => events.answer(query, watched)),
+    get("/metrics", async ({ query }) => {
+      readQuery(query, []);
+      return { status: 200, body: await metrics.render(), contentType: METRICS_TYPE };
+    }),
+    ...dcosRoutes(state, metrics),
+  ];
+  const page = pageRoutes(state);
+  const watched = [...all, ...page];
+  const list = [
+    ...all.flatMap(({ method, path, isPlaceholder }) => (isPlaceholder ? [] : `${method} ${path}`)),
+    "GET /ui/",
+  ];
+  return [
+    get(
+      "/",
+      withoutQuery(() => ({ routes: list })),
+    ),
+    ...all,
+    ...page,
+  ];
+}

@@ -1,0 +1,51 @@
+import * as v from "valibot";
+import { NetError } from "../../lib/error.ts";
+import { strictObject } from "../../lib/schema.ts";
+import { validateBody } from "./body.ts";
+import type { Route } from "./route.ts";
+import { get, post, withoutQuery } from "./route-builders.ts";
+import type { ApiState, TrustOperations } from "./state.ts";
+
+const nodeId = v.pipe(v.string(), v.nonEmpty(), v.maxLength(256));
+const rotateRequest = strictObject({});
+const removeRequest = strictObject({ node: nodeId, force: v.optional(v.boolean(), false) });
+const trustRequest = strictObject({
+  node: nodeId,
+  publicKey: v.pipe(v.string(), v.regex(/^[0-9a-f]{64}$/, "expected 64 hexadecimal digits")),
+});
+
+/** Routes for cluster secrets and node identities. Each responds with the current report. */
+export function secretRoutes(state: ApiState): Route[] {
+  const change = (path: string, apply: (body: unknown) => Promise<void>): Route =>
+    post(path, async (body) => {
+      await apply(body);
+      return requireTrust(state).report();
+    });
+  return [
+    get(
+      "/v1/secrets",
+      withoutQuery(() => requireTrust(state).report()),
+    ),
+    change("/v1/secrets/rotate", (body) => {
+      validateBody(rotateRequest, body, "rotate the cluster secret", "{}");
+      return requireTrust(state).rotate();
+    }),
+    change("/v1/nodes/remove", (body) => {
+      const { node, force } = validateBody(removeRequest, body, "remove a node", '{"node": "ID", "force": false}');
+      return requireTrust(state).remove(node, force);
+    }),
+    change("/v1/nodes/trust", (body) => {
+      const { node, publicKey } = validateBody(trustRequest, body, "trust a key", '{"node": "ID", "publicKey": "KEY"}');
+      return requireTrust(state).trust(node, publicKey);
+    }),
+  ];
+}
+
+function requireTrust({ trust }: ApiState): TrustOperations {
+  if (trust !== undefined) return trust;
+  throw new NetError("not-found", {
+    tried: "manage cluster secrets and node identities",
+    said: "a static cluster has neither",
+    remedy: "to remove a node, edit the nodes file",
+  });
+}

@@ -1,0 +1,85 @@
+import { type Clock, systemClock } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Log } from "../../lib/log.ts";
+import type { Access } from "./access.ts";
+import type { Application } from "./application.ts";
+import type { ApiExtension } from "./routes.ts";
+import type { ApiState } from "./state.ts";
+
+export interface ApiOptions {
+  readonly state: ApiState;
+  readonly extensions: readonly ApiExtension[];
+  /** The IP address to bind. Any client that can reach it has full read access. */
+  readonly address: string;
+  /** Use 0 for an ephemeral port. */
+  readonly port: number;
+  readonly access: Access;
+  readonly clock: Clock;
+  readonly log: Log;
+}
+
+export interface Api {
+  /** The bound port. */
+  readonly port: number;
+  /** Closes all connections and releases the port. */
+  stop(): Promise<void>;
+}
+
+/**
+ * Starts the HTTP API. Throws a NetError `io` if the port is in use. Imports lazily so that other commands start
+ * faster.
+ */
+export async function startApi({ state, extensions, address, port, access, clock, log }: ApiOptions): Promise<Api> {
+  const [
+    { createApplication: application },
+    { Events },
+    { createLoopDelayHistogram: loopDelays, watchLoop },
+    { createMetricsPage: metricsPage },
+    { routes },
+    { RequestCounter },
+    { releaseTaskIndex },
+  ] = await Promise.all([
+    import("./application.ts"),
+    import("./events.ts"),
+    import("./loop-delay.ts"),
+    import("./metrics.ts"),
+    import("./routes.ts"),
+    import("./traffic.ts"),
+    import("../../web/api/task-index.ts"),
+  ]);
+  const traffic = new RequestCounter();
+  const delays = loopDelays();
+  const events = new Events({ state, clock, onIdle: () => releaseTaskIndex(state) });
+  const metrics = extensions.flatMap((extension) => extension.metrics ?? []);
+  const all = routes(extensions, state, metricsPage(metrics, { state, traffic, loopDelays: delays }), events);
+  const { server, port: bound } = await listen(
+    address,
+    port,
+    application({ routes: all, traffic, access, clock, log }),
+  );
+  const unwatch = watchLoop(systemClock, delays);
+  log.info("API listens", { address, port: bound });
+  return {
+    port: bound,
+    async stop() {
+      unwatch();
+      events.stop();
+      server.stop();
+    },
+  };
+}
+
+async function listen(hostname: string, port: number, handler: Application) {
+  const { serveHttp } = await import("../../lib/listeners/http-server.ts");
+  try {
+    const server = serveHttp("api", { host: hostname, port }, handler);
+    return { server, port: await server.listening };
+  } catch (cause) {
+    throw new NetError("io", {
+      tried: `listen on ${hostname} port ${port}, TCP`,
+      said: messageOf(cause),
+      remedy: "find the process that is using the port: ss -lntp",
+      cause,
+    });
+  }
+}

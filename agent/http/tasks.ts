@@ -1,0 +1,58 @@
+import type { TaskFact } from "../../facts/fact.ts";
+import { discoveryName, type Task } from "../../facts/task.ts";
+import { redactTask } from "../../facts/task-shape.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { memoByObject, paginate, readPage } from "./page.ts";
+import { readQuery } from "./query.ts";
+import type { ApiState } from "./state.ts";
+
+/** An entry of `GET /v1/tasks`. */
+export interface TaskEntry extends Task {
+  /** ID of the node that published the task. */
+  readonly owner: string;
+  /** Time at which the owner observed this state (RFC 3339, UTC). */
+  readonly observedAt: string;
+}
+
+export interface TaskPage {
+  /** Changes whenever the cluster view changes. */
+  readonly generation: number;
+  readonly total: number;
+  readonly tasks: readonly TaskEntry[];
+  readonly next?: string;
+}
+
+const sortedKeys = memoByObject((tasks: Snapshot["tasks"]): readonly string[] => [...tasks.keys()].sort());
+
+/**
+ * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID or name), `name`
+ * (task or discovery name) and `node` (ID, name or address).
+ */
+export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage {
+  const { framework, name, node, limit, after } = readQuery(query, ["framework", "name", "node", "limit", "after"]);
+  const snapshot = state.facts();
+  const { tasks, generation } = snapshot;
+  const matches = ({ owner, body }: TaskFact): boolean =>
+    (framework === undefined || framework === body.framework.id || framework === body.framework.name) &&
+    (name === undefined || name === body.name || name === discoveryName(body)) &&
+    (node === undefined || isOnNode(owner, body, node, snapshot));
+  const find = (key: string): TaskFact | undefined => {
+    const fact = tasks.get(key);
+    return fact !== undefined && matches(fact) ? fact : undefined;
+  };
+  const { entries, total, next } = paginate(sortedKeys(tasks), find, readPage(limit, after));
+  return { generation, total, tasks: entries.map(toTaskEntry), ...(next !== undefined && { next }) };
+}
+
+/**
+ * Returns true if the task runs on `node`, which is an ID, a name or an address. The fact's owner counts as the task's
+ * node only if the owner observed the task on its own host.
+ */
+function isOnNode(owner: string, { agent, observer }: Task, node: string, { nodes }: Snapshot): boolean {
+  if (agent.id === node || agent.addresses.includes(node)) return true;
+  return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);
+}
+
+function toTaskEntry({ owner, observedAt, body }: TaskFact): TaskEntry {
+  return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString() };
+}

@@ -1,0 +1,50 @@
+import { readTable } from "../../firewall/commands.ts";
+import { removeFirewallWhere } from "../../firewall/firewall.ts";
+import { wasFirewallUsed } from "../../firewall/lock.ts";
+import { isCanaryOwner } from "../../firewall/owner.ts";
+import { FirewallRecords } from "../../firewall/records.ts";
+import { CONTAINER_TABLES } from "../../firewall/tables.ts";
+import { CANARY_NAME } from "../../lib/canary.ts";
+import { hasErrno } from "../../lib/error.ts";
+import type { Host } from "../cleanup/host.ts";
+import type { ManagedResource } from "../cleanup/resource.ts";
+import { isDcosMode } from "../config/dcos-mode.ts";
+
+/** The link normally disappears with the agent, but the firewall entries outlive a killed agent. */
+export function listCanaryResources(host: Host): ManagedResource[] {
+  const resources: ManagedResource[] = [];
+  if (hasFirewallEntries(host))
+    resources.push({
+      since: "0.3.0",
+      what: "firewall entries of the canary",
+      remove: () => removeCanaryFirewall(host),
+    });
+  if (host.kernel.link(CANARY_NAME) !== undefined)
+    resources.push({ since: "0.3.0", what: `link ${CANARY_NAME}`, remove: () => removeLink(host.kernel, CANARY_NAME) });
+  return resources;
+}
+
+export function removeCanaryFirewall({ kernel, files }: Pick<Host, "kernel" | "files">): void {
+  if (!wasFirewallUsed(files)) return;
+  removeFirewallWhere(kernel, files, CONTAINER_TABLES, ({ comment }) => isCanaryOwner(comment));
+}
+
+/** Removes the link of a namespace that the kernel may be destroying at the same time. */
+export function removeLink(kernel: Host["kernel"], dev: string): void {
+  if (kernel.link(dev) === undefined) return;
+  const [error] = kernel.attempt([{ do: "link.delete", dev }]);
+  if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
+}
+
+/** In the DC/OS mode, even a query must not make the kernel load nf_tables, so only the records count. */
+function hasFirewallEntries({ config, kernel, files }: Host): boolean {
+  if (!wasFirewallUsed(files)) return false;
+  const records = new FirewallRecords(kernel, files);
+  return CONTAINER_TABLES.some((table) => {
+    if (records.owners(table).some(isCanaryOwner)) return true;
+    const chains = isDcosMode(config) ? undefined : kernel.nftables.chains(table.family, table.name);
+    return (
+      chains !== undefined && readTable(kernel.nftables, table, chains).some((each) => isCanaryOwner(each.comment))
+    );
+  });
+}

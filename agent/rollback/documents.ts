@@ -1,0 +1,98 @@
+import { statSync } from "node:fs";
+import { isTaskFileName } from "../../facts/sources/file.ts";
+import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../../facts/sources/file-definition.ts";
+import type { Files } from "../../lib/files.ts";
+import { isObject } from "../../lib/object.ts";
+import { isBefore, type Release } from "../../lib/releases.ts";
+import { type Config, isKey, SCHEMA } from "../config/config.ts";
+import { hasSetting } from "../config/releases.ts";
+import { type FileEdit, formatJson, readContent, tryParseObject } from "./journal.ts";
+
+// Converts the operator's files for an earlier release. The result is always JSON, which is also valid YAML.
+
+export interface PlannedEdit extends FileEdit {
+  /** Describes each change, without values, because a value can be a password. */
+  readonly changes: readonly string[];
+  /** Set if a running agent would apply the edit at once, while it still enforces the policies. */
+  readonly needsStoppedAgent?: boolean;
+}
+
+type Content = Record<string, unknown>;
+
+/** `convert` changes the content in place and describes its changes. A file that no release can parse is left alone. */
+export function planEdit(
+  files: Files,
+  path: string,
+  convert: (content: Content, text: string) => readonly string[],
+): PlannedEdit[] {
+  const before = readContent(files, path);
+  const content = before === undefined ? {} : tryParseObject(before, path);
+  if (content === undefined) return [];
+  const changes = [...new Set(convert(content, before?.toString() ?? "{}"))];
+  return changes.length === 0 ? [] : [{ path, before, after: formatJson(content), changes }];
+}
+
+/** The first release reads YAML only in task files. */
+export function listSyntaxChanges(text: string, release: Release): string[] {
+  try {
+    if (isBefore(release, "a5a9f4e")) JSON.parse(text);
+    return [];
+  } catch {
+    return ["convert to JSON"];
+  }
+}
+
+/** Removes the settings that the release would reject, and sets `values`. */
+export function convertSettings(files: Files, path: string, release: Release, values: Partial<Config>): PlannedEdit[] {
+  return planEdit(files, path, (content, text) => {
+    const changes = listSyntaxChanges(text, release);
+    for (const [key, value] of Object.entries({ ...content, ...values })) {
+      if (!isKey(key) || !hasSetting(release, key)) {
+        delete content[key];
+        changes.push(`remove ${key}`);
+        continue;
+      }
+      // Early releases accept fewer spellings, such as lists and `true` for "on", but all accept numbers as text.
+      const needsPlainForm = isBefore(release, "0.3.0") && typeof SCHEMA[key].fallback === "string";
+      const wanted = needsPlainForm ? SCHEMA[key].accept(value) : value;
+      if (wanted !== content[key]) changes.push(`${key in values ? "set" : "reformat"} ${key}`);
+      content[key] = wanted;
+    }
+    return changes;
+  });
+}
+
+/** Removes the keys for which the release would reject a task. */
+export function convertTaskFiles(files: Files, directory: string, release: Release): PlannedEdit[] {
+  const paths = (directory === "" ? [] : files.list(directory))
+    .filter(isTaskFileName)
+    .map((name) => `${directory}/${name}`);
+  return paths
+    .filter((path) => statSync(path, { throwIfNoEntry: false })?.isFile())
+    .flatMap((path) =>
+      planEdit(files, path, ({ tasks }) => listObjects(tasks).flatMap((task) => convertTask(task, release))),
+    )
+    .map((edit) => ({ ...edit, needsStoppedAgent: true }));
+}
+
+function convertTask(task: Content, release: Release): string[] {
+  const changes = [
+    ...removeNewerKeys(task, TASK_KEY_RELEASES, release),
+    ...listObjects(task["ports"]).flatMap((port) => removeNewerKeys(port, PORT_KEY_RELEASES, release)),
+  ];
+  const labels = isObject(task["labels"]) ? Object.entries(task["labels"]) : [];
+  if (!isBefore(release, "0.3.0") || !labels.some(([, value]) => /[\n\t]/.test(String(value)))) return changes;
+  // A template can contain an access rule, so the task must not be exposed without it.
+  task["labels"] = Object.fromEntries(labels.filter(([name]) => !name.startsWith("HAPROXY_")));
+  return [...changes, `remove the HAPROXY labels of task ${task["name"]}, which has a multi-line template`];
+}
+
+export function removeNewerKeys(content: Content, keys: Readonly<Record<string, Release>>, release: Release): string[] {
+  const newer = Object.entries(keys).filter(([key, since]) => key in content && isBefore(release, since));
+  for (const [key] of newer) delete content[key];
+  return newer.map(([key]) => `remove ${key}`);
+}
+
+export function listObjects(list: unknown): Content[] {
+  return Array.isArray(list) ? list.filter(isObject) : [];
+}

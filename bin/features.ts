@@ -1,0 +1,93 @@
+import { apiFeature } from "../agent/api/feature.ts";
+import { clusterFeature } from "../agent/cluster/feature.ts";
+import { definitionFeature } from "../agent/definition/feature.ts";
+import type { Feature } from "../agent/feature.ts";
+import { listenersFeature } from "../agent/listeners/feature.ts";
+import { memoryFeature } from "../agent/memory/feature.ts";
+import { settingsFeature } from "../agent/settings/feature.ts";
+import { statusFeature } from "../agent/status/feature.ts";
+import { systemdFeature } from "../agent/systemd/feature.ts";
+import { cniServerFeature } from "../containers/cni-server/feature.ts";
+import { dockerFeature } from "../containers/docker/feature.ts";
+import { containerFirewallFeature } from "../containers/firewall/feature.ts";
+import { mesosTaskDnsFeature } from "../containers/mesos-task-dns/feature.ts";
+import { shortNamesFeature } from "../containers/short-names/feature.ts";
+import { dcosClusterFeature } from "../dcos/agent/cluster/feature.ts";
+import { cniPluginsFeature } from "../dcos/agent/cni-plugins/feature.ts";
+import { hostMetadataFeature } from "../dcos/agent/host-metadata/feature.ts";
+import { dcosRulesFeature } from "../dcos/agent/rules/feature.ts";
+import { dcosUnitsFeature } from "../dcos/agent/units/feature.ts";
+import { diagnosisFeature } from "../diagnosis/agent/feature.ts";
+import { canaryFeature } from "../diagnosis/canary/agent/feature.ts";
+import { evidenceFeature } from "../diagnosis/evidence/agent/feature.ts";
+import { peerProbeFeature } from "../diagnosis/paths/agent/feature.ts";
+import { trafficCountersFeature } from "../diagnosis/traffic/agent/counters-feature.ts";
+import { trafficFeature } from "../diagnosis/traffic/agent/feature.ts";
+import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
+import { dnsFeature } from "../dns/agent/feature.ts";
+import { bindingsFeature } from "../l4lb/agent/bindings/feature.ts";
+import { cniDnsOptOutFeature } from "../l4lb/agent/cni-dns.ts";
+import { l4lbFeature } from "../l4lb/agent/feature.ts";
+import { l7lbFeature } from "../l7lb/agent/feature.ts";
+import { egressFeature } from "../overlay/agent/egress/feature.ts";
+import { overlayFeature } from "../overlay/agent/feature.ts";
+import { hostFirewallFeature } from "../overlay/agent/host-firewall/feature.ts";
+import { isolationFeature } from "../overlay/agent/isolation/feature.ts";
+import { networkFeature } from "../overlay/agent/networks/feature.ts";
+import { directFeature, staleDirectRoutesFeature } from "../overlay/direct/agent/feature.ts";
+import { encryptionFeature } from "../overlay/encryption/agent/feature.ts";
+import { bootBarrierFeature } from "../overlay/encryption/agent/wireguard/boot-barrier.ts";
+import { wireguardFeature } from "../overlay/encryption/agent/wireguard/feature.ts";
+import { flowCacheFeature } from "../overlay/flow-cache/agent/feature.ts";
+import { guardFeature } from "../overlay/guard/agent/feature.ts";
+import { policyFeature } from "../policy/agent/feature.ts";
+
+/** All features in start order. Shutdown and `cleanup` use the reverse order. */
+export const FEATURES: readonly Feature[] = [
+  // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
+  dockerFeature,
+  clusterFeature,
+  // Host processes can send plaintext until these two features have started.
+  encryptionFeature,
+  bootBarrierFeature,
+  cniDnsOptOutFeature,
+  staleDirectRoutesFeature,
+  settingsFeature,
+  networkFeature,
+  definitionFeature,
+  dcosClusterFeature,
+  containerFirewallFeature,
+  hostFirewallFeature,
+  dnsFeature,
+  shortNamesFeature,
+  mesosTaskDnsFeature,
+  dcosRulesFeature,
+  hostMetadataFeature,
+  isolationFeature,
+  bindingsFeature,
+  l4lbFeature,
+  l7lbFeature,
+  guardFeature,
+  wireguardFeature,
+  policyFeature,
+  egressFeature,
+  overlayFeature,
+  cniPluginsFeature,
+  cniServerFeature,
+  dcosUnitsFeature,
+  evidenceFeature,
+  trafficFeature,
+  trafficCountersFeature,
+  directFeature,
+  flowCacheFeature,
+  peerProbeFeature,
+  serviceMapFeature,
+  memoryFeature,
+  // These features report on the features above.
+  listenersFeature,
+  canaryFeature,
+  diagnosisFeature,
+  apiFeature,
+  statusFeature,
+  systemdFeature,
+];

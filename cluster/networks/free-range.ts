@@ -1,0 +1,79 @@
+import type { Kernel } from "../../kernel/kernel.ts";
+import {
+  contains,
+  type Family,
+  formatPrefix,
+  type Ip,
+  lastAddress,
+  networkPrefix,
+  offsetIp,
+  overlaps,
+  type Prefix,
+  parsePrefix,
+} from "../../lib/address.ts";
+
+/** An address range in use, with a description of the interface address or route that uses the range. */
+export interface UsedRange {
+  readonly prefix: Prefix;
+  readonly by: string;
+}
+
+/** Routes with a shorter prefix are ignored: the default route, and the two /1 routes with which VPNs override it. */
+const MIN_PREFIX_LENGTH = 2;
+/**
+ * Private and shared address space (RFC 1918, RFC 6598, RFC 4193) in search order. 172.16.0.0/12 is last because
+ * Docker allocates from it.
+ */
+const SPACES = ["10.0.0.0/8", "100.64.0.0/10", "172.16.0.0/12", "fd01:e::/32"].map(parsePrefix);
+
+/** Returns the ranges of this host's addresses and routes, excluding default routes and dcos-net links. */
+export function listUsedRanges(
+  kernel: Pick<Kernel, "links" | "addresses" | "routes">,
+  family: Family = 4,
+): UsedRange[] {
+  const managedLinks = new Set(
+    kernel.links().flatMap(({ name, alias }) => (alias?.startsWith("dcos-net") ? name : [])),
+  );
+  const isForeign = (dev: string | undefined): boolean => dev === undefined || !managedLinks.has(dev);
+  const routes = kernel.routes({ family }).filter(({ dst, dev }) => dst.length >= MIN_PREFIX_LENGTH && isForeign(dev));
+  const addresses = kernel.addresses().filter(({ address, dev }) => address.ip.family === family && isForeign(dev));
+  return [
+    ...addresses.map(({ address, dev }) => ({
+      prefix: networkPrefix(address),
+      by: `${formatPrefix(address)} on ${dev}`,
+    })),
+    ...routes.map(({ dst, dev }) => ({ prefix: dst, by: `the route ${formatPrefix(dst)} dev ${dev ?? "?"}` })),
+  ];
+}
+
+/**
+ * Tries each prefix length in turn and returns the highest free range, because sites usually allocate from the bottom.
+ * If `pool` has ranges of the address family, only those ranges are searched.
+ */
+export function findFreeRange(
+  lengths: readonly number[],
+  usedRanges: readonly UsedRange[],
+  family: Family = 4,
+  pool: readonly Prefix[] = [],
+): Prefix | undefined {
+  const spaces = pool.some(({ ip }) => ip.family === family) ? pool : SPACES;
+  for (const length of lengths) {
+    for (const space of spaces) {
+      const found = space.ip.family === family && length >= space.length && findHighestFree(space, length, usedRanges);
+      if (found) return found;
+    }
+  }
+  return undefined;
+}
+
+function findHighestFree(space: Prefix, length: number, usedRanges: readonly UsedRange[]): Prefix | undefined {
+  for (let last: Ip | undefined = lastAddress(space); last !== undefined && contains(space, last); ) {
+    const candidate = networkPrefix({ ip: last, length });
+    const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, candidate))?.prefix;
+    if (conflict === undefined) return candidate;
+    // If the conflicting range is wider than the candidate, skip the whole range in one step, because it can contain
+    // billions of IPv6 candidates.
+    last = offsetIp(networkPrefix(conflict.length < length ? conflict : candidate).ip, -1);
+  }
+  return undefined;
+}

@@ -1,0 +1,293 @@
+import { type Command, Option } from "commander";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { formatCount, show, table } from "../../agent/cli/output.ts";
+import { bootId } from "../../agent/host/process.ts";
+import type { HeldLease } from "../../ipam/directory.ts";
+import { collectGarbage, releaseSelected } from "../../ipam/gc.ts";
+import { formatHolders } from "../../ipam/holders.ts";
+import { leasesForInterface, type Owner } from "../../ipam/lease.ts";
+import { type RangeSet, rangeFor } from "../../ipam/range.ts";
+import { type LeaseStore, openStore } from "../../ipam/store.ts";
+import { computeUsage, listNetworks, type Usage } from "../../ipam/usage.ts";
+import { formatIp } from "../../lib/address.ts";
+import { readDocument, syntaxForPath } from "../../lib/document.ts";
+import { DocumentError } from "../../lib/encoding.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { readTextFile } from "../../lib/text-file.ts";
+import { findLeakedLeases } from "../leaked-leases.ts";
+import { readConfiguredNetworks } from "./cni-networks.ts";
+
+const LOCK_WAIT_MS = 10_000;
+
+interface Options {
+  readonly dataDir?: string;
+  readonly cniDir?: string;
+  readonly network?: string;
+  readonly json?: boolean;
+}
+
+export function addIpam(program: Command, app: App): void {
+  const ipam = program.command("ipam").description("inspect and clean up this node's address leases");
+  withLeases(withRanges(ipam.command("show")))
+    .description(
+      "show each network's used, free and orphaned addresses, and the three containers with the most addresses",
+    )
+    .action((options: Options) => showUsage(app, options));
+  withLeases(withRanges(ipam.command("check")))
+    .description("check for invalid leases; exits 1 if any are found")
+    .action((options: Options) => check(app, options));
+  withLeases(ipam.command("gc"))
+    .description("release addresses left by crashes and earlier boots")
+    .requiredOption("--network <name>", "network name")
+    .option("--valid <file>", "also release the addresses of attachments not listed in this file")
+    .addOption(
+      new Option("--leaked", "also release the addresses of overlay containers that no longer have a link").conflicts(
+        "valid",
+      ),
+    )
+    .option("--dry-run", "list the addresses without releasing them")
+    .addHelpText(
+      "after",
+      `
+The --valid file is a JSON list in the CNI format cni.dev/valid-attachments:
+  [{"containerID": "…", "ifname": "eth0"}]
+Without --valid or --leaked, the command releases only empty lease files and leases from earlier boots.`,
+    )
+    .action((options: GcOptions) => runGarbageCollection(app, options));
+}
+
+function withLeases(command: Command): Command {
+  return command
+    .option("--data-dir <dir>", "lease directory (overrides the data_dir setting)")
+    .option("--json", "print JSON");
+}
+
+function withRanges(command: Command): Command {
+  return command
+    .option("--network <name>", "filter by network")
+    .option("--cni-dir <dir>", "CNI configuration directory (overrides the cni_dir setting)");
+}
+
+/** A lease directory and the address ranges configured for its networks. */
+interface LeaseDirectory {
+  readonly dataDir: string;
+  readonly ranges: ReadonlyMap<string, readonly RangeSet[]>;
+  /** One error message per invalid configuration file. */
+  readonly problems: readonly string[];
+}
+
+function resolveLeaseDirectory(app: App, options: Options): LeaseDirectory {
+  const { config } = app.settings();
+  const dataDir = options.dataDir ?? config.data_dir;
+  const { networks: all, problems } = readConfiguredNetworks(app.files, options.cniDir ?? config.cni_dir);
+  const networksInDirectory = [...all.values()].filter((network) => network.dataDir === dataDir);
+  return { dataDir, ranges: new Map(networksInDirectory.map(({ name, sets }) => [name, sets])), problems };
+}
+
+function openLeaseStore({ files }: App, dataDir: string, network: string): LeaseStore {
+  return openStore(files, { dataDir, network, bootId: bootId(), lockWaitMs: LOCK_WAIT_MS });
+}
+
+/**
+ * Returns all networks that have leases or a configuration. If `only` is set, returns just that network, or throws if
+ * it is unknown.
+ */
+function selectNetworks(app: App, { dataDir, ranges }: LeaseDirectory, only: string | undefined): string[] {
+  const all = [...new Set([...listNetworks(app.files, dataDir), ...ranges.keys()])].sort();
+  if (only === undefined) return all;
+  if (all.includes(only)) return [only];
+  const reason =
+    all.length === 0 ? `${dataDir} contains no networks` : `no such network (known networks: ${all.join(", ")})`;
+  throw new NetError("not-found", {
+    tried: `find network ${JSON.stringify(only)}`,
+    said: reason,
+    remedy: "see `dcos-net ipam show`",
+  });
+}
+
+/** Inspects each network. An unreadable network is reported and skipped. */
+function inspectEach<T>(app: App, names: readonly string[], inspect: (name: string) => T): T[] {
+  return names.flatMap((name) => {
+    try {
+      return [inspect(name)];
+    } catch (error) {
+      if (!(error instanceof NetError)) throw error;
+      app.out.note(`skipped: network ${JSON.stringify(name)}: ${error.said ?? error.message}`);
+      return [];
+    }
+  });
+}
+
+function showUsage(app: App, options: Options): void {
+  const directory = resolveLeaseDirectory(app, options);
+  for (const problem of directory.problems) app.out.note(`skipped: ${problem}`);
+  const usages = inspectEach(app, selectNetworks(app, directory, options.network), (name) =>
+    computeUsage(openLeaseStore(app, directory.dataDir, name), directory.ranges.get(name)),
+  );
+  show(app.out, options.json === true, usages.map(toJsonUsage), () => formatUsage(usages));
+}
+
+/** Converts sizes to strings, because IPv6 range sizes exceed the precision of JSON numbers. */
+function toJsonUsage({ sets, ...rest }: Usage) {
+  return { ...rest, sets: sets.map((set) => ({ ...set, size: String(set.size), free: String(set.free) })) };
+}
+
+function formatUsage(usages: readonly Usage[]): string[] {
+  if (usages.length === 0) return ["no leases or configured networks on this node"];
+  const rows = usages.flatMap(({ network, used, orphaned, holders, sets }) => {
+    if (sets.length === 0) {
+      return [[network, "(no configuration)", "?", String(used), String(orphaned), "?", formatHolders(holders)]];
+    }
+    return sets.map((set) => [
+      network,
+      set.ranges,
+      String(set.size),
+      String(set.used),
+      String(set.orphaned),
+      String(set.free),
+      formatHolders(set.holders),
+    ]);
+  });
+  return table(["NETWORK", "RANGES", "SIZE", "USED", "ORPHANED", "FREE", "HOLDERS"], rows, [2, 3, 4, 5]);
+}
+
+/** A problem with one lease. */
+interface Finding {
+  readonly network: string;
+  readonly address: string;
+  readonly problem: string;
+}
+
+function check(app: App, options: Options): void {
+  const directory = resolveLeaseDirectory(app, options);
+  const names = selectNetworks(app, directory, options.network);
+  const inspected = inspectEach(app, names, (name) => checkLeases(app, directory, name));
+  const findings = inspected.flat();
+  const subject = inspected.length < names.length ? "every readable lease" : "every lease";
+  show(app.out, options.json === true, findings, (rows) => [
+    ...rows.map(({ network, address, problem }) => `${network} ${address}: ${problem}`),
+    rows.length === 0 ? `${subject} is valid` : `${formatCount(rows.length, "problem")} with leases`,
+  ]);
+  if (findings.length > 0 || inspected.length < names.length) app.exitCode = EXIT.bad;
+}
+
+function checkLeases(app: App, { dataDir, ranges }: LeaseDirectory, network: string): Finding[] {
+  const survey = openLeaseStore(app, dataDir, network).survey();
+  if (survey === undefined) return [];
+  const sets = ranges.get(network);
+  const outside = survey.held.filter(({ ip }) => sets?.every((set) => rangeFor(set, ip) === undefined) === true);
+  const toFindings = (
+    ips: readonly { readonly ip: HeldLease["ip"] }[],
+    problem: (index: number) => string,
+  ): Finding[] => ips.map(({ ip }, index) => ({ network, address: formatIp(ip), problem: problem(index) }));
+  const toLeases = (ips: readonly HeldLease["ip"][]) => ips.map((ip) => ({ ip }));
+  const { earlierBoot } = survey;
+  return [
+    ...toFindings(
+      earlierBoot,
+      (index) => `held since an earlier boot by ${earlierBoot[index]?.holder.id}: release it with ipam gc`,
+    ),
+    ...toFindings(toLeases(survey.empty), () => "a crash left the lease file empty: release it with ipam gc"),
+    ...toFindings(toLeases(survey.foreign), () => "the directory entry is not a lease file: remove it"),
+    ...toFindings(outside, (index) => `outside the network's ranges, held by ${outside[index]?.holder.id}`),
+  ];
+}
+
+interface GcOptions extends Options {
+  readonly network: string;
+  readonly valid?: string;
+  readonly leaked?: boolean;
+  readonly dryRun?: boolean;
+}
+
+function runGarbageCollection(app: App, options: GcOptions): void {
+  const dataDir = options.dataDir ?? app.settings().config.data_dir;
+  const store = openLeaseStore(app, dataDir, options.network);
+  const survey = store.survey();
+  if (survey === undefined) {
+    throw new NetError("not-found", {
+      tried: `find network ${options.network}`,
+      said: `${dataDir} contains no such network`,
+      remedy: "see `dcos-net ipam show`",
+    });
+  }
+  const valid = options.valid === undefined ? undefined : readValidAttachments(options.valid);
+  const fromEarlierBoot = new Set(survey.earlierBoot);
+  const findLeaked =
+    options.leaked === true ? (leases: readonly HeldLease[]) => requireLeaked(app, store, leases) : undefined;
+  const current = survey.held.filter((lease) => !fromEarlierBoot.has(lease));
+  const unwanted = findLeaked?.(current) ?? current.filter((lease) => valid !== undefined && !isValid(lease, valid));
+  const stale = listStaleAddresses(survey);
+  const { addresses, failures } =
+    options.dryRun === true
+      ? { addresses: [...stale, ...unwanted.map(({ ip }) => formatIp(ip))], failures: [] }
+      : releaseLeases(store, stale, valid, findLeaked);
+  show(app.out, options.json === true, { network: options.network, addresses, failures }, () => [
+    ...addresses.map((address) => `${options.dryRun === true ? "would release" : "released"} ${address}`),
+    ...failures.map((failure) => `failed: ${failure}`),
+    `${formatCount(addresses.length, "address")} in ${options.network}`,
+  ]);
+  if (failures.length > 0) app.exitCode = EXIT.bad;
+}
+
+function requireLeaked({ kernel }: App, store: LeaseStore, leases: readonly HeldLease[]): HeldLease[] {
+  const leaked = findLeakedLeases(store, leases, kernel.links(), Date.now());
+  if (leaked !== undefined) return leaked;
+  throw new NetError("invalid", {
+    tried: `find the leaked addresses of network ${store.network}`,
+    said: "the network has no overlay bridge on this host, or another plugin has attached a container to the bridge",
+    remedy: "list the running containers with --valid instead",
+  });
+}
+
+/** Lists the addresses of empty leases and of leases from earlier boots. */
+function listStaleAddresses(survey: ReturnType<LeaseStore["survey"]>): string[] {
+  return survey === undefined ? [] : [...survey.empty, ...survey.earlierBoot.map(({ ip }) => ip)].map(formatIp);
+}
+
+/**
+ * Opening the store releases the `stale` addresses. If `valid` is given, the leases of all other attachments are
+ * released too, and so are the leases that `findLeaked` selects. Returns only the addresses that were released.
+ */
+function releaseLeases(
+  store: LeaseStore,
+  stale: readonly string[],
+  valid: readonly Owner[] | undefined,
+  findLeaked: (leases: readonly HeldLease[]) => readonly HeldLease[] = () => [],
+): { addresses: string[]; failures: string[] } {
+  const { released, failures } =
+    valid === undefined ? releaseSelected(store, findLeaked) : collectGarbage(store, valid);
+  const remaining = new Set(listStaleAddresses(store.survey()));
+  const kept = stale.filter((address) => remaining.has(address));
+  return {
+    addresses: [...new Set([...stale.filter((address) => !remaining.has(address)), ...released.map(formatIp)])],
+    failures: [...failures.map(messageOf), ...kept.map((address) => `the lease of ${address} was not removed`)],
+  };
+}
+
+function isValid(lease: HeldLease, valid: readonly Owner[]): boolean {
+  return valid.some(({ id, ifname }) => id === lease.holder.id && leasesForInterface([lease], ifname).length > 0);
+}
+
+function readValidAttachments(path: string): Owner[] {
+  const invalidFileError = (reason: string) =>
+    new NetError("invalid", {
+      tried: `read valid attachments from ${path}`,
+      said: reason,
+      remedy: "see `ipam gc --help`",
+    });
+  const text = readTextFile(path);
+  if (text === undefined) throw invalidFileError("the file does not exist");
+  try {
+    const { value: list, positionOf } = readDocument(text, syntaxForPath(path));
+    if (!Array.isArray(list)) throw invalidFileError("expected a JSON list");
+    return list.map((entry: unknown, index) => {
+      const { containerID, ifname } = (entry ?? {}) as { containerID?: unknown; ifname?: unknown };
+      if (typeof containerID === "string" && typeof ifname === "string") return { id: containerID, ifname };
+      const reason = `${JSON.stringify(entry).slice(0, 100)} must have containerID and ifname`;
+      throw new DocumentError(reason, positionOf(`[${index}]`));
+    });
+  } catch (error) {
+    throw error instanceof DocumentError ? invalidFileError(error.message) : error;
+  }
+}

@@ -1,0 +1,121 @@
+import { existsSync, realpathSync } from "node:fs";
+import { resolve } from "node:path";
+import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { repeatable } from "../../agent/cli/checked.ts";
+import { show } from "../../agent/cli/output.ts";
+import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
+import {
+  type ClusterNetworks,
+  type ProjectOptions,
+  type ProjectResult,
+  prepareProject,
+  removeProject,
+} from "./project.ts";
+
+const VERBS = {
+  create: ["created", "would create"],
+  update: ["updated", "would update"],
+  keep: ["kept", "would keep"],
+  remove: ["removed", "would remove"],
+} as const;
+
+interface ComposeOptions extends ApiOptions {
+  readonly file?: readonly string[];
+  readonly projectName?: string;
+  readonly envFile?: string;
+  readonly compose?: string;
+  readonly dryRun?: boolean;
+  readonly local?: readonly string[];
+  readonly autoSubnet?: boolean;
+  readonly keepNetworks?: boolean;
+  readonly force?: boolean;
+}
+
+export function addCompose(program: Command, app: App): void {
+  const compose = program.command("compose").description("run a Docker Compose project across hosts");
+  withProjectOptions(compose.command("prepare"))
+    .description("create a project's cluster networks and write a Compose override file that uses them")
+    .option("--local <network>", "leave this network local to each host (repeatable)", repeatable(String))
+    .option("--auto-subnet", "replace the subnets in the Compose file with ranges that the cluster selects")
+    .action(async (directory: string | undefined, options: ComposeOptions) => {
+      const { local = [], autoSubnet = false } = options;
+      const project = { ...toProjectOptions(app, directory, options), local, autoSubnet };
+      const result = await prepareProject(project, connect(app, options));
+      print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
+    });
+  withProjectOptions(compose.command("remove"))
+    .description("undo `compose prepare`; fails if a host still uses the project's networks")
+    .option("--keep-networks", "undo only the file changes, because other hosts still run the project")
+    .option("--force", "remove the networks even if a host still has them as empty Docker networks")
+    .action(async (directory: string | undefined, options: ComposeOptions) => {
+      const { keepNetworks = false, force = false } = options;
+      const project = { ...toProjectOptions(app, directory, options), keepNetworks, force };
+      print(app, options, await removeProject(project, connect(app, options)));
+    });
+}
+
+/** A host that was upgraded from 0.1.0 has short names off without an entry in its configuration file. */
+function checkShortNames(app: App): string[] {
+  const { config, origins } = app.inspectSettings();
+  if (config.short_names === "on") return [];
+  return [
+    `services on other hosts will not resolve, because short_names is off (${origins.short_names}); set it to on and restart the agent`,
+  ];
+}
+
+function withProjectOptions(command: Command): Command {
+  return withApi(command)
+    .argument("[directory]", "project directory (default: the current directory)")
+    .option("-f, --file <file>", "Compose file, as in `docker compose` (repeatable)", repeatable(String))
+    .option("-p, --project-name <name>", "project name, as in `docker compose`")
+    .option("--env-file <file>", "environment file, as in `docker compose`")
+    .option("--compose <program>", "Compose executable (default: `docker compose`, then `docker-compose`)")
+    .option("--dry-run", "show the changes without applying them");
+}
+
+function toProjectOptions(app: App, directory: string | undefined, options: ComposeOptions): ProjectOptions {
+  const { file: files = [], projectName, envFile, compose, dryRun = false } = options;
+  return {
+    directory: resolve(currentDirectory(app), directory ?? "."),
+    files,
+    projectName,
+    envFile,
+    compose,
+    dryRun,
+    env: app.env,
+  };
+}
+
+/** Compose derives the project name from the shell's name for the directory, which may be a symbolic link. */
+function currentDirectory({ env }: App): string {
+  const { PWD: logical = "" } = env;
+  return existsSync(logical) && realpathSync(logical) === process.cwd() ? logical : process.cwd();
+}
+
+function connect(app: App, options: ApiOptions): ClusterNetworks {
+  return {
+    list: async () => (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[],
+    change: async (request) => (await queryAgent(app, options, "/v1/networks", request)) as NetworkResult,
+  };
+}
+
+function print(app: App, { json = false }: ComposeOptions, result: ProjectResult): void {
+  if (!json) for (const warning of result.warnings) app.out.note(`warning: ${warning}`);
+  show(app.out, json, result, formatResult);
+}
+
+function formatResult({ project, dryRun, networks, files, command }: ProjectResult): string[] {
+  const changes = [
+    ...networks.map(({ name, action }) => `${VERBS[action][dryRun ? 1 : 0]} network ${name}`),
+    ...files.map(({ path, action }) => `${VERBS[action][dryRun ? 1 : 0]} ${path}`),
+  ];
+  if (changes.length === 0) return [`project ${project} has no cluster networks and no override file`];
+  if (command === undefined || dryRun || networks.length === 0) return changes;
+  const words = command.map((word) => (/^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
+  return [
+    ...changes,
+    `Prepare project ${project} on each host. Then start a service with: ${words.join(" ")} up --detach --no-deps SERVICE`,
+  ];
+}

@@ -1,0 +1,209 @@
+import { realpathSync } from "node:fs";
+import { basename, dirname, relative, resolve } from "node:path";
+import { NetError } from "../../lib/error.ts";
+import type { NetworkEntry, NetworkRequest, NetworkResult } from "../../overlay/api/networks.ts";
+import { applyEdits, type FileEdit, readLatin1 } from "./edits.ts";
+import { ensureClusterNetwork, planAction } from "./ensure.ts";
+import { findLayout, type Layout, type ProjectSelection, planEdits } from "./layout.ts";
+import { type ComposeModel, parseModel } from "./model.ts";
+import { formatOverride } from "./override.ts";
+import { findPlacementLimits } from "./placement.ts";
+import { type PlannedNetwork, planNetworks, toClusterName } from "./plan.ts";
+import { type ComposeProgram, findCompose } from "./program.ts";
+
+/** The agent's network API. */
+export interface ClusterNetworks {
+  list(): Promise<readonly NetworkEntry[]>;
+  change(request: NetworkRequest): Promise<NetworkResult>;
+}
+
+export interface ProjectOptions extends ProjectSelection {
+  readonly projectName: string | undefined;
+  /** The Compose executable. By default, the command searches PATH. */
+  readonly compose: string | undefined;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  readonly dryRun: boolean;
+}
+
+/** The result of `compose prepare` and `compose remove`, as printed with `--json`. */
+export interface ProjectResult {
+  readonly project: string;
+  readonly dryRun: boolean;
+  readonly networks: readonly { readonly name: string; readonly action: "create" | "update" | "keep" | "remove" }[];
+  readonly files: readonly { readonly path: string; readonly action: "create" | "update" | "keep" | "remove" }[];
+  readonly warnings: readonly string[];
+  /** The arguments that start Compose with the override file. Absent after `remove`. */
+  readonly command?: readonly string[];
+}
+
+/** Writes the override file and creates the cluster networks. A failure leaves the project's files unchanged. */
+export async function prepareProject(
+  options: ProjectOptions & { readonly local: readonly string[]; readonly autoSubnet: boolean },
+  cluster: ClusterNetworks,
+): Promise<ProjectResult> {
+  const { dryRun, local, autoSubnet } = options;
+  const compose = await findCompose(options.compose, options.env);
+  const layout = findLayout(options, options.env, compose.isLegacy);
+  const { model, project, args: originalArgs } = await loadProject(compose, layout, options);
+  const existing = await cluster.list();
+  const { networks, warnings } = planNetworks({ model, project, existing, local, autoSubnet });
+  const override = networks.length === 0 ? undefined : formatOverride(project, model, networks, compose);
+  const edits = planEdits(layout, override);
+  const listed = layout.activation === "manual" ? [...layout.files, ...(override ? [layout.overrideFile] : [])] : [];
+  const args = [...commonArguments(options), ...listed.flatMap((path) => ["--file", path])];
+
+  const findCurrent = ({ name }: PlannedNetwork) => existing.find((each) => each.name === name);
+  const ensureAll = async (isTrial: boolean): Promise<void> => {
+    for (const network of networks) {
+      await ensureClusterNetwork((request) => cluster.change(request), network, findCurrent(network), isTrial);
+    }
+  };
+  // Compose cannot replace a network that has containers. Its attempt stops the service and leaves it stopped.
+  const isFirstUse = override !== undefined && layout.generated.length === 0;
+  const needsDown = isFirstUse && (await compose.hasContainers(layout.directory, originalArgs));
+  await ensureAll(true);
+  if (!dryRun) {
+    await applyEdits(edits, async () => {
+      if (override !== undefined) checkOverride(parseModel(await compose.config(layout.directory, args)), networks);
+      await ensureAll(false);
+    });
+  }
+  const isKept = override !== undefined && !edits.some(({ path }) => path === layout.overrideFile);
+  return {
+    project,
+    dryRun,
+    networks: networks.map((network) => ({ name: network.name, action: planAction(network, findCurrent(network)) })),
+    files: [...(isKept ? [{ path: layout.overrideFile, action: "keep" as const }] : []), ...edits.map(describeEdit)],
+    warnings: [
+      ...(needsDown ? [describeRequiredDown(compose)] : []),
+      ...warnings,
+      ...findPlacementLimits(model),
+      ...findFileWarnings(layout, project, override !== undefined),
+    ],
+    command: [...compose.command, ...args],
+  };
+}
+
+/** Removes the project's cluster networks and undoes the file changes. Changes nothing if a network is in use. */
+export async function removeProject(
+  options: ProjectOptions & { readonly keepNetworks: boolean; readonly force: boolean },
+  cluster: ClusterNetworks,
+): Promise<ProjectResult> {
+  const { dryRun, keepNetworks, force } = options;
+  const compose = await findCompose(options.compose, options.env);
+  const layout = findLayout(options, options.env, compose.isLegacy);
+  // The recorded name works even if the Compose file has become invalid.
+  const recorded = layout.generated[0]?.project;
+  const project = normalizeName(
+    options.projectName ?? recorded ?? (await loadProject(compose, layout, options)).project,
+  );
+  // The files may belong to another project that runs from the same directory.
+  const edits = recorded === undefined || recorded === project ? planEdits(layout, undefined) : [];
+  const owned = keepNetworks ? [] : await listOwnedNetworks(cluster, project);
+  const deleteAll = async (isTrial: boolean): Promise<void> => {
+    for (const { name } of owned) await cluster.change({ action: "delete", name, force, dryRun: isTrial });
+  };
+  await deleteAll(true);
+  if (!dryRun) await applyEdits(edits, () => deleteAll(false));
+  const networks = owned.map(({ name }) => ({ name, action: "remove" as const }));
+  return { project, dryRun, networks, files: edits.map(describeEdit), warnings: [] };
+}
+
+async function listOwnedNetworks(cluster: ClusterNetworks, project: string): Promise<NetworkEntry[]> {
+  try {
+    return (await cluster.list()).filter((each) => each.project === toClusterName(project));
+  } catch (cause) {
+    if (!(cause instanceof NetError) || cause.code !== "unavailable") throw cause;
+    const remedy = [
+      cause.remedy ?? [],
+      "if this host has left the cluster, add --keep-networks to remove only the files",
+    ];
+    throw new NetError(cause.code, {
+      tried: cause.tried,
+      ...(cause.said && { said: cause.said }),
+      remedy: remedy.flat().join("; "),
+      cause,
+    });
+  }
+}
+
+/** Reads the project without the override file. */
+async function loadProject(
+  compose: ComposeProgram,
+  layout: Layout,
+  options: ProjectOptions,
+): Promise<{ readonly model: ComposeModel; readonly project: string; readonly args: readonly string[] }> {
+  const { directory, files, envFile } = layout;
+  // With --file, Compose 1 would read the `.env` file next to the first Compose file instead.
+  const isElsewhere = options.envFile === undefined && dirname(envFile) !== dirname(files[0]);
+  const args = [
+    ...commonArguments(options),
+    ...(isElsewhere && readLatin1(envFile) !== undefined ? ["--env-file", envFile] : []),
+    ...files.flatMap((path) => ["--file", path]),
+  ];
+  const model = parseModel(await compose.config(directory, args));
+  // Only Compose 1 omits the name. Unlike later releases, it resolves a symbolic link to the project's directory.
+  const name =
+    model.name ??
+    options.projectName ??
+    layout.variable("COMPOSE_PROJECT_NAME") ??
+    basename(realpathSync(dirname(files[0])));
+  return { model, project: normalizeName(name), args };
+}
+
+function normalizeName(name: string): string {
+  const project = name.toLowerCase().replace(/[^a-z0-9_-]/g, "");
+  if (project !== "") return project;
+  const details = { said: "the name has no ASCII letters or digits", remedy: "set COMPOSE_PROJECT_NAME in .env" };
+  throw new NetError("invalid", { tried: `use project name ${JSON.stringify(name)}`, ...details });
+}
+
+function commonArguments({ projectName, envFile }: ProjectOptions): string[] {
+  return [
+    ...(projectName === undefined ? [] : ["--project-name", projectName]),
+    ...(envFile === undefined ? [] : ["--env-file", resolve(envFile)]),
+  ];
+}
+
+/** Compose releases differ in how they find and merge files, so this checks the result instead of assuming it. */
+function checkOverride(model: ComposeModel, networks: readonly PlannedNetwork[]): void {
+  const missed = networks.find(({ key, name, addressing }) => {
+    const { driver, driver_opts, ipam } = model.networks[key] ?? {};
+    return (
+      driver !== "dcos" ||
+      driver_opts?.["network"] !== name ||
+      Boolean(ipam?.config?.length) !== (addressing !== undefined)
+    );
+  });
+  if (missed === undefined) return;
+  throw new NetError("unsupported", {
+    tried: `override network ${missed.key}`,
+    said: "Compose did not apply the override file",
+    remedy: "list the project's files with --file, or upgrade Compose",
+  });
+}
+
+function describeRequiredDown({ command }: ComposeProgram): string {
+  return `the project has containers on its previous networks; run \`${command.join(" ")} down\` on this host before you start a service`;
+}
+
+function findFileWarnings(layout: Layout, project: string, hasOverride: boolean): string[] {
+  const { activation, directory, overrideFile, generated } = layout;
+  const warnings = generated
+    .filter((file) => file.project !== project)
+    .map(
+      (file) =>
+        `the override file was generated for project ${file.project}; if that project no longer exists, run: dcos-net compose remove --project-name ${file.project}`,
+    );
+  if (hasOverride && activation === "env-file") {
+    warnings.push(
+      `Compose loads ${relative(directory, overrideFile)} only if you run it in ${directory} without --file`,
+    );
+  }
+  return warnings;
+}
+
+function describeEdit({ path, before, after }: FileEdit): ProjectResult["files"][number] {
+  if (after === undefined) return { path, action: "remove" };
+  return { path, action: before === undefined ? "create" : "update" };
+}

@@ -1,0 +1,34 @@
+import { removeUnused } from "../../agent/cleanup/resource.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { keepsResources } from "../../agent/config/node.ts";
+import type { Feature } from "../../agent/feature.ts";
+import { bootId } from "../../agent/host/process.ts";
+import { formatIp } from "../../lib/address.ts";
+import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
+import type { DockerService } from "./start.ts";
+
+/** The Docker network and IPAM driver. */
+export const dockerFeature: Feature<DockerService> = {
+  name: "docker",
+  since: "eb7dac5",
+  isEnabled: (config) => config.docker === "on",
+  async start(context) {
+    const { startDocker } = await import("./start.ts");
+    await context.retries.attempt("record that the Docker driver is enabled", () => recordOwnership(context));
+    return startDocker({
+      ...context,
+      bootId: bootId(),
+      createClusterNetwork: (request) => context.state.networks().change({ action: "ensure", ...request }),
+      checkStaticAddress: (overlay, ip) => context.state.networks().checkStaticAddress(overlay, formatIp(ip)),
+    });
+  },
+  async disable(context) {
+    const { log } = context;
+    if (isDcosMode(context.config) || keepsResources(context.config, "docker") || !isOwner(context)) return;
+    const { dockerResources } = await import("./resources.ts");
+    // Keep user-created networks, because the agent could not recreate them if the driver is enabled again.
+    await removeUnused(await dockerResources(context, log, { keepUserNetworks: true }), log);
+    releaseOwnership(context);
+  },
+  resources: async (host, log) => (await import("./resources.ts")).dockerResources(host, log),
+};

@@ -1,0 +1,16 @@
+import type { Config } from "../../agent/config/config.ts";
+import type { HostListener } from "../../cnm-driver/host-port-choice.ts";
+import { listListeningSockets } from "../../diagnosis/agent/containers.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { equalIp, tryParseIp } from "../../lib/address.ts";
+import { splitWords } from "../../lib/words.ts";
+
+/** Lists the host's listening sockets. NAT does not see the DNS server's untracked queries (dns/notrack.ts). */
+export function listHostListeners(kernel: Kernel, config: Config): HostListener[] {
+  const isUntracked = config.dns === "on" && config.dns_notrack === "on";
+  const addresses = isUntracked ? splitWords(config.dns_addresses).flatMap((text) => tryParseIp(text) ?? []) : [];
+  return kernel.enter(listListeningSockets).map((socket) => ({
+    ...socket,
+    bypassesNat: socket.port === config.dns_port && addresses.some((ip) => equalIp(ip, socket.ip)),
+  }));
+}

@@ -1,0 +1,232 @@
+import type { Config } from "../../agent/config/config.ts";
+import type { AppliedOverlay, RunningFeature } from "../../agent/feature.ts";
+import { findPortHolder } from "../../agent/host/port-holder.ts";
+import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
+import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
+import { createDockerEngine } from "../../cnm-driver/engine.ts";
+import { forgetNeighbors } from "../../cnm-driver/neighbors.ts";
+import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
+import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
+import { Repairer } from "../../cnm-driver/repair.ts";
+import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
+import { createDockerDetector } from "../../lib/docker-presence.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
+import type { Retries } from "../../lib/retries.ts";
+import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
+import { createEngineRootFinder } from "./engine-root.ts";
+import { listHostListeners } from "./host-listeners.ts";
+import { buildDockerOverlays } from "./overlays.ts";
+import { listServiceRanges } from "./service-ranges.ts";
+import { removeAbandonedEndpoints } from "./uninstalled.ts";
+
+const MIN_GAP_MS = 500;
+const MAX_GAP_MS = 5000;
+const FIRST_RETRY_MS = 1000;
+const MAX_RETRY_MS = 10_000;
+
+export interface DockerDependencies extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress"> {
+  readonly config: Config;
+  readonly kernel: Kernel;
+  readonly files: Files;
+  readonly log: Log;
+  readonly retries: Retries;
+  readonly bootId: string;
+  readonly clock?: Clock;
+}
+
+/** The running Docker driver. */
+export interface DockerService extends RunningFeature {
+  /** Lists the bridges of all Docker networks that use this driver. */
+  readonly bridges: () => readonly string[];
+  /** Returns the reason why Docker containers cannot use an applied overlay yet, if there is one. */
+  findDelay(overlay: string): NetworkDelay | undefined;
+  /** Returns the number of Docker networks on this node that use the overlay. */
+  countNetworks(overlay: string): number;
+  /** Lists the containers that are attached to overlays, including those from before the agent started. */
+  attachments(): readonly Attachment[];
+  /** Sets or removes the only observer. It receives only later changes, so call {@link attachments} afterwards. */
+  observe(observer: AttachmentObserver | undefined): void;
+  /** Delays each container's start until `wait` resolves. `wait` must be bounded and must not reject. */
+  delayJoins(wait: () => Promise<void>): void;
+}
+
+interface JoinGate {
+  wait?: () => Promise<void>;
+}
+
+/**
+ * Opens the plugin socket and starts reconciling Docker's networks. The socket opens before the cluster is known,
+ * because a starting Docker engine may call the plugin while holding locks. If a call needs the overlays, it waits a
+ * few seconds for them to be applied.
+ */
+export async function startDocker(dependencies: DockerDependencies): Promise<DockerService> {
+  const { config, kernel, files, log, bootId, clock = systemClock } = dependencies;
+  const stateDir = config.docker_dir;
+  const driver = new DockerDriver({
+    kernel,
+    files,
+    clock,
+    log,
+    stateDir,
+    dataDir: config.data_dir,
+    bootId,
+    listeners: () => listHostListeners(kernel, config),
+    portHolder: describePortHolder,
+    findEngineRoot: createEngineRootFinder(config.docker_socket, clock),
+    // An internal cluster network behaves the same on all nodes, so the node's setting does not apply to it.
+    serviceRanges: ({ internal }) =>
+      internal === true || config.docker_internal_services === "on" ? listServiceRanges(config) : [],
+    addressOrder: config.docker_address_order,
+    createClusterNetwork: dependencies.createClusterNetwork,
+    checkStaticAddress: dependencies.checkStaticAddress,
+  });
+  files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
+  const gate: JoinGate = {};
+  const socket = openPluginSocket(config.docker_plugin_socket, async (method, text) => {
+    if (method.endsWith("NetworkDriver.Join")) await gate.wait?.();
+    return driver.answer(method, text);
+  });
+  log.info("Docker plugin listens", { socket: config.docker_plugin_socket });
+  return new Service(dependencies, clock, driver, socket, gate);
+}
+
+function describePortHolder(address: string, port: number): string | undefined {
+  const holder = findPortHolder(address, port);
+  return holder && `${holder.program} (process ${holder.pid})`;
+}
+
+class Service implements DockerService {
+  readonly #driver: DockerDriver;
+  readonly #socket: PluginSocket;
+  readonly #reconciler: Reconciler;
+  /**
+   * One loop repairs the kernel state, and the other reconciles networks with Docker. The loops are separate so that an
+   * unresponsive Docker engine cannot delay kernel repairs.
+   */
+  readonly #loops: readonly [repair: Loop, reconcile: Loop];
+  readonly #forgetNeighbors: (overlay: string, addresses: readonly string[]) => void;
+  /** The static addresses that were routed to other nodes after the last overlay pass. Undefined before the first. */
+  #remoteAddresses: ReadonlySet<string> | undefined;
+
+  constructor(
+    { config, kernel, files, log, retries }: DockerDependencies,
+    clock: Clock,
+    driver: DockerDriver,
+    socket: PluginSocket,
+    private readonly gate: JoinGate,
+  ) {
+    this.#driver = driver;
+    this.#socket = socket;
+    this.#forgetNeighbors = (overlay, addresses) =>
+      forgetNeighbors({ kernel, log, store: driver.store }, overlay, addresses);
+    const repairer = new Repairer({ kernel, files, log, driver });
+    const containerMtus = new ContainerMtus(kernel, log);
+    const listLinks = memoUntilChange(kernel, () => kernel.links());
+    const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
+    this.#reconciler = reconciler;
+    const isInstalled = createDockerDetector(config.docker_socket);
+    this.#loops = [
+      startReconcileLoop(clock, retries, "reconcile the kernel state of Docker networks", async () => {
+        const overlays = driver.overlays.current();
+        if (overlays === undefined) return undefined;
+        const bound = driver.store.networks().filter(({ isBound }) => isBound === true);
+        // The overlays may change during a write, so each call uses the current list.
+        for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
+        repairer.pass(driver.overlays.current() ?? overlays);
+        if (driver.store.endpoints().length > 0) containerMtus.raise(listLinks());
+        return undefined;
+      }),
+      startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
+        if (!(await isInstalled())) {
+          reconciler.skip(driver.overlays.current() ?? []);
+          removeAbandonedEndpoints(kernel, driver, log);
+          return undefined;
+        }
+        const overlays = driver.overlays.current();
+        if (overlays !== undefined) await reconciler.pass(overlays, clock.now());
+        return reconciler.conflicts;
+      }),
+    ];
+  }
+
+  overlayApplied({ cluster, node, networks }: AppliedOverlay): void {
+    this.#followStaticAddresses(cluster, node);
+    const overlays = buildDockerOverlays(cluster, node, networks);
+    const previous = this.#driver.overlays.current();
+    if (Bun.deepEquals(overlays, previous)) return;
+    this.#driver.overlays.set(overlays);
+    // Each pass covers all networks, so it skips the rate limit only if the change gives it work to do.
+    const request = (loop: Loop, isAffected: (overlay: DockerOverlay) => boolean): void => {
+      if (Bun.deepEquals(overlays.filter(isAffected), previous?.filter(isAffected))) loop.request();
+      else loop.requestUrgently();
+    };
+    const [repair, reconcile] = this.#loops;
+    const inUse = new Set(this.#driver.store.networks().map(({ overlay }) => overlay));
+    request(repair, ({ name }) => inUse.has(name));
+    request(reconcile, ({ project }) => project === undefined);
+  }
+
+  /** If an address has moved to or from another node, the local containers have cached the wrong MAC address. */
+  #followStaticAddresses({ overlays, staticNodes }: AppliedOverlay["cluster"], self: string): void {
+    const before = this.#remoteAddresses;
+    const remote = new Set([...(staticNodes ?? [])].flatMap(([address, node]) => (node === self ? [] : address)));
+    this.#remoteAddresses = remote;
+    for (const overlay of overlays) {
+      const moved = overlay.static?.filter((address) => remote.has(address) !== before?.has(address)) ?? [];
+      if (moved.length > 0) this.#forgetNeighbors(overlay.name, moved);
+    }
+  }
+
+  readonly bridges: DockerService["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);
+
+  findDelay(name: string): NetworkDelay | undefined {
+    const overlay = this.#driver.overlays.current()?.find((each) => each.name === name);
+    return overlay && this.#reconciler.findDelay(overlay);
+  }
+
+  countNetworks(overlay: string): number {
+    return this.#driver.store.networks().filter((network) => network.overlay === overlay).length;
+  }
+
+  attachments(): readonly Attachment[] {
+    return this.#driver.sandboxes.attachments();
+  }
+
+  observe(observer: AttachmentObserver | undefined): void {
+    this.#driver.sandboxes.observe(observer);
+  }
+
+  delayJoins(wait: () => Promise<void>): void {
+    this.gate.wait = wait;
+  }
+
+  async stop(): Promise<void> {
+    await this.#socket.close();
+    await Promise.all(this.#loops.map((loop) => loop.stop()));
+  }
+}
+
+/** Runs `pass` periodically. Any problem that it returns or throws is reported under the operation name `what`. */
+function startReconcileLoop(
+  clock: Clock,
+  retries: Retries,
+  what: string,
+  pass: () => Promise<string | undefined>,
+): Loop {
+  return startLoop({
+    run: async () => retries.note(what, await pass()),
+    clock,
+    random: Math.random,
+    minGapMs: MIN_GAP_MS,
+    maxGapMs: MAX_GAP_MS,
+    firstRetryMs: FIRST_RETRY_MS,
+    maxRetryMs: MAX_RETRY_MS,
+    onFailure: (error) => retries.note(what, messageOf(error)),
+  });
+}

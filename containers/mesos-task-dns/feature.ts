@@ -1,0 +1,28 @@
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import type { Feature } from "../../agent/feature.ts";
+import { MESOS_TASK_DNS_RULES } from "../../diagnosis/rules/mesos-containers.ts";
+import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
+import { listNameservers } from "../../overlay/agent/container-services.ts";
+
+/** Passes the name servers for Mesos tasks to the CNI plugin. */
+export const mesosTaskDnsFeature: Feature = {
+  name: "mesos-task-dns",
+  since: "0.4.0",
+  isEnabled: (config) => config.mesos_task_dns !== "off" && !isDcosMode(config) && listNameservers(config).length > 0,
+  async start(context) {
+    const { config, files, clock } = context;
+    const { RunningMesosTaskDns } = await import("./start.ts");
+    if (config.mesos_agent === "") return new RunningMesosTaskDns(context, undefined);
+    const { createMesosCaller } = await import("../../cluster/mesos-sources.ts");
+    const { fetchDnsFlags } = await import("./flags.ts");
+    const caller = createMesosCaller(config, files, clock);
+    return new RunningMesosTaskDns(context, (stop) => fetchDnsFlags(caller, config.mesos_agent, stop));
+  },
+  disable: async ({ config, files }) => void files.remove(mesosTaskDnsPath(config.state_dir)),
+  async rollback({ config }) {
+    const usesMesos = config.mesos_agent !== "" || config.mesos_master !== "";
+    if (!usesMesos || !mesosTaskDnsFeature.isEnabled?.(config) || config.dns_resolv_conf !== "") return [];
+    return [{ loss: "cluster names in new Mesos tasks: to keep them, set dns_resolv_conf" }];
+  },
+  findings: { rules: MESOS_TASK_DNS_RULES, observe: (state) => ({ mesosFlagsRefusal: state.mesosFlagsRefusal?.() }) },
+};

@@ -1,0 +1,112 @@
+import type { Config } from "../../agent/config/config.ts";
+import type { Host } from "../../cni/protocol.ts";
+import { serve } from "../../cni/serve.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import { executeCall, pluginFor } from "../plugins.ts";
+import type { PluginHost } from "./host.ts";
+import { buildCniConfig, type PodmanNetwork } from "./network.ts";
+
+/** The input of netavark's `setup` and `teardown` calls. */
+export interface Attachment {
+  readonly container_id: string;
+  readonly container_name: string;
+  readonly port_mappings?: readonly PortMapping[] | null;
+  readonly network: PodmanNetwork;
+  readonly network_options: {
+    readonly interface_name: string;
+    readonly static_ips?: readonly string[] | null;
+    readonly static_mac?: string | null;
+    readonly aliases?: readonly string[] | null;
+  };
+}
+
+interface PortMapping {
+  readonly container_port: number;
+  readonly host_port: number;
+  readonly host_ip?: string;
+  /** A comma-separated list. */
+  readonly protocol?: string;
+  /** The number of consecutive ports to map. */
+  readonly range?: number;
+}
+
+/** The parts of a CNI result that Podman needs. */
+export interface Attached {
+  readonly mac: string;
+  readonly ips: readonly { readonly address: string; readonly gateway?: string }[];
+  /** Has a server if the network is an overlay with short names. */
+  readonly dns?: { readonly nameservers?: readonly string[]; readonly search?: readonly string[] };
+}
+
+/**
+ * Attaches the container through the `dcos` CNI plugin, so that leases, host ports, cleanup and call logging work as
+ * they do for any other container.
+ */
+export function attach(app: PluginHost, config: Config, attachment: Attachment, netns: string): Attached {
+  const result = JSON.parse(callPlugin("ADD", app, config, attachment, netns)) as {
+    readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];
+  } & Omit<Attached, "mac">;
+  const containerInterface = result.interfaces.find(({ sandbox }) => sandbox === netns);
+  return { mac: containerInterface?.mac ?? "", ips: result.ips, ...(result.dns && { dns: result.dns }) };
+}
+
+export function detach(app: PluginHost, config: Config, attachment: Attachment, netns: string): void {
+  callPlugin("DEL", app, config, attachment, netns);
+}
+
+function callPlugin(
+  verb: "ADD" | "DEL",
+  app: PluginHost,
+  config: Config,
+  attachment: Attachment,
+  netns: string,
+): string {
+  const { container_id: container, network, network_options: options } = attachment;
+  const input = {
+    ...buildCniConfig(network, app.files, config.cni_dir),
+    runtimeConfig: {
+      portMappings: (attachment.port_mappings ?? []).flatMap(expandPortMapping),
+      ips: options.static_ips ?? [],
+      aliases: { [network.name]: options.aliases ?? [] },
+      ...(options.static_mac ? { mac: options.static_mac } : {}),
+    },
+  };
+  let output = "";
+  const host: Host = {
+    env: {
+      CNI_COMMAND: verb,
+      CNI_CONTAINERID: container,
+      CNI_NETNS: netns,
+      CNI_IFNAME: options.interface_name,
+      CNI_PATH: "/opt/cni/bin",
+      // The plugin publishes the container's names if the arguments look like those of Podman 4.
+      ...(network.dns_enabled !== false && { CNI_ARGS: `IgnoreUnknown=1;K8S_POD_NAME=${attachment.container_name}` }),
+    },
+    readStdin: () => new TextEncoder().encode(JSON.stringify(input)),
+    writeStdout: (text) => {
+      output += text;
+    },
+    writeStderr: (text) => app.out.note(text.trimEnd()),
+    kernel: () => app.kernel,
+    files: app.files,
+    clock: systemClock,
+  };
+  const status = serve({ name: "dcos", load: () => ({ plugin: pluginFor("dcos"), answer: executeCall }) }, host);
+  if (status === 0) return output;
+  const { msg, details } = JSON.parse(output) as { readonly msg: string; readonly details?: string };
+  const tried = verb === "ADD" ? "connect the container to" : "disconnect the container from";
+  throw new NetError("kernel", { tried: `${tried} ${network.name}`, said: details ? `${msg} (${details})` : msg });
+}
+
+function expandPortMapping({ container_port, host_port, host_ip, protocol, range }: PortMapping) {
+  const protocols = (protocol || "tcp").split(",");
+  return Array.from({ length: Math.max(range ?? 1, 1) }, (_, offset) =>
+    protocols.map((word) => ({
+      hostPort: host_port + offset,
+      containerPort: container_port + offset,
+      protocol: word.trim(),
+      ...(host_ip ? { hostIP: host_ip } : {}),
+    })),
+  ).flat();
+}

@@ -1,0 +1,93 @@
+import { type Config, inspectConfig } from "../../agent/config/config.ts";
+import { readConfigSources } from "../../agent/config/config-sources.ts";
+import { listUsableNameServers } from "../../agent/config/name-servers.ts";
+import { parseObject } from "../../cni/config.ts";
+import { readAll, writeAll } from "../../kernel/file.ts";
+import { formatIp } from "../../lib/address.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import { VERSION } from "../../lib/version.ts";
+import { type Attachment, attach, detach } from "./attach.ts";
+import { createNetwork } from "./create.ts";
+import { openPluginHost, type PluginHost } from "./host.ts";
+import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
+import { isClosedOverlay, type PodmanNetwork } from "./network.ts";
+
+/** The maximum input size in bytes. The input describes only one network and one container. */
+const STDIN_LIMIT = 1 << 20;
+/** The version of netavark's plugin API. */
+const API_VERSION = "1.0.0";
+
+type Verb = (app: PluginHost, config: Config, netns: string) => unknown;
+
+/** The netavark plugin commands. If a handler returns undefined, nothing is printed. */
+const VERBS: Readonly<Record<string, Verb>> = {
+  info: () => ({ version: VERSION, api_version: API_VERSION }),
+  create: (app, config) => createNetwork(app, config, readInput<PodmanNetwork>("the network")),
+  setup(app, config, netns) {
+    const attachment = readInput<Attachment>("the container");
+    const attached = attach(app, config, attachment, netns);
+    const { network } = attachment;
+    const server =
+      network.dns_enabled === false ? undefined : (attached.dns?.nameservers?.[0] ?? findNameServer(app, config));
+    // All Podman networks share one domain, which would mix the names of closed networks.
+    const hasSharedNames = server !== undefined && !isClosedOverlay(network, app.files, config.cni_dir);
+    if (hasSharedNames) {
+      try {
+        new ContainerNames(app.files, config).add(attachment, attached);
+      } catch (error) {
+        // Podman does not call teardown after a failed setup.
+        detach(app, config, attachment, netns);
+        throw error;
+      }
+    }
+    const { mac, ips } = attached;
+    const subnets = ips.map(({ address, gateway }) => ({ ipnet: address, ...(gateway ? { gateway } : {}) }));
+    return {
+      dns_search_domains: [...(attached.dns?.search ?? []), ...(hasSharedNames ? [SEARCH_DOMAIN] : [])],
+      dns_server_ips: server === undefined ? [] : [server],
+      interfaces: { [attachment.network_options.interface_name]: { mac_address: mac, subnets } },
+    };
+  },
+  teardown(app, config, netns) {
+    const attachment = readInput<Attachment>("the container");
+    try {
+      new ContainerNames(app.files, config).remove(attachment);
+    } finally {
+      detach(app, config, attachment, netns);
+    }
+  },
+};
+
+/**
+ * Handles a plugin call from netavark, the network backend of Podman 5. On error, prints a message for netavark to
+ * display and returns exit status 1.
+ */
+export async function serveNetavark(verb: string, netns = ""): Promise<number> {
+  const app = openPluginHost();
+  const print = (value: unknown) => writeAll(1, "standard output", `${JSON.stringify(value)}\n`);
+  try {
+    const answer = await VERBS[verb]?.(app, inspectConfig(readConfigSources(undefined, process.env)).config, netns);
+    if (answer !== undefined) print(answer);
+    return 0;
+  } catch (error) {
+    print({ error: messageOf(error) });
+    return 1;
+  }
+}
+
+export function isNetavarkVerb(word: string | undefined): word is string {
+  return word !== undefined && Object.hasOwn(VERBS, word);
+}
+
+function readInput<T extends object>(what: string): T {
+  const value = parseObject(new TextDecoder().decode(readAll(0, "standard input", STDIN_LIMIT)), what);
+  const network = "network" in value ? value["network"] : value;
+  if (typeof network === "object" && network !== null && "name" in network) return value as T;
+  throw new NetError("invalid", { tried: `read ${what}`, said: "the input has no network name" });
+}
+
+/** Returns the first DNS server address that is currently assigned to this node. */
+function findNameServer({ kernel }: PluginHost, config: Config): string | undefined {
+  const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
+  return listUsableNameServers(config).find((address) => present.has(address));
+}

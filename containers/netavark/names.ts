@@ -1,0 +1,72 @@
+import type { Config } from "../../agent/config/config.ts";
+import { bootId } from "../../agent/host/process.ts";
+import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../facts/sources/podman-files.ts";
+import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import type { Files } from "../../lib/files.ts";
+import { isObject } from "../../lib/object.ts";
+import type { Attached, Attachment } from "./attach.ts";
+
+export const SEARCH_DOMAIN = `${PODMAN_FRAMEWORK}.containerip.dcos.thisdcos.directory`;
+/** Matches the short container ID that Podman adds as an alias. */
+const SHORT_ID = /^[0-9a-f]{12}$/;
+
+/** Registers Podman containers with the agent by writing task files. */
+export class ContainerNames {
+  readonly #files: Files;
+  readonly #directory: string;
+  readonly #bootId = bootId();
+
+  constructor(files: Files, { task_dir }: Config) {
+    this.#files = files;
+    this.#directory = task_dir;
+  }
+
+  /** Adds the container's addresses on one network to its task file. */
+  add({ container_id: id, container_name: name, network_options }: Attachment, { ips }: Attached): void {
+    if (this.#directory === "") return;
+    this.#removeStaleFiles();
+    const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
+    const addresses = ips.map(({ address }) => formatIp(parsePrefix(address).ip));
+    this.#write(id, [...new Set([name, ...aliases])], [...new Set([...this.#readAddresses(id), ...addresses])]);
+  }
+
+  /** Removes the container's addresses on one network from its task file. */
+  remove({ container_id: id, container_name: name, network_options, network }: Attachment): void {
+    if (this.#directory === "") return;
+    const subnets = (network.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
+    const isOnNetwork = (text: string): boolean => subnets.some((subnet) => isWithin(subnet, text));
+    const remaining = this.#readAddresses(id).filter((address) => !isOnNetwork(address));
+    const aliases = (network_options.aliases ?? []).filter((alias) => !SHORT_ID.test(alias));
+    if (remaining.length === 0) this.#files.remove(this.#path(id));
+    else this.#write(id, [...new Set([name, ...aliases])], remaining);
+  }
+
+  #path(id: string): string {
+    return `${this.#directory}/${podmanFileName(this.#bootId, id)}`;
+  }
+
+  #write(id: string, names: readonly string[], addresses: readonly string[]): void {
+    const tasks = names.map((name, index) => ({ id: `${id.slice(0, 12)}.${index}`, name, addresses }));
+    this.#files.makeDirectory(this.#directory);
+    this.#files.replace(this.#path(id), `${JSON.stringify({ framework: PODMAN_FRAMEWORK, tasks }, null, 2)}\n`, 0o644);
+  }
+
+  #readAddresses(id: string): string[] {
+    const bytes = this.#files.read(this.#path(id));
+    const file: unknown = bytes === undefined ? undefined : JSON.parse(new TextDecoder().decode(bytes));
+    const task: unknown = isObject(file) && Array.isArray(file["tasks"]) ? file["tasks"][0] : undefined;
+    const addresses = isObject(task) && Array.isArray(task["addresses"]) ? task["addresses"] : [];
+    return addresses.filter((address): address is string => typeof address === "string");
+  }
+
+  #removeStaleFiles(): void {
+    const isOld = (name: string) => isPreviousBootFile(name, this.#bootId);
+    for (const name of this.#files.list(this.#directory).filter(isOld))
+      this.#files.remove(`${this.#directory}/${name}`);
+  }
+}
+
+function isWithin(subnet: Prefix, text: string): boolean {
+  const ip = tryParseIp(text);
+  return ip !== undefined && contains(subnet, ip);
+}

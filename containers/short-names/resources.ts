@@ -1,0 +1,41 @@
+import { release } from "node:os";
+import type { Host } from "../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../agent/cleanup/resource.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { DockerStore } from "../../cnm-driver/store.ts";
+import { SANDBOX_TABLES } from "../../dns/sandbox/resolver.ts";
+import { inNamespace } from "../../kernel/in-namespace.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { hasErrno } from "../../lib/error.ts";
+import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
+import type { Log } from "../../lib/log.ts";
+import { locateEndpoints } from "./namespaces.ts";
+
+/** Lists the redirects that a dead process left in containers. Since Linux 5.12, the kernel removes them itself. */
+export function shortNameResources(host: Host, log: Log, kernelRelease = release()): ManagedResource[] {
+  const { config, kernel, files } = host;
+  if (isReleaseAtLeast(kernelRelease, [5, 12]) || isDcosMode(config)) return [];
+  if (files.stat(config.docker_dir) === undefined) return [];
+  const endpoints = new DockerStore(files, config.docker_dir, log)
+    .endpoints()
+    .map(({ id, sandbox }) => ({ endpointId: id, namespacePath: sandbox }));
+  const paths = new Set(locateEndpoints(kernel, endpoints).map(({ namespacePath }) => namespacePath));
+  return [...paths].flatMap((path) =>
+    Object.values(SANDBOX_TABLES)
+      .filter((table) => inNamespace(kernel, path, ({ nftables }) => nftables.chains("ip", table)) !== undefined)
+      .map((table) => ({
+        since: "0.3.0",
+        what: `nftables table ip ${table} in ${path}`,
+        remove: () => inNamespace(kernel, path, (inner) => removeTable(inner, table)),
+      })),
+  );
+}
+
+function removeTable({ nftables }: Kernel, table: string): void {
+  try {
+    nftables.run([`delete table ip ${table}`]);
+  } catch (error) {
+    // An exiting standby responder removes its own table. On a kernel with a backport, no other process may do so.
+    if (!hasErrno(error, "ENOENT") && !hasErrno(error, "EPERM")) throw error;
+  }
+}

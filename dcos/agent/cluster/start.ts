@@ -1,0 +1,158 @@
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureState } from "../../../agent/http/state.ts";
+import { dcosNodeId, isDcosNodeId } from "../../../cluster/allocation/dcos-id.ts";
+import { requireSynced } from "../../../cluster/change-support.ts";
+import { findCoordinator } from "../../../cluster/dcos/coordinator.ts";
+import type { ClusterDefinition } from "../../../cluster/definition/definition.ts";
+import { earlyHostKind } from "../../../cluster/definition/kinds/dcos.ts";
+import { settingKind } from "../../../cluster/definition/kinds/setting.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import type { NodeFact } from "../../../facts/fact.ts";
+import type { Snapshot } from "../../../facts/view.ts";
+import { formatIp } from "../../../lib/address.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { NetError } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { truncateList } from "../../../lib/log.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import type { MigrationRequest, MigrationStatus } from "../../api/migration.ts";
+import { describeRefreshFailure } from "../findings.ts";
+import { watchDepartures } from "./departures.ts";
+import { LIST_HOSTS, readAgents, readInventory } from "./inventory.ts";
+import { buildMigrationStatus } from "./status.ts";
+
+const POLL_MS = 2000;
+const MAX_HOSTS_SHOWN = 10;
+
+export type MigrationOptions = Pick<FeatureContext, "config" | "state" | "clock" | "log" | "retries"> & {
+  readonly source: ClusterSource;
+};
+
+/** Serves `migrate status` and `migrate finish`, and shares this host's part of the status. */
+export class Migration implements RunningFeature {
+  readonly state: Pick<FeatureState, "dcosCluster"> = { dcosCluster: () => this };
+  readonly #options: MigrationOptions;
+  readonly #cancels: Cancel[] = [];
+  readonly #hostsWithLostTasks = memoLast(
+    (tasks: Snapshot["lostTasks"]) =>
+      new Set(tasks.values().flatMap(({ body }) => (body.state === "running" ? body.agent.addresses : []))),
+  );
+
+  constructor(options: MigrationOptions) {
+    const { source, clock, log } = options;
+    const { dcos, rpc } = source;
+    this.#options = options;
+    if (dcos === undefined) return;
+    const departures = watchDepartures({
+      coordinatorRole: () => (source.isSettled && dcos.isCoordinator ? source.self.role : undefined),
+      members: () => source.members(),
+      nodeOf: (id) => source.facts.view.snapshot().nodes.get(id)?.fact.body,
+      masters: () => dcos.masters.addresses,
+      readAgents: () => readAgents(dcos.mesos),
+      forget: (ids) => source.forget(ids),
+      clock,
+      log,
+    });
+    this.#cancels.push(
+      () => void departures.stop(),
+      rpc.handle(LIST_HOSTS, () => readInventory(dcos)),
+      every(clock, POLL_MS, () => this.#poll()),
+    );
+  }
+
+  async status(tried = "show the state of the migration"): Promise<MigrationStatus> {
+    const { config, source } = this.#options;
+    requireSynced(source, tried);
+    const coordinator = this.#findCoordinator(tried);
+    const inventory = await source.rpc.call(coordinator.key, LIST_HOSTS, {});
+    const { nodes } = source.facts.view.snapshot();
+    // A reinstalled host has two members at one address. The live member comes last, and therefore wins.
+    const members = [...source.members()].sort((a, b) => Number(a.status === "alive") - Number(b.status === "alive"));
+    const byAddress = members.flatMap(({ id, status }) => {
+      const body = nodes.get(id)?.fact.body;
+      return body?.addresses[0] === undefined ? [] : [[body.addresses[0], { id, status, body }] as const];
+    });
+    const records = [...(source.masters?.allocatedNodes().values() ?? [])].filter(({ id }) => isDcosNodeId(id));
+    return buildMigrationStatus({
+      inventory,
+      publishers: config.dcos_publisher,
+      allocated: config.dcos_overlay === "on" ? records.map(({ address }) => formatIp(address)) : undefined,
+      nodes: new Map(byAddress),
+      secrets: source.trust?.commands.report(),
+      earlyHosts: source.definition.list(earlyHostKind),
+      silentHosts: coordinator.body.dcos?.silentHosts ?? [],
+    });
+  }
+
+  /** Stores the setting in the cluster definition, which also reaches the nodes that are down now. */
+  async change({ publishers, force }: MigrationRequest): Promise<MigrationStatus> {
+    const { config, source, log } = this.#options;
+    const tried = publishers === "off" ? "finish the migration" : "restart the publishers";
+    requireSynced(source, tried);
+    this.#findCoordinator(tried);
+    if (publishers === "off") {
+      const status = await this.status(tried);
+      if (!force) requireMigrated(status, tried);
+      if (config.dcos_publisher === "on") storeEarlyHosts(source.definition, status);
+    }
+    source.definition.put(settingKind, "dcos_publisher", { value: publishers });
+    log.info("cluster-wide setting changed", { key: "dcos_publisher", value: publishers, by: "migrate finish" });
+    await source.definition.replicate();
+    return this.status(tried);
+  }
+
+  stop(): void {
+    for (const cancel of this.#cancels) cancel();
+  }
+
+  #findCoordinator(tried: string): NodeFact {
+    const { source } = this.#options;
+    const alive = new Set([...source.members()].flatMap(({ id, status }) => (status === "alive" ? id : [])));
+    const coordinator = findCoordinator(source.facts.view.snapshot(), (id) => alive.has(id));
+    if (coordinator !== undefined) return coordinator;
+    throw new NetError("unsupported", {
+      tried,
+      said: "no reachable node was migrated from DC/OS by this release",
+      remedy: "run `dcos-net migrate apply` on a DC/OS master, also if an older release has migrated it",
+    });
+  }
+
+  #poll(): void {
+    const { state, source, retries } = this.#options;
+    const publisher = state.publisher();
+    if (publisher !== undefined) source.dcos?.publishPublisherState(publisher.state);
+    const failure = state.migration()?.refreshFailure;
+    source.dcos?.publishRefreshFailure(failure && describeRefreshFailure(failure));
+    const hosts = truncateList(this.#listCutOffHosts(), MAX_HOSTS_SHOWN).join(", ");
+    const problem =
+      `the DC/OS daemon started on ${hosts} after \`dcos-net migrate finish\`, so these hosts have no overlay routes and their ` +
+      "overlay tasks are not used; run `dcos-net migrate apply` on each of them";
+    retries.note("reach the containers on unmigrated hosts", hosts === "" ? undefined : problem);
+  }
+
+  /** Lists only hosts that run tasks, because DC/OS never removes the allocation of a terminated host. */
+  #listCutOffHosts(): string[] {
+    const { config, source } = this.#options;
+    if (config.dcos_publisher === "on" || source.self.role !== "master") return [];
+    const { lostTasks, nodes } = source.facts.view.snapshot();
+    const early = source.definition.list(earlyHostKind);
+    const isCutOff = (id: string): boolean => !early.has(id) && !nodes.has(id);
+    return [...this.#hostsWithLostTasks(lostTasks)].filter((address) => isCutOff(dcosNodeId(address))).sort();
+  }
+}
+
+/** Records the hosts that have learned their routes from the publishers, replacing the list of an earlier finish. */
+export function storeEarlyHosts(definition: ClusterDefinition, { hosts }: Pick<MigrationStatus, "hosts">): void {
+  const ids = new Set(hosts.flatMap(({ address, blocksFinish }) => (blocksFinish ? dcosNodeId(address) : [])));
+  for (const id of [...definition.list(earlyHostKind).keys()]) if (!ids.has(id)) definition.delete(earlyHostKind, id);
+  for (const id of ids) definition.put(earlyHostKind, id, true as const);
+}
+
+function requireMigrated({ hosts, problems }: MigrationStatus, tried: string): void {
+  const blocking = hosts.flatMap(({ address, state, blocksFinish }) => (blocksFinish ? `${address} (${state})` : []));
+  const list = truncateList(blocking, MAX_HOSTS_SHOWN).join(", ");
+  const reasons = [...problems, ...(list === "" ? [] : [`these hosts may still need the publishers: ${list}`])];
+  if (reasons.length === 0) return;
+  const remedy = "follow the steps in `dcos-net migrate status`, or pass --force; nothing was changed";
+  throw new NetError("conflict", { tried, said: reasons.join("; "), remedy });
+}

@@ -1,0 +1,60 @@
+import { existsSync, realpathSync } from "node:fs";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { isInstalled, listMissingPlugins, uninstallPlugins } from "../../../agent/host/cni-install.ts";
+import { runProgram } from "../../../agent/host/run-program.ts";
+import { executable } from "../../../agent/host/self.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { startLoop } from "../../../lib/loop.ts";
+import { PathHistory } from "../../../lib/path-history.ts";
+
+const OPERATION = "install the CNI plugins";
+const IMPACT = "Mesos cannot start or stop containers on overlay networks";
+const POLL_INTERVAL_MS = 2000;
+const MAX_RETRY_MS = 10_000;
+/** Shorter than the time limit for stopping a feature. */
+const INSTALL_TIMEOUT_MS = 25_000;
+
+/** Reinstalls the plugins whenever they are missing, as they are after a DC/OS upgrade has activated a new package. */
+export function startPluginReconciler(context: FeatureContext): RunningFeature {
+  const { clock, random, retries } = context;
+  const loop = startLoop({
+    run: () => reconcile(context),
+    clock,
+    random,
+    minGapMs: POLL_INTERVAL_MS,
+    maxGapMs: POLL_INTERVAL_MS,
+    firstRetryMs: POLL_INTERVAL_MS,
+    maxRetryMs: MAX_RETRY_MS,
+    onFailure: (error) => retries.note(OPERATION, messageOf(error), IMPACT),
+  });
+  return { stop: () => loop.stop() };
+}
+
+async function reconcile({ config, files, log, retries }: FeatureContext): Promise<void> {
+  // Never create the directory: during an upgrade, it would take the place of the link that DC/OS is about to create.
+  if (!existsSync(config.dcos_plugin_dir)) throw new Error(`${config.dcos_plugin_dir} does not exist`);
+  const directory = realpathSync(config.dcos_plugin_dir);
+  const history = new PathHistory(files, config.state_dir, "dcos_plugin_dir");
+  const missing = listMissingPlugins(directory);
+  if (missing.length > 0) {
+    await install(directory, missing);
+    log.warn("CNI plugins restored", { directory, plugins: missing });
+  }
+  retries.note(OPERATION, undefined);
+  // A rollback of DC/OS can reactivate the previous package, possibly after the migration was undone.
+  const operation = "remove the CNI plugins from the previous DC/OS package";
+  try {
+    history.add(directory);
+    history.release(directory, (previous) => isInstalled(previous) && uninstallPlugins(previous));
+    retries.note(operation, undefined);
+  } catch (error) {
+    retries.note(operation, messageOf(error));
+  }
+}
+
+/** Uses a child process, because copying the executable would block the event loop. */
+async function install(directory: string, missing: readonly string[]): Promise<void> {
+  const command = [executable(), "cni", "install", "--dir", directory];
+  const { status, stderr } = await runProgram(command, { env: {}, timeoutMs: INSTALL_TIMEOUT_MS });
+  if (status !== 0) throw new Error(`${directory} lacks ${missing.join(", ")}: ${stderr.trim()}`);
+}

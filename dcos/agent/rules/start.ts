@@ -1,0 +1,33 @@
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { startLoop } from "../../../lib/loop.ts";
+import { runSystemProgram } from "../../host/program.ts";
+import { DcosRules } from "./reconciler.ts";
+
+const FIRST_RETRY_MS = 1000;
+
+export async function startDcosRules(context: FeatureContext): Promise<RunningFeature> {
+  const { config, clock, random, state } = context;
+  const rules = new DcosRules({
+    ...context,
+    run: runSystemProgram,
+    hasIpv6Vips: () =>
+      Iterator.from(state.vips()?.current()?.rows() ?? []).some(({ service }) => service.ip.family === 6),
+  });
+  // The data plane opens next. The rules do not delay startup, because iptables can wait for its lock.
+  await rules.loadIpvs();
+  const loop = startLoop({
+    async run() {
+      if (!(await rules.reconcile())) throw new Error("the host rules are not in sync");
+    },
+    clock,
+    random,
+    minGapMs: FIRST_RETRY_MS,
+    maxGapMs: config.resync_ms,
+    firstRetryMs: FIRST_RETRY_MS,
+    // The loop shortens a retry delay by up to half, and a lasting failure must not run programs more often.
+    maxRetryMs: 2 * config.resync_ms,
+    // Each failure is already a finding.
+    onFailure: () => {},
+  });
+  return { stop: () => loop.stop() };
+}

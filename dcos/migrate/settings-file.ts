@@ -1,0 +1,132 @@
+import { existsSync, realpathSync } from "node:fs";
+import { parseDocument } from "yaml";
+import { readConfig } from "../../agent/config/config.ts";
+import { readDocument, syntaxForPath } from "../../lib/document.ts";
+import type { Files } from "../../lib/files.ts";
+import { readTextFile } from "./dcos-files.ts";
+import { type Journal, type JournalNotes, readPermissions, type SettingValues, writeFile } from "./journal.ts";
+import type { GivenSettings } from "./settings.ts";
+
+/** The settings that release a5a9f4e could derive. */
+const LEGACY_KEYS: readonly string[] = [
+  ...["role", "cluster_secret_file", "join", "advertise_address", "cni_dir", "data_dir", "overlay_mtu", "docker"],
+  ...["overlay_store", "overlay_network_file", "mesos_master", "mesos_agent", "mesos_token_file", "mesos_ca_file"],
+  ...["dns_upstreams", "dns_forward_zones", "dns_listen", "l4lb", "l4lb_pool"],
+];
+
+/** Returns the settings in a JSON or YAML file, except those that the migration wrote. Throws if any is invalid. */
+export function readOperatorSettings(files: Files, path: string, journal: Journal | undefined): GivenSettings {
+  const text = readTextFile(files, path);
+  // Validate the file so that the result contains only known settings.
+  readConfig({ text, file: path, env: {} });
+  const notes = journal?.isLegacy ? findLegacySettings(files, path, journal) : journal?.notes;
+  return without(parseSettings(text, path), notes?.derived ?? {});
+}
+
+/** Returns the file's settings without validating them. Throws if the file cannot be parsed. */
+export function readSettingValues(files: Files, path: string): SettingValues {
+  return parseSettings(readTextFile(files, path), path);
+}
+
+/** Determines the settings that release a5a9f4e wrote, which its journal does not list. */
+export function findLegacySettings(
+  files: Files,
+  path: string,
+  journal: Journal,
+): Pick<JournalNotes, "derived" | "unverified"> {
+  const text = journal.original(path);
+  if (text === undefined) return {};
+  const original = parseSettings(text ?? undefined, path);
+  const entries = Object.entries(readSettingValues(files, path));
+  const added = Object.fromEntries(entries.filter(([key]) => LEGACY_KEYS.includes(key) && !(key in original)));
+  return journal.isUnedited(path) ? { derived: added } : { unverified: added };
+}
+
+/** Returns true if the file does not contain exactly these settings. */
+export function differsFromFile(files: Files, path: string, settings: GivenSettings): boolean {
+  return !Bun.deepEquals(readSettingValues(files, path), settings);
+}
+
+/** Writes the settings, of which the migration derived the subset `derived`. Keeps the comments in a YAML file. */
+export async function writeSettings(
+  files: Files,
+  journal: Journal,
+  path: string,
+  { settings, derived }: { readonly settings: GivenSettings; readonly derived: GivenSettings },
+): Promise<void> {
+  const target = followLink(path);
+  const previous = journal.notes.derived ?? {};
+  if (differsFromFile(files, path, settings)) {
+    // Until the file is written, a changed setting has its previous value, which must still count as derived.
+    await journal.note({ derived: { ...derived, ...previous } });
+    const { mode = 0o644 } = readPermissions(target) ?? {};
+    const text = formatSettings(readTextFile(files, path), path, settings);
+    await journal.replace(target, text, hasPassword(settings) ? mode & 0o700 : mode);
+  }
+  if (!Bun.deepEquals(previous, derived)) await journal.note({ derived });
+}
+
+/** Removes the settings that the migration wrote. Restores the original file exactly if nothing else has changed. */
+export async function restoreSettings(
+  files: Files,
+  journal: Journal,
+  path: string,
+  report: (text: string) => void,
+): Promise<void> {
+  const target = followLink(path);
+  const [original, current] = [journal.original(target), readTextFile(files, target)];
+  if (original === undefined || current === undefined || current === original) return;
+  const { derived = {}, unverified = {} } = journal.notes;
+  const present = tryParseSettings(current, path);
+  if (present === undefined) {
+    await journal.backUp(target, report);
+    return journal.revert(target);
+  }
+  const given = without(present, derived);
+  const remaining = without(given, unverified);
+  if (!Bun.deepEquals(given, remaining)) await journal.backUp(target, report);
+  const mayHaveNewComments = syntaxForPath(path) === "yaml" && !journal.isUnedited(target);
+  if (!mayHaveNewComments && Bun.deepEquals(remaining, parseSettings(original ?? undefined, path)))
+    return journal.revert(target);
+  await writeFile(files, target, formatSettings(current, path, remaining), readPermissions(target) ?? { mode: 0o600 });
+  report(`kept the later changes to ${path}`);
+}
+
+/** Returns the file behind a symbolic link, so that writing the settings keeps the link. */
+export function followLink(path: string): string {
+  return existsSync(path) ? realpathSync(path) : path;
+}
+
+function formatSettings(current: string | undefined, path: string, settings: GivenSettings): string {
+  if (syntaxForPath(path) === "json") return `${JSON.stringify(settings, null, 2)}\n`;
+  const document = parseDocument(current ?? "");
+  const present = parseSettings(current, path);
+  for (const key of Object.keys(present)) if (!(key in settings)) document.delete(key);
+  for (const [key, value] of Object.entries(settings)) if (present[key] !== value) document.set(key, value);
+  return document.toString({ lineWidth: 0 });
+}
+
+/** Returns the settings that `removed` does not contain with the same value. */
+function without(settings: SettingValues, removed: SettingValues): SettingValues {
+  return Object.fromEntries(Object.entries(settings).filter(([key, value]) => removed[key] !== value));
+}
+
+/**
+ * Returns true if a setting contains a URL with credentials. Without credentials, the settings file keeps its mode, so
+ * that any user can run `dcos-net status`.
+ */
+function hasPassword(settings: GivenSettings): boolean {
+  return Object.values(settings).some((value) => /^\w+:\/\/.*@/.test(String(value)));
+}
+
+function parseSettings(text: string | undefined, path: string): SettingValues {
+  return text === undefined ? {} : { ...(readDocument(text, syntaxForPath(path)).value as SettingValues) };
+}
+
+function tryParseSettings(text: string, path: string): SettingValues | undefined {
+  try {
+    return parseSettings(text, path);
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,173 @@
+import type { Config } from "../../agent/config/config.ts";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet.ts";
+import type { Task } from "../../facts/task.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { readText } from "../../lib/text-file.ts";
+import { diagnoseListener, type ExpectedEndpoint } from "../listening.ts";
+import type { DuplicateAddress, ListenerMismatch, ListenerObservation, Observations } from "../observations.ts";
+import type { BackendChecks, TaskSocket } from "./backend-checks.ts";
+import type { ContainerChanges } from "./container-changes.ts";
+import type { ContainerFaults } from "./container-faults.ts";
+import type { ContainerInspector } from "./container-inspector.ts";
+import type { ContainerInspection } from "./containers.ts";
+import type { Observed } from "./observe.ts";
+
+/** Grace period for a new task to start listening. */
+const LISTEN_GRACE_MS = 10_000;
+const RECHECK_MS = 1000;
+
+/** The checks that keep state between inspections. */
+interface ContainerMonitors {
+  readonly checks: BackendChecks;
+  readonly changes: ContainerChanges;
+  readonly faults: ContainerFaults;
+  readonly inspector: ContainerInspector;
+}
+
+/** Checks this node's overlay containers for lost settings, duplicate addresses and missing listeners. */
+export async function findContainerProblems(
+  kernel: Kernel,
+  cluster: Cluster,
+  state: Observed,
+  { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
+  { checks, changes, faults, inspector }: ContainerMonitors,
+  hadProblems: boolean,
+): Promise<Observations> {
+  const networks = cluster.overlays.map(({ name }) => name);
+  const bridges = listBridges(cluster.overlays, migration_mode !== "none");
+  // A repair need not cause any traffic.
+  const inspections = await inspector.inspect(bridges, hadProblems);
+  // A runtime dismantles a container's link in several steps.
+  const isSuspect = changes.update(inspections).length > 0;
+  if (isSuspect) await Bun.sleep(RECHECK_MS);
+  return {
+    disconnectedContainers: isSuspect ? changes.update(await inspector.inspect(bridges, true)) : [],
+    containerFaults: await faults.update(kernel, inspections),
+    missingListeners: await checks.confirmMissing(findMissingListeners(inspections, state), systemClock.monotonic()),
+    overflowingListeners: checks.findOverflows(listOverflowedSockets(inspections, state)),
+    duplicateAddresses: findDuplicateAddresses(inspections, networks, leaseDir),
+    outdatedAddresses: findOutdatedAddresses(inspections, cluster, state.self.id),
+  };
+}
+
+/** On a migrated host, Mesos also runs tasks on Docker's own bridges. */
+const listBridges = memoLast((overlays: Cluster["overlays"], isMigrated: boolean) => {
+  const kinds = isMigrated ? (["m", "d"] as const) : (["m"] as const);
+  return overlays.flatMap(({ name }) => kinds.map((kind) => bridgeName(kind, name)));
+});
+
+/**
+ * Finds containers that have no overlay address within this node's subnets. This happens after the node is renumbered.
+ */
+function findOutdatedAddresses(
+  inspections: readonly ContainerInspection[],
+  { overlays, nodes }: Cluster,
+  self: string,
+): NonNullable<Observations["outdatedAddresses"]> {
+  if (inspections.length === 0) return [];
+  const own = [...(nodes.find(({ name }) => name === self)?.subnets.values() ?? [])];
+  const subnets = own.flatMap(({ v4, v6 }) => [v4, v6]).filter((subnet) => subnet !== undefined);
+  return inspections.flatMap(({ id, addresses }) => {
+    const ips = addresses
+      .map(({ ip }) => parseIp(ip))
+      .filter((ip) => findOverlayContaining(overlays, ip) !== undefined);
+    const isRouted = ips.some((ip) => subnets.some((subnet) => contains(subnet, ip)));
+    return isRouted || ips[0] === undefined ? [] : { container: id, address: formatIp(ips[0]) };
+  });
+}
+
+/** Returns a container's listening sockets with formatted addresses. */
+export function toListenerObservations({ sockets }: ContainerInspection): ListenerObservation[] {
+  return sockets.map(({ protocol, ip, port, isDual }) => ({ protocol, ip: formatIp(ip), port, isDual }));
+}
+
+/** Lists the sockets of running tasks that have overflowed at some time. */
+function listOverflowedSockets(inspections: readonly ContainerInspection[], { facts }: Observed): TaskSocket[] {
+  const byAddress = new Map(
+    inspections.flatMap(({ addresses, sockets }) => {
+      const overflowed = sockets.flatMap(({ port, overflow }) => (overflow === undefined ? [] : { port, overflow }));
+      if (overflowed.length === 0) return [];
+      return addresses.map(({ ip }) => [ip, overflowed] as const);
+    }),
+  );
+  if (byAddress.size === 0) return [];
+  return [...facts().tasks.values()].flatMap(({ body: { id: task, state, addresses } }) => {
+    const address = addresses.find((each) => byAddress.has(each.address))?.address;
+    if (address === undefined || state !== "running") return [];
+    return byAddress.get(address)?.map((socket) => ({ task, address, socket })) ?? [];
+  });
+}
+
+/** Finds virtual IP backends on which no process listens. */
+function findMissingListeners(
+  inspections: readonly ContainerInspection[],
+  { facts, now }: Observed,
+): ListenerMismatch[] {
+  if (inspections.length === 0) return [];
+  const byAddress = new Map(
+    inspections.flatMap((inspection) => inspection.addresses.map(({ ip }) => [ip, inspection] as const)),
+  );
+  const found: ListenerMismatch[] = [];
+  for (const { body, observedAt } of facts().tasks.values()) {
+    if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
+    if (body.state !== "running" || now() - observedAt < LISTEN_GRACE_MS) continue;
+    for (const expected of listExpectedEndpoints(body)) {
+      const inspection = byAddress.get(expected.address);
+      const listening = inspection && toListenerObservations(inspection);
+      if (listening && diagnoseListener(expected, listening) !== undefined)
+        found.push({ ...expected, task: body.id, listening });
+    }
+  }
+  return found;
+}
+
+/**
+ * Yields the IPv4 endpoints on which a task should listen as a virtual IP backend. Ports without a VIP label are
+ * skipped, because a task may leave them unused on purpose. IPv6 is skipped because clients fall back to IPv4.
+ */
+function* listExpectedEndpoints({ addresses, ports }: Task): Generator<ExpectedEndpoint> {
+  for (const { address } of addresses) {
+    if (tryParseIp(address)?.family !== 4) continue;
+    for (const { protocol, container: port, vips } of ports) {
+      if (port !== undefined && vips.length > 0 && protocol !== "sctp") yield { address, port, protocol };
+    }
+  }
+}
+
+/** Finds containers that share an IP address. The lease holder is listed first. */
+function findDuplicateAddresses(
+  inspections: readonly ContainerInspection[],
+  networks: readonly string[],
+  leaseDir: string,
+): DuplicateAddress[] {
+  const holders = Map.groupBy(
+    inspections.flatMap(({ id, pid, link, addresses }) => {
+      return addresses.filter(({ dev }) => dev === link).map((address) => ({ id, pid, ...address }));
+    }),
+    ({ ip }) => ip,
+  );
+  return [...holders].flatMap(([address, all]) => {
+    if (all.length < 2) return [];
+    const owner = networks.map((network) => readLeaseHolder(`${leaseDir}/${network}/${address}`)).find(Boolean);
+    const containers = all
+      .sort((a, b) => Number(b.id === owner) - Number(a.id === owner))
+      .map(({ id, pid, dev, prefix }) => ({ id, pid, dev, prefix }));
+    return [{ address, containers }];
+  });
+}
+
+/** Maximum size of a lease file, in bytes. */
+const MAX_LEASE_BYTES = 4096;
+
+/** Reads the container ID from the first line of a lease file. */
+function readLeaseHolder(path: string): string | undefined {
+  try {
+    return readText(path, MAX_LEASE_BYTES)?.split(/\r?\n/, 1)[0];
+  } catch {
+    return undefined;
+  }
+}

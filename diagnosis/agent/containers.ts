@@ -1,0 +1,163 @@
+import { listActiveNetns, netnsIdentity } from "../../agent/host/process.ts";
+import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
+import { isPeerInNetns } from "../../kernel/link-netns.ts";
+import { lookUpRoutes } from "../../kernel/route-lookup.ts";
+import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
+import { type Family, formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
+import { isCanaryLink } from "../../lib/canary.ts";
+import { readText } from "../../lib/text-file.ts";
+
+/** Only a default route matches the dummy address (RFC 7600). Real networks do use the benchmarking range. */
+export const EXTERNAL_IPV4 = parseIp("192.0.0.8");
+/** The IPv6 address is reserved by RFC 5180. */
+const EXTERNAL_ADDRESSES = [EXTERNAL_IPV4, parseIp("2001:2::1")];
+
+/** A container on a local bridge, as seen from inside its network namespace. */
+export interface ContainerInspection {
+  /** Container ID from the link alias, or the link name if another program created the link. */
+  readonly id: string;
+  /** PID of any process in the container. */
+  readonly pid: number;
+  /** Shell-safe interface name; see {@link shellSafeLinkName}. */
+  readonly link: string;
+  readonly isUp: boolean;
+  readonly mtu: number;
+  /** The host's end of the link. */
+  readonly port: Link;
+  /** The address families in which the container has a route to the outside. */
+  readonly routedFamilies: readonly Family[];
+  /** Global addresses of all interfaces. */
+  readonly addresses: readonly { readonly ip: string; readonly prefix: string; readonly dev: string }[];
+  /** Listening sockets. */
+  readonly sockets: readonly ListeningSocket[];
+}
+
+/**
+ * Inspects each network namespace that has a process and is attached to one of the bridges. Yields after each namespace
+ * so that the caller can keep the event loop responsive.
+ */
+export function* inspectContainers(
+  kernel: Kernel,
+  bridges: readonly string[],
+): Generator<readonly ContainerInspection[]> {
+  const ports = listBridgePorts(kernel, bridges);
+  if (ports.size === 0) return;
+  const hostIdentity = netnsIdentity("/proc/self/ns/net");
+  const hostNetns = kernel.netns();
+  const inspected = new Set<string>();
+  try {
+    for (const { identity, path, pid } of listActiveNetns()) {
+      if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports, inspected });
+    }
+  } finally {
+    hostNetns.close();
+  }
+}
+
+/** Returns the ports of the bridges by interface index, except the canary's. */
+export function listBridgePorts(kernel: Kernel, bridges: readonly string[]): Map<number, Link> {
+  const links = kernel.links().filter((link) => !isCanaryLink(link));
+  const names = new Set(bridges);
+  const masters = new Set(links.filter(({ name }) => names.has(name)).map(({ index }) => index));
+  return new Map(
+    links.filter(({ master }) => master !== undefined && masters.has(master)).map((port) => [port.index, port]),
+  );
+}
+
+/** Inspects a known container whose port is unchanged. Returns nothing if the process is no longer in the container. */
+export function reinspectContainer(kernel: Kernel, { pid, port }: ContainerInspection): ContainerInspection[] {
+  const hostNetns = kernel.netns();
+  try {
+    const ports = new Map([[port.index, port]]);
+    return inspectNamespace(kernel, hostNetns, { path: `/proc/${pid}/ns/net`, pid, ports, inspected: new Set() });
+  } finally {
+    hostNetns.close();
+  }
+}
+
+interface InspectionTarget {
+  readonly path: string;
+  readonly pid: number;
+  /** Bridge ports by interface index. */
+  readonly ports: ReadonlyMap<number, Link>;
+  /** IDs of the namespaces that have been inspected so far. */
+  readonly inspected: Set<string>;
+}
+
+function inspectNamespace(
+  kernel: Kernel,
+  hostNetns: Netns,
+  { path, pid, ports, inspected }: InspectionTarget,
+): ContainerInspection[] {
+  const netns = kernel.openNetns(path);
+  if (netns === undefined) return [];
+  const containerKernel = kernel.within(netns);
+  try {
+    // A plugin or runtime can enter a container after it was listed, so two paths can open the same namespace.
+    if (inspected.has(netns.id)) return [];
+    inspected.add(netns.id);
+    const links = containerKernel.links();
+    const containerLink = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
+    const port = containerLink?.peer === undefined ? undefined : ports.get(containerLink.peer);
+    if (
+      containerLink === undefined ||
+      port === undefined ||
+      !containerKernel.enter(() => isPeerInNetns(containerLink.index, hostNetns))
+    )
+      return [];
+    const addresses = containerKernel.addresses().filter(({ scope }) => scope === "global");
+    const safeNames = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
+    return [
+      {
+        id: port.alias?.split(" ")[2] ?? port.name,
+        pid,
+        link: shellSafeLinkName(containerLink),
+        isUp: containerLink.up,
+        mtu: containerLink.mtu,
+        port,
+        routedFamilies: containerKernel
+          .enter(() => lookUpRoutes(EXTERNAL_ADDRESSES.map((to) => ({ to }))))
+          .flatMap((route, index) => (route && EXTERNAL_ADDRESSES[index]?.family) ?? []),
+        addresses: addresses.map(({ address, dev }) => {
+          return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: safeNames.get(dev) ?? "" };
+        }),
+        sockets: containerKernel.enter(listListeningSockets),
+      },
+    ];
+  } finally {
+    containerKernel.close();
+    netns.close();
+  }
+}
+
+/**
+ * Returns a link name that is safe to paste into an `ip` command. A container can choose a name such as `x;reboot`, so
+ * unusual names are replaced with the interface index.
+ */
+export function shellSafeLinkName({ name, index }: Pick<Link, "name" | "index">): string {
+  return /^\w[\w.@-]*$/.test(name) ? name : `if${index}`;
+}
+
+/** Lists the listening sockets in the calling thread's network namespace. */
+export function listListeningSockets(): ListeningSocket[] {
+  const diag = SocketDiag.open();
+  try {
+    return discountResets(diag.listening());
+  } finally {
+    diag.close();
+  }
+}
+
+/**
+ * A listener's drop counter includes handshakes that the client resets, as probes and health checks do, and
+ * each connection that TCP_DEFER_ACCEPT delays. The namespace's overflow counter does not, so it is the upper limit.
+ */
+function discountResets(sockets: ListeningSocket[]): ListeningSocket[] {
+  if (sockets.every(({ overflow }) => overflow === undefined)) return sockets;
+  const [names = "", values = ""] = (readText("/proc/thread-self/net/netstat") ?? "").split("\n");
+  const overflows = Number(values.split(" ")[names.split(" ").indexOf("ListenOverflows")] ?? 0);
+  return sockets.map(({ overflow, ...socket }) => {
+    if (overflow === undefined || (overflows === 0 && !overflow.isFull)) return socket;
+    return { ...socket, overflow: { ...overflow, drops: Math.min(overflow.drops, overflows) } };
+  });
+}

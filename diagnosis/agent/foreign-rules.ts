@@ -1,0 +1,206 @@
+import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
+import { bridgeName } from "../../cluster/networks/subnet.ts";
+import type { DnsSettings } from "../../dns/settings.ts";
+import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/address.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
+import { type DnsRoute, findDnsDrops, HOST_LINK } from "../firewall/dns.ts";
+import { readForeignRules } from "../firewall/read.ts";
+import type { DropRule, Flow, Ruleset } from "../firewall/ruleset.ts";
+import { evaluateRuleset } from "../firewall/verdict.ts";
+import type { BlockingRule, DnsBlockingRule } from "../observations.ts";
+
+/** A flow that the firewall must allow for the node to work. */
+interface RequiredFlow {
+  readonly traffic: BlockingRule["traffic"];
+  readonly port?: number;
+  readonly flow: Flow;
+}
+
+/** Evaluates other programs' firewall rules against cluster traffic. Reloads the ruleset only after a change. */
+export class ForeignRules {
+  readonly #kernel: Kernel;
+  #generation: number | undefined;
+  #ruleset: Ruleset = { chains: [] };
+  /** Takes the routes as JSON, so that equal routes reuse the previous result. */
+  readonly #findDnsDrops = memoLast((ruleset: Ruleset, routes: string) => findDnsDrops(ruleset, JSON.parse(routes)));
+
+  constructor(kernel: Kernel) {
+    this.#kernel = kernel;
+  }
+
+  /** Finds rules that drop cluster traffic. `gossip` is the gossip port, or undefined in a static cluster. */
+  droppers(cluster: Cluster, self: string, gossip: number | undefined, encryption?: EncryptedRouting): BlockingRule[] {
+    this.#refresh();
+    if (this.#ruleset.chains.length === 0) return [];
+    const hasLink = createLinkTest(this.#kernel);
+    const bridges = cluster.overlays.flatMap(({ name }) => overlayBridges(hasLink, name).map(({ bridge }) => bridge));
+    const found = new Map<string, BlockingRule>();
+    const needs = { gossip, tunnels: listTunnels(cluster, encryption) };
+    for (const { traffic, port, flow } of listRequiredFlows(this.#kernel, hasLink, cluster, self, needs)) {
+      const { dropper } = evaluateRuleset(this.#ruleset, flow);
+      if (dropper === undefined) continue;
+      const key = `${traffic} ${dropper.family} ${dropper.table} ${dropper.chain} ${dropper.handle}`;
+      const known = found.get(key) ?? {
+        ...dropper,
+        traffic,
+        ...(port !== undefined && { port }),
+        program: identifyFirewall(this.#ruleset, dropper),
+        sourceLinks: [],
+        bridges,
+        isOutgoing: flow.hook === "output",
+      };
+      const source = flow.hook === "forward" ? (flow.incoming ?? []) : [];
+      found.set(key, { ...known, sourceLinks: [...new Set(known.sourceLinks.concat(source))] });
+    }
+    return [...found.values()];
+  }
+
+  /** Finds rules that drop the queries of local clients to this node's DNS server, or its responses. */
+  dnsDroppers(cluster: Cluster, self: string, dns: DnsServer): DnsBlockingRule[] {
+    this.#refresh();
+    if (this.#ruleset.chains.length === 0) return [];
+    const subnets = cluster.nodes.find(({ name }) => name === self)?.subnets;
+    const hasLink = createLinkTest(this.#kernel);
+    const containers = cluster.overlays.flatMap(({ name }) =>
+      overlayBridges(hasLink, name).flatMap(({ bridge, half }) =>
+        [subnets?.get(name)?.v4, subnets?.get(name)?.v6].flatMap((subnet) =>
+          subnet === undefined ? [] : { link: bridge, family: subnet.ip.family, client: sampleAddress(subnet, half) },
+        ),
+      ),
+    );
+    const hasIpv6 = this.#kernel.sysctl("net/ipv6/conf/all/disable_ipv6") === "0";
+    const routes = listDnsRoutes(containers, dns, hasIpv6);
+    const existingLinks = [...new Set(containers.map(({ link }) => link)), vtepName(cluster.vni)];
+    return this.#findDnsDrops(this.#ruleset, JSON.stringify(routes)).map((drop) => {
+      const program = identifyFirewall(this.#ruleset, drop);
+      if (drop.clientLinks.includes(HOST_LINK)) return { ...drop, program, isOutage: false, links: [HOST_LINK] };
+      // Patterns also cover the bridges that are created later.
+      const links = program === "nftables" ? CONTAINER_LINKS : existingLinks;
+      return { ...drop, program, isOutage: drop.protocol === "udp" && drop.server === routes[0]?.server, links };
+    });
+  }
+
+  #refresh(): void {
+    const generation = this.#kernel.nftables.generation();
+    if (generation === this.#generation) return;
+    this.#ruleset = this.#kernel.enter(readForeignRules);
+    this.#generation = generation;
+  }
+}
+
+type LinkTest = (name: string) => boolean;
+
+/** One dump of the addresses finds most bridges, and is much cheaper than a query for each of them. */
+function createLinkTest(kernel: Kernel): LinkTest {
+  const addressed = new Set(kernel.addresses().map(({ dev }) => dev));
+  return (name) => addressed.has(name) || kernel.link(name) !== undefined;
+}
+
+type DnsServer = Pick<DnsSettings, "addresses" | "port" | "untracked">;
+
+/** Lists the routes to every DNS address, IPv4 first. Resolvers try the addresses in this order. */
+function listDnsRoutes(
+  containers: readonly { readonly link: string; readonly family: Family; readonly client: string }[],
+  { addresses, port, untracked }: DnsServer,
+  hasIpv6: boolean,
+): DnsRoute[] {
+  const usable = addresses.filter(({ family }) => family === 4 || hasIpv6).toSorted((a, b) => a.family - b.family);
+  return usable.flatMap((address) => {
+    const server = formatIp(address);
+    const isUntracked = untracked.some((ip) => equalIp(ip, address));
+    const clients = [
+      ...containers.filter(({ family }) => family === address.family),
+      { link: HOST_LINK, client: server },
+    ];
+    return clients.map(({ link, client }) => ({ link, client, server, port, isUntracked }));
+  });
+}
+
+/** Returns the first container address in one half of a node's subnet. */
+function sampleAddress(subnet: Prefix, half: 0 | 1): string {
+  return formatIp({ family: subnet.ip.family, value: halves(subnet)[half].ip.value + 2n });
+}
+
+interface Tunnel {
+  readonly link: string;
+  readonly port: number;
+}
+
+function listTunnels({ vni, port }: Cluster, encryption: EncryptedRouting | undefined): Tunnel[] {
+  return [
+    ...(encryption?.mode === "required" ? [] : [{ link: vtepName(vni), port }]),
+    ...(encryption?.port === undefined ? [] : [{ link: WIREGUARD_DEVICE, port: encryption.port }]),
+  ];
+}
+
+function listRequiredFlows(
+  kernel: Kernel,
+  hasLink: LinkTest,
+  cluster: Cluster,
+  self: string,
+  { gossip, tunnels }: { readonly gossip: number | undefined; readonly tunnels: readonly Tunnel[] },
+): RequiredFlow[] {
+  const localNode = cluster.nodes.find(({ name }) => name === self);
+  const peer = cluster.nodes.find(({ name }) => name !== self);
+  if (localNode === undefined || peer === undefined) return [];
+  const underlay = kernel.addresses().find(({ address }) => equalIp(address.ip, localNode.address))?.dev;
+  const directions = [
+    { hook: "input", ...(underlay !== undefined && { incoming: underlay }), ...toFlowAddresses(peer, localNode) },
+    { hook: "output", ...(underlay !== undefined && { outgoing: underlay }), ...toFlowAddresses(localNode, peer) },
+  ] as const;
+  const buildFlowPair = (traffic: RequiredFlow["traffic"], protocol: "tcp" | "udp", port: number): RequiredFlow[] =>
+    directions.map((direction) => ({ traffic, port, flow: { ...direction, protocol, port } }));
+  return [
+    ...(cluster.overlays.length === 0 ? [] : tunnels.flatMap(({ port }) => buildFlowPair("tunnel", "udp", port))),
+    ...(gossip === undefined
+      ? []
+      : [...buildFlowPair("gossip", "udp", gossip), ...buildFlowPair("gossip", "tcp", gossip)]),
+    ...tunnels.flatMap(({ link }) => listContainerFlows(hasLink, cluster, localNode, peer, link)),
+  ];
+}
+
+function toFlowAddresses(from: ClusterNode, to: ClusterNode): Pick<Flow, "from" | "to"> {
+  return { from: formatIp(from.address), to: formatIp(to.address) };
+}
+
+/**
+ * Lists an overlay's CNI bridge and, if it exists, its Docker bridge. Each bridge uses one half of the node's subnet.
+ */
+function overlayBridges(hasLink: LinkTest, overlay: string): { readonly bridge: string; readonly half: 0 | 1 }[] {
+  const cni = { bridge: bridgeName("m", overlay), half: 0 } as const;
+  const docker = { bridge: bridgeName("d", overlay), half: 1 } as const;
+  return hasLink(docker.bridge) ? [cni, docker] : [cni];
+}
+
+/** Lists sample connections, in both directions, between a container on this node and a container on the peer. */
+function listContainerFlows(
+  hasLink: LinkTest,
+  { overlays }: Cluster,
+  localNode: ClusterNode,
+  peer: ClusterNode,
+  tunnel: string,
+): RequiredFlow[] {
+  return overlays.flatMap(({ name }): RequiredFlow[] => {
+    const [localSubnet, peerSubnet] = [localNode, peer].map(({ subnets }) => subnets.get(name)?.v4);
+    if (localSubnet === undefined || peerSubnet === undefined) return [];
+    return overlayBridges(hasLink, name).flatMap(({ bridge, half }): RequiredFlow[] => {
+      const [from = "", to = ""] = [localSubnet, peerSubnet].map((subnet) => sampleAddress(subnet, half));
+      return [
+        { hook: "forward", incoming: bridge, outgoing: tunnel, from, to, protocol: "tcp" } as const,
+        { hook: "forward", incoming: tunnel, outgoing: bridge, from: to, to: from, protocol: "tcp" } as const,
+      ].map((flow) => ({ traffic: "containers", flow }));
+    });
+  });
+}
+
+function identifyFirewall({ chains }: Ruleset, { family, table, chain }: DropRule): BlockingRule["program"] {
+  if (table === "firewalld") return "firewalld";
+  const isIptablesChain = family !== "inet" && table === "filter" && /^(?:[A-Z]|ufw6?-)/.test(chain);
+  if (!isIptablesChain) return "nftables";
+  return chains.some(({ name }) => name.startsWith("ufw-")) ? "ufw" : "iptables";
+}

@@ -1,0 +1,58 @@
+import { SEVERITIES } from "../../agent/health/finding.ts";
+import { isInHealthScope } from "../../agent/http/health.ts";
+import { countBy, gauge, labelled, type Metric } from "../../agent/http/metric.ts";
+import type { PathObservation } from "../observations.ts";
+import { lossRatio } from "../paths/loss.ts";
+
+const STATES = ["good", "lossy", "narrow", "silent"] as const;
+/** Loss ratio at which a path counts as lossy. */
+const LOSSY_THRESHOLD = 0.05;
+
+/**
+ * Metrics for findings and tunnel paths. The metrics have no per-peer label, because the number of series would then
+ * grow quadratically with the cluster size.
+ */
+export const DIAGNOSIS_METRICS: readonly Metric[] = [
+  countFindings(
+    isInHealthScope,
+    "dcos_net_findings",
+    "Number of network findings, or of all findings if health_scope is all. Failing findings make the node unhealthy.",
+  ),
+  countFindings(
+    ({ area }) => area === "application",
+    "dcos_net_application_findings",
+    "Number of application findings. Several nodes can report the same problem.",
+  ),
+  labelled(
+    "gauge",
+    "dcos_net_tunnel_paths",
+    "state",
+    "Number of tunnel paths to other nodes (narrow: full-size packets are lost; silent: all packets are lost).",
+    ({ state }) => countBy(STATES, state.paths().map(classifyPath)),
+  ),
+  gauge("dcos_net_tunnel_loss_ratio", "Highest recent probe loss ratio of any tunnel path.", ({ state }) =>
+    maxOrZero(state.paths().map(lossRatio)),
+  ),
+  gauge("dcos_net_tunnel_delay_seconds", "Highest smoothed round-trip time of any tunnel path.", ({ state }) =>
+    maxOrZero(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
+  ),
+];
+
+function countFindings(isCounted: typeof isInHealthScope, name: string, help: string): Metric {
+  return labelled("gauge", name, "severity", help, ({ state }) =>
+    countBy(
+      SEVERITIES,
+      state.findings().flatMap((finding) => (isCounted(finding, state) ? [finding.severity] : [])),
+    ),
+  );
+}
+
+function classifyPath(path: PathObservation): (typeof STATES)[number] {
+  if (path.silentMs !== undefined) return "silent";
+  if (lossRatio(path) >= LOSSY_THRESHOLD) return "lossy";
+  return path.full?.passes === false ? "narrow" : "good";
+}
+
+function maxOrZero(values: readonly number[]): number {
+  return values.reduce((a, b) => Math.max(a, b), 0);
+}

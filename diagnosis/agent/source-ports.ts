@@ -1,0 +1,47 @@
+import { ClientSocket } from "../../kernel/client-socket.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { SocketDiag } from "../../kernel/socket-diag.ts";
+import { isLoopback } from "../../lib/address.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
+import { hasErrno } from "../../lib/error.ts";
+import type { PortExhaustion, PortRange } from "../source-ports.ts";
+
+/** Listeners and reserved ports can occupy the rest of the range. */
+export const EXHAUSTED_FRACTION = 0.95;
+
+export function readPortRange(kernel: Kernel): PortRange | undefined {
+  const [low, high] = (kernel.sysctl("net/ipv4/ip_local_port_range") ?? "").trim().split(/\s+/).map(Number);
+  return low && high ? { low, high } : undefined;
+}
+
+/** Returns true if some TCP source port is unused. Connections to different destinations can share a used one. */
+export function hasUnusedPort(kernel: Kernel): boolean {
+  try {
+    kernel.enter(() => ClientSocket.open("tcp", 4)).close();
+    return true;
+  } catch (error) {
+    if (hasErrno(error, "EADDRINUSE")) return false;
+    throw error;
+  }
+}
+
+/** Finds a destination for which no source port is left. Lists all TCP sockets, which can be slow. */
+export function findPortExhaustion(kernel: Kernel): PortExhaustion | undefined {
+  const range = readPortRange(kernel);
+  if (range === undefined) return undefined;
+  const reuse = kernel.sysctl("net/ipv4/tcp_tw_reuse");
+  const diag = kernel.enter(() => SocketDiag.open());
+  try {
+    const blocking = diag.tcpConnections().filter(({ local, peer, isTimeWait }) => {
+      const isReusable = isTimeWait && (reuse === "1" || (reuse === "2" && isLoopback(peer.ip)));
+      return !isReusable && local.port >= range.low && local.port <= range.high;
+    });
+    const groups = Map.groupBy(blocking, ({ local, peer }) => `${local.ip.value} ${peer.ip.value} ${peer.port}`);
+    const full = [...groups.values()].find(({ length }) => length >= (range.high - range.low + 1) * EXHAUSTED_FRACTION);
+    if (full?.[0] === undefined) return undefined;
+    const closed = full.filter(({ isTimeWait }) => isTimeWait).length;
+    return { ...range, destination: formatEndpoint(full[0].peer), connections: full.length, closed };
+  } finally {
+    diag.close();
+  }
+}

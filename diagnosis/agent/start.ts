@@ -1,0 +1,480 @@
+import type { Config } from "../../agent/config/config.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import type { Feature, HostObservations } from "../../agent/feature.ts";
+import type { Finding } from "../../agent/health/finding.ts";
+import { FindingTracker } from "../../agent/health/journal.ts";
+import { findPortHolder } from "../../agent/host/port-holder.ts";
+import type { ApiState, MemberState } from "../../agent/http/state.ts";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import { withAgentUnit } from "../../dcos/host/migration.ts";
+import { parseDnsSettings } from "../../dns/settings.ts";
+import type { NodeProblem } from "../../facts/fact.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { parseEndpoint } from "../../gossip/endpoint.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { probe } from "../../kernel/probe.ts";
+import { lookUpRoutes } from "../../kernel/route-lookup.ts";
+import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { memoLast, memoUntilChange } from "../../lib/memo.ts";
+import { readText } from "../../lib/text-file.ts";
+import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
+import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
+import { vtepName } from "../../overlay/tunnel-devices.ts";
+import type { BoundProcess, MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
+import type { Peer } from "../paths/prober.ts";
+import type { CapacityObservations } from "../rules/capacity.ts";
+import { toReport } from "../rules/remote.ts";
+import { AddressPools } from "./address-pools.ts";
+import { BackendChecks } from "./backend-checks.ts";
+import { ContainerChanges } from "./container-changes.ts";
+import { ContainerFaults } from "./container-faults.ts";
+import { ContainerInspector } from "./container-inspector.ts";
+import { findContainerProblems } from "./container-problems.ts";
+import { EXTERNAL_IPV4 } from "./containers.ts";
+import { FailedAdds } from "./failed-adds.ts";
+import { ForeignRules } from "./foreign-rules.ts";
+import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
+import { KernelTables } from "./kernel-tables.ts";
+import { countBatches, findMisroutedSubnets } from "./misrouted-subnets.ts";
+import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
+import { PathMtuTracker } from "./path-mtu.ts";
+import { findLocalPeerAddresses } from "./peer-addresses.ts";
+import { ReceptionCheck } from "./reception.ts";
+import { ConfirmedProbes, ConnectionProbes, limitProbeSize, Probes } from "./tunnel-probes.ts";
+
+/** Interval between kernel and host checks. */
+const POLL_INTERVAL_MS = 2000;
+/** Expensive checks run once per this many polls. */
+const POLLS_PER_SLOW_CHECK = 3;
+/** Number of consecutive polls in which a subnet must be misrouted before the agent reports it. */
+const MIN_MISROUTED_POLLS = 3;
+/** Maximum number of unreachable nodes to probe. */
+const MAX_PROBED_HOSTS = 8;
+/** Size of underlay pings, which test only reachability. */
+const PING_BYTES = 576;
+/** These finding kinds affect other nodes, so the agent publishes them to the cluster. */
+const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
+  "dropped",
+  "detour",
+  "disk",
+  "changed-by-others",
+  "address-twice",
+  "not-listening",
+  "accept-queue-full",
+]);
+const MAX_REPORTED = 4;
+const BACKEND_CONNECT_MS = 1000;
+/** The statistics in /proc have one line per CPU. */
+const MAX_PROC_BYTES = 1 << 20;
+
+export interface DiagnosisDependencies {
+  readonly config: Config;
+  readonly kernel: Kernel;
+  readonly files: Files;
+  readonly source: ClusterSource;
+  readonly log: Log;
+  readonly clock: Clock;
+  readonly features: readonly Feature[];
+  readonly state: ApiState;
+  readonly encryption?: () => EncryptedRouting | undefined;
+}
+
+/** Monitors the health of a running agent. */
+export class RunningDiagnosis {
+  readonly #dependencies: DiagnosisDependencies;
+  readonly #tunnelPings: ConfirmedProbes;
+  readonly #underlayPings: Probes;
+  readonly #underlayTcpProbes: ConnectionProbes;
+  readonly #foreignRules: ForeignRules;
+  readonly #reception: ReceptionCheck;
+  readonly #pathMtus = new PathMtuTracker();
+  readonly #kernelTables = new KernelTables((path) => readText(`/proc/${path}`, MAX_PROC_BYTES));
+  readonly #addressPools: AddressPools;
+  readonly #failedAdds: FailedAdds;
+  readonly #backendChecks: BackendChecks;
+  readonly #containerChanges = new ContainerChanges();
+  readonly #containerInspector: ContainerInspector;
+  readonly #containerFaults = new ContainerFaults();
+  readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
+  readonly #failedChecks = new Set<string>();
+  #portHolders = new Map<string, BoundProcess | undefined>();
+  readonly #checkResults: Observations & CapacityObservations = {};
+  /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
+  readonly #unboundEndpoints = new Set<string>();
+  readonly #findingTracker: FindingTracker;
+  readonly #stopPolling: () => void;
+  /** These checks run only after a change of the kernel's state or of an argument. */
+  readonly #inspectUplink;
+  readonly #inspectReception;
+  readonly #inspectFirewall;
+  readonly #startRouteRound;
+  readonly #readTunnelLink;
+  #pollCount = 0;
+  /** Number of consecutive polls in which each node was misrouted. */
+  #misroutedPolls = new Map<string, number>();
+  #isInspectingContainers = false;
+  #hasContainerProblems = false;
+  #hasDefaultRoute = false;
+
+  constructor(dependencies: DiagnosisDependencies) {
+    const { kernel, config, features, state } = dependencies;
+    this.#dependencies = dependencies;
+    this.#tunnelPings = new ConfirmedProbes(
+      kernel,
+      (node) => (state.gossip() && listGossipPorts(state.members()).get(node)) ?? config.gossip_port,
+    );
+    this.#addressPools = new AddressPools(dependencies.files, kernel, config.data_dir);
+    this.#failedAdds = new FailedAdds(config.cni_log_file);
+    this.#backendChecks = new BackendChecks(async (address, port) => {
+      const { result } = await probe({ kernel, clock: systemClock }, parseIp(address), port, BACKEND_CONNECT_MS);
+      return result === "connected";
+    });
+    this.#underlayPings = new Probes(kernel);
+    this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
+    this.#foreignRules = new ForeignRules(kernel);
+    this.#reception = new ReceptionCheck(kernel);
+    this.#inspectUplink = memoUntilChange(kernel, (address: string) => this.#readUplink(address));
+    this.#inspectReception = memoUntilChange(kernel, (address: string, _forcedPoll: number | undefined) =>
+      this.#record(this.#reception.read(this.#checkResults.uplink?.name, address, systemClock.now())),
+    );
+    this.#inspectFirewall = memoUntilChange(
+      kernel,
+      (cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined, _generation: number) =>
+        this.#readFirewall(cluster, gossip, encryption),
+    );
+    this.#startRouteRound = memoUntilChange(kernel, (cluster: Cluster, _hasWireguard: boolean) => ({
+      remaining: countBatches(cluster),
+    }));
+    // WireGuard has the smaller MTU.
+    this.#readTunnelLink = memoUntilChange(
+      kernel,
+      (vni: number, hasWireguard: boolean) =>
+        (hasWireguard ? kernel.link(WIREGUARD_DEVICE) : undefined) ?? kernel.link(vtepName(vni)),
+    );
+    this.#containerInspector = new ContainerInspector(kernel);
+    this.#findingTracker = new FindingTracker(
+      () => this.#collectObservations(state),
+      systemClock,
+      collectDiagnosisRules(features),
+    );
+    this.#stopPolling = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
+  }
+
+  stop(): void {
+    this.#stopPolling();
+    this.#tunnelPings.stop();
+    this.#underlayPings.stop();
+  }
+
+  /** Returns the current findings, most severe first. */
+  findings(extent?: "all"): readonly Finding[] {
+    const tracker = this.#findingTracker;
+    return withAgentUnit(extent === "all" ? tracker.all() : tracker.findings(), this.#dependencies.config);
+  }
+
+  /** Like {@link findings}, but up to one poll old. */
+  latestFindings(): readonly Finding[] {
+    return withAgentUnit(this.#findingTracker.latest, this.#dependencies.config);
+  }
+
+  /** Invalidates cached findings, for example after an overlay reconciliation pass. */
+  expire(): void {
+    this.#findingTracker.expire();
+  }
+
+  /** Returns the tunnel probe results for each node. */
+  paths(): readonly PathObservation[] {
+    return this.#tunnelPings.report();
+  }
+
+  /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
+  narrow(): ReadonlyMap<string, number> {
+    return this.#pathMtus.mtus;
+  }
+
+  #hasWireguard(): boolean {
+    return this.#dependencies.encryption?.() !== undefined;
+  }
+
+  #collectObservations(state: ApiState): Observations {
+    const { source, features } = this.#dependencies;
+    // If all paths are healthy, skip the per-node ping report, which is expensive to build in a large cluster.
+    const allPathsHealthy = this.#tunnelPings.areAllHealthy && this.#pathMtus.mtus.size === 0;
+    const paths = allPathsHealthy ? [] : this.#tunnelPings.report();
+    this.#pathMtus.update(paths);
+    const host: HostObservations = {
+      hasDefaultRoute: this.#hasDefaultRoute,
+      portHolder: (endpoint) => {
+        this.#unboundEndpoints.add(endpoint);
+        return this.#portHolders.get(endpoint);
+      },
+    };
+    this.#unboundEndpoints.clear();
+    return {
+      ...observe(features, state, host, source.problem(), source.addressProblem?.()),
+      ...this.#checkResults,
+      missing: this.#describeUnreachableNodes(state),
+      paths,
+    };
+  }
+
+  #poll(state: Observed): void {
+    const { source, kernel, config } = this.#dependencies;
+    const cluster = source.current()?.cluster;
+    const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
+    this.#pollCount += 1;
+    const isTroubled = !this.#tunnelPings.areAllHealthy || listMissingMembers(state).length > 0;
+    this.#runCheck("own address", () => this.#inspectUplink(state.self.address));
+    this.#runCheck("reception", () =>
+      this.#inspectReception(state.self.address, isTroubled || isSlowCheckDue ? this.#pollCount : undefined),
+    );
+    if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
+    if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
+    if (cluster !== undefined) {
+      if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
+      this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
+      this.#runCheck("peer addresses", () => {
+        const nameOf = createNameLookup(state.facts());
+        this.#record({
+          localPeerAddresses: isTroubled ? findLocalPeerAddresses(kernel, cluster, source.self.id, nameOf) : [],
+        });
+      });
+      this.#runCheck("routes", () => this.#inspectRoutes(cluster, state));
+      this.#runCheck("firewall", () => {
+        if (isDcosMode(config)) return;
+        const gossip = state.gossip() === undefined ? undefined : config.gossip_port;
+        this.#inspectFirewall(cluster, gossip, this.#dependencies.encryption?.(), kernel.nftables.generation());
+      });
+    }
+    this.#runCheck("missing nodes", () => this.#probeMissing(state));
+    source.publishProblems(problemsToPublish(this.findings()));
+  }
+
+  #readUplink(address: string): void {
+    const { kernel } = this.#dependencies;
+    this.#record({ uplink: readUplinkState(kernel, address, this.#checkResults.uplink?.name) });
+    this.#hasDefaultRoute = kernel.enter(() => lookUpRoutes([{ to: EXTERNAL_IPV4 }]))[0] !== undefined;
+  }
+
+  #readFirewall(cluster: Cluster, gossip: number | undefined, encryption: EncryptedRouting | undefined): void {
+    const { source, config } = this.#dependencies;
+    this.#record({ droppers: this.#foreignRules.droppers(cluster, source.self.id, gossip, encryption) });
+    if (config.dns === "off") return;
+    this.#record({ dnsDroppers: this.#foreignRules.dnsDroppers(cluster, source.self.id, parseDnsSettings(config)) });
+  }
+
+  /** Checks every node once after each change, and continues while any subnet is misrouted. */
+  #inspectRoutes(cluster: Cluster, state: Observed): void {
+    const { kernel, source } = this.#dependencies;
+    const hasWireguard = this.#hasWireguard();
+    const round = this.#startRouteRound(cluster, hasWireguard);
+    if (round.remaining <= 0 && this.#misroutedPolls.size === 0) return;
+    const poll = {
+      pollCount: this.#pollCount,
+      previouslyMisrouted: new Set(this.#misroutedPolls.keys()),
+      hasWireguard,
+    };
+    const misrouted = findMisroutedSubnets(kernel, cluster, source.self.id, createNameLookup(state.facts()), poll);
+    this.#record({ misroutedSubnets: this.#filterPersistentMisroutes(misrouted) });
+    round.remaining -= 1;
+  }
+
+  /**
+   * Returns only the subnets that have been misrouted for several polls. The delay gives overlay reconciliation time to
+   * restore a deleted route.
+   */
+  #filterPersistentMisroutes(misrouted: readonly MisroutedSubnet[]): MisroutedSubnet[] {
+    this.#misroutedPolls = new Map(misrouted.map(({ node }) => [node, (this.#misroutedPolls.get(node) ?? 0) + 1]));
+    return misrouted.filter(({ node }) => (this.#misroutedPolls.get(node) ?? 0) >= MIN_MISROUTED_POLLS);
+  }
+
+  #record(update: Observations & CapacityObservations): void {
+    Object.assign(this.#checkResults, update);
+  }
+
+  #inspectHost(): void {
+    const { state_dir, run_dir, data_dir } = this.#dependencies.config;
+    const descriptors = readDescriptorUsage(process.pid);
+    this.#record({
+      host: {
+        unwritableDirectories: findUnwritableDirectories([state_dir, run_dir, data_dir]),
+        ...(descriptors && { descriptors }),
+      },
+    });
+    this.#portHolders = new Map(
+      [...this.#unboundEndpoints].map((address) => {
+        const { host, port } = parseEndpoint(address);
+        return [address, findPortHolder(host, port)];
+      }),
+    );
+  }
+
+  #inspectCapacity(cluster: Cluster | undefined, self: string): void {
+    this.#runCheck("kernel tables", () => this.#record(this.#kernelTables.sample()));
+    this.#runCheck("CNI log", () => this.#record({ failedAdds: this.#failedAdds.read(systemClock.monotonic()) }));
+    this.#runCheck("address pools", () => {
+      const exhaustedPools =
+        cluster === undefined ? [] : this.#addressPools.findExhausted(cluster, self, systemClock.now());
+      this.#record({ exhaustedPools });
+    });
+  }
+
+  /** Checks the local containers in the background, because a node can have many containers. */
+  async #inspectContainers(cluster: Cluster, state: Observed): Promise<void> {
+    if (this.#isInspectingContainers) return;
+    this.#isInspectingContainers = true;
+    try {
+      const { kernel, config } = this.#dependencies;
+      const monitors = {
+        checks: this.#backendChecks,
+        changes: this.#containerChanges,
+        faults: this.#containerFaults,
+        inspector: this.#containerInspector,
+      };
+      const problems = await findContainerProblems(
+        kernel,
+        cluster,
+        state,
+        config,
+        monitors,
+        this.#hasContainerProblems,
+      );
+      this.#hasContainerProblems = Object.values(problems).some((list) => list.length > 0);
+      this.#record(problems);
+    } catch (error) {
+      this.#logFailure("containers", error);
+    } finally {
+      this.#isInspectingContainers = false;
+    }
+  }
+
+  #updateTunnelProbes(cluster: Cluster, state: Observed): void {
+    const { source, config } = this.#dependencies;
+    const members = state.gossip() === undefined ? undefined : state.members();
+    const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
+    this.#pathMtus.retain(cluster.nodes);
+    const link = this.#readTunnelLink(cluster.vni, this.#hasWireguard());
+    if (own === undefined || link === undefined) return;
+    this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
+  }
+
+  /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
+  #probeMissing(state: Observed): void {
+    const own = tryParseIp(state.self.address);
+    const targets = selectProbedHosts(state);
+    if (own === undefined || targets.length === 0) this.#underlayPings.stop();
+    else this.#underlayPings.follow(own, PING_BYTES, targets);
+  }
+
+  #describeUnreachableNodes(state: Observed): UnreachableNode[] {
+    if (listMissingMembers(state).length === 0) return [];
+    const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
+    const nameOf = createNameLookup(state.facts());
+    const missing = listMissingMembers(state);
+    const probed = new Set(selectProbedHosts(state).map(({ node }) => node));
+    const alive = [...state.members()].filter(({ status }) => status === "alive");
+    const liveIds = new Map(alive.map(({ id, address }) => [parseEndpoint(address).host, id]));
+    return missing.map(({ id, ip, since, gossipPort }) => {
+      const address = ip === undefined ? "" : formatIp(ip);
+      const successor = liveIds.get(address);
+      const path = pinged.get(id);
+      const hasPingResult = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
+      const port = path === undefined ? undefined : this.#underlayTcpProbes.resultOf(address, gossipPort);
+      return {
+        node: id,
+        name: nameOf(id),
+        address,
+        since,
+        gossipPort,
+        tasks: countLostTasks(state, id),
+        ...(successor !== undefined && { successor: nameOf(successor) }),
+        ...(!probed.has(id) && { isUnprobed: true }),
+        ...(hasPingResult && { answersPings: path.silentMs === undefined }),
+        ...(port !== undefined && { port }),
+      };
+    });
+  }
+
+  /** Runs a check. If the check fails, its previous result stays in effect and the error is logged once. */
+  #runCheck(what: string, action: () => void): void {
+    try {
+      action();
+      this.#failedChecks.delete(what);
+    } catch (error) {
+      this.#logFailure(what, error);
+    }
+  }
+
+  #logFailure(what: string, error: unknown): void {
+    if (!this.#failedChecks.has(what))
+      this.#dependencies.log.debug("not diagnosed", { what, problem: messageOf(error) });
+    this.#failedChecks.add(what);
+  }
+}
+
+interface MissingMember extends Pick<MemberState, "id" | "since"> {
+  readonly ip: Ip | undefined;
+  /** The member's own gossip port, which can differ from this node's port. */
+  readonly gossipPort: number;
+}
+
+function listMissingMembers({ members, self, isSettled }: Observed): readonly MissingMember[] {
+  return isSettled() ? filterMissingMembers(members(), self.id) : [];
+}
+
+const filterMissingMembers = memoLast((members: Iterable<MemberState>, self: string) =>
+  [...members].flatMap(({ id, status, since, address }) => {
+    if (id === self || !isCurrentMember(status) || status === "alive") return [];
+    const { host, port } = parseEndpoint(address);
+    return [{ id, since, ip: tryParseIp(host), gossipPort: port }];
+  }),
+);
+
+const listGossipPorts = memoLast(
+  (members: Iterable<MemberState>) => new Map([...members].map(({ id, address }) => [id, parseEndpoint(address).port])),
+);
+
+/** Returns the tunnel endpoints of this node and its live peers. In a static cluster, all peers count as live. */
+function listTunnelEndpoints(
+  cluster: Cluster,
+  self: string,
+  nodes: Snapshot["nodes"],
+  members: Iterable<MemberState> | undefined,
+) {
+  const aliveIds = members && new Set([...members].flatMap(({ id, status }) => (status === "alive" ? id : [])));
+  const nameOf = createNameLookup({ nodes });
+  const peers = cluster.nodes
+    .filter(({ name }) => name !== self && aliveIds?.has(name) !== false)
+    .map(({ name, vtep }): Peer => ({ node: name, name: nameOf(name), endpoint: vtep.ip.ip }));
+  return { own: cluster.nodes.find(({ name }) => name === self)?.vtep.ip.ip, peers };
+}
+
+function createNameLookup({ nodes }: Pick<Snapshot, "nodes">): (node: string) => string {
+  return (node) => nodes.get(node)?.fact.body.name ?? node;
+}
+
+function countLostTasks({ facts }: Observed, node: string): number {
+  let count = 0;
+  for (const { owner } of facts().lostTasks.values()) if (owner === node) count += 1;
+  return count;
+}
+
+function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
+  const reports = findings.filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined).map(toReport);
+  const omitsTasks = reports.slice(MAX_REPORTED).some(({ task }) => task !== undefined);
+  return reports.slice(0, MAX_REPORTED).map((report) => (omitsTasks ? { ...report, omitted: "tasks" } : report));
+}
+
+/** The probes use IPv4. */
+function selectProbedHosts(state: Observed): Peer[] {
+  const unreachable = listMissingMembers(state).slice(0, MAX_PROBED_HOSTS);
+  if (unreachable.length === 0 || tryParseIp(state.self.address)?.family !== 4) return [];
+  const nameOf = createNameLookup(state.facts());
+  return unreachable.flatMap(({ id, ip }) => (ip?.family === 4 ? [{ node: id, name: nameOf(id), endpoint: ip }] : []));
+}

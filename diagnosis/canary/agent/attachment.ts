@@ -1,0 +1,120 @@
+import type { FeatureContext } from "../../../agent/feature.ts";
+import { connectNamespace, INTERFACE, isBridgePort, type NamespaceLink } from "../../../agent/probe/link.ts";
+import { removeCanaryFirewall, removeLink } from "../../../agent/probe/resources.ts";
+import { addFirewall } from "../../../firewall/firewall.ts";
+import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
+import { isCanaryOwner, type Owner } from "../../../firewall/owner.ts";
+import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../../../firewall/portmap-rules.ts";
+import { FirewallRecords } from "../../../firewall/records.ts";
+import type { Kernel, Netns } from "../../../kernel/kernel.ts";
+import type { OpenNetns } from "../../../kernel/link.ts";
+import { inNewNetns, openCurrentNetns } from "../../../kernel/netns.ts";
+import { formatIp, type Ip, type Prefix } from "../../../lib/address.ts";
+import { CANARY_NAME } from "../../../lib/canary.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { NetError } from "../../../lib/error.ts";
+import { CANARY_PORT, serveEcho } from "./echo.ts";
+
+/** The desired attachment. Any change replaces the namespace. */
+export interface AttachmentSpec extends Omit<NamespaceLink, "link"> {
+  readonly unmasqueraded: readonly Prefix[];
+  /** The address of the host port. The tunnel endpoint keeps the port inside the cluster. */
+  readonly hostIp: Ip;
+}
+
+type Host = Pick<FeatureContext, "kernel" | "files" | "clock">;
+
+/**
+ * A network namespace that is attached to an overlay's bridge with the steps of a CNI ADD. Only the agent's descriptors
+ * keep the namespace alive, so the kernel removes it and its link when the agent exits for any reason.
+ */
+export class CanaryAttachment {
+  readonly spec: AttachmentSpec;
+  /** Access to the canary's namespace. */
+  readonly kernel: Kernel;
+  /** A path to the namespace that is valid while the attachment exists. */
+  readonly path: string;
+  /** Monotonic time. */
+  readonly attachedAt: number;
+  readonly #host: Host;
+  readonly #netns: Netns;
+  readonly #records: FirewallRecords;
+  #stopServer: Cancel | undefined;
+  #isDetached = false;
+
+  /** Replaces any leftovers. Throws a NetError after rolling back. */
+  constructor(host: Host, spec: AttachmentSpec) {
+    this.#host = host;
+    this.spec = spec;
+    this.#records = new FirewallRecords(host.kernel, host.files);
+    const netns: OpenNetns = inNewNetns(openCurrentNetns);
+    this.#netns = netns;
+    this.path = `/proc/${process.pid}/fd/${netns.descriptor}`;
+    this.kernel = host.kernel.within(netns);
+    try {
+      removeLink(host.kernel, CANARY_NAME);
+      removeCanaryFirewall(host);
+      connectNamespace(host.kernel, this.kernel, netns, { ...spec, link: CANARY_NAME });
+      const masquerade = { owner: this.#owner, addresses: this.#prefixes, excludes: spec.unmasqueraded };
+      addFirewall(host.kernel, host.files, buildMasqueradeEntries(masquerade));
+      this.ensureHostPort();
+      this.#stopServer = serveEcho(this.kernel, this.addresses, host.clock);
+    } catch (error) {
+      this.detach();
+      throw error;
+    }
+    this.attachedAt = host.clock.monotonic();
+  }
+
+  get addresses(): string[] {
+    return this.#prefixes.map(({ ip }) => formatIp(ip));
+  }
+
+  /** Returns false if another program has changed the canary's own link, which says nothing about containers. */
+  isIntact(): boolean {
+    return isBridgePort(this.#host.kernel, CANARY_NAME, this.spec.bridge);
+  }
+
+  /** Publishes the host port if necessary. Returns false if a container has the port, which takes precedence. */
+  ensureHostPort(): boolean {
+    if (this.#records.owners(HOST_PORTS[4]).some(isCanaryOwner)) return true;
+    const { kernel, files } = this.#host;
+    const { hostIp } = this.spec;
+    const mappings = [{ protocol: "tcp", hostIp, hostPort: CANARY_PORT, containerPort: CANARY_PORT }] as const;
+    const request = { owner: this.#owner, addresses: this.#prefixes, mappings, ...DEFAULT_NAT_OPTIONS };
+    try {
+      addFirewall(kernel, files, buildHostPortEntries(request));
+      return true;
+    } catch (error) {
+      if (error instanceof NetError && error.code === "conflict") return false;
+      throw error;
+    }
+  }
+
+  /** Runs `action` in the namespace. Throws after `detach`, because the descriptor may have been reused. */
+  enter<T>(action: () => T): T {
+    if (this.#isDetached) throw new Error("the canary is detached");
+    return this.kernel.enter(action);
+  }
+
+  /** The namespace is released even if this method throws. */
+  detach(): void {
+    this.#isDetached = true;
+    this.#stopServer?.();
+    try {
+      removeCanaryFirewall(this.#host);
+      removeLink(this.#host.kernel, CANARY_NAME);
+    } finally {
+      this.kernel.close();
+      this.#netns.close();
+    }
+  }
+
+  get #owner(): Owner {
+    return { network: this.spec.network, containerId: CANARY_NAME, ifname: INTERFACE };
+  }
+
+  get #prefixes(): Prefix[] {
+    return this.spec.ips.map(({ address }) => address);
+  }
+}

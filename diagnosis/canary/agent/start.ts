@@ -1,0 +1,212 @@
+import { release } from "node:os";
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { removeCanaryFirewall } from "../../../agent/probe/resources.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import { l4lbFeature } from "../../../l4lb/agent/feature.ts";
+import { MIN_CANARY_KERNEL } from "../../../lib/canary.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
+import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
+import { trafficFeature } from "../../traffic/agent/feature.ts";
+import { CanaryMonitor } from "../monitor.ts";
+import type { CanaryReport, CanaryState } from "../report.ts";
+import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
+import { buildCanaryService, CanaryChecks, type CanarySite } from "./checks.ts";
+import { ClientWatch } from "./clients.ts";
+import { DESCRIBE_CANARY } from "./peers.ts";
+import { CANARY } from "./state.ts";
+import { UpstreamWatch } from "./upstreams.ts";
+
+/** With the confirmation, a failure is reported within 12 s. Other periodic work shares this wake-up. */
+const ROUND_MS = 6000;
+/** The interval between checks for failures of real clients. It matches the traffic counters' wake-up. */
+const POLL_MS = 2000;
+/** Attaching blocks the agent for several milliseconds, which must not delay its start. */
+const FIRST_ROUND_MS = 500;
+
+/** Keeps the canary attached and runs its checks. */
+export class RunningCanary implements CanaryState, RunningFeature {
+  readonly state: object = CANARY.provide(this);
+  readonly #context: FeatureContext;
+  readonly #source: ClusterSource;
+  readonly #monitor: CanaryMonitor;
+  readonly #clients: ClientWatch;
+  readonly #upstreams: UpstreamWatch;
+  readonly #cancels: Cancel[];
+  /** Includes earlier addresses, whose traffic is still in the counters. */
+  readonly #addresses = new Set<string>();
+  #overlay: AppliedOverlay | undefined;
+  #current: { site: CanarySite; readonly checks: CanaryChecks } | undefined;
+  #problem: string | undefined;
+  #cancelExtraRound: Cancel | undefined;
+  #mayHaveLeftovers = true;
+
+  constructor(context: FeatureContext) {
+    const { clock } = context;
+    const { feed, probeAddresses } = context.get(trafficFeature);
+    this.#context = context;
+    this.#source = context.get(clusterFeature).source;
+    this.#monitor = new CanaryMonitor(clock);
+    this.#monitor.reset("the agent is starting");
+    this.#clients = new ClientWatch(context, {
+      overlay: () => this.#overlay,
+      isCanary: (address) => this.#addresses.has(address) || probeAddresses.has(address),
+      isUnreachable: (node) =>
+        this.#current?.checks.isAlive(node) === false ||
+        this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
+    });
+    this.#upstreams = new UpstreamWatch(context);
+    every(clock, POLL_MS, () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()]));
+    every(clock, ROUND_MS, () => this.#runRound());
+    this.#cancels = [
+      () => this.#clients.stop(),
+      feed.exclude(({ client }) => this.#addresses.has(client)),
+      this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
+    ];
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    const hasChanged = overlay.cluster !== this.#overlay?.cluster || overlay.networks !== this.#overlay.networks;
+    this.#overlay = overlay;
+    const isDamaged = this.#current?.site.attachment.isIntact() === false;
+    if (isDamaged || (hasChanged && !this.#fits(this.#plan()))) this.#requestRound();
+  }
+
+  stateChanged(): void {
+    this.#clients.followRepairs();
+  }
+
+  report(): CanaryReport {
+    const attachment = this.#current?.site.attachment;
+    if (attachment === undefined) return { checks: this.#monitor.report() };
+    const { network, bridge } = attachment.spec;
+    return { attachment: { network, bridge, addresses: attachment.addresses }, checks: this.#monitor.report() };
+  }
+
+  failures(): ReturnType<CanaryState["failures"]> {
+    return this.#monitor.failures();
+  }
+
+  clientFailures(): ReturnType<CanaryState["clientFailures"]> {
+    return this.#clients.failures();
+  }
+
+  clientCaptures(): ReturnType<CanaryState["clientCaptures"]> {
+    return this.#clients.captures;
+  }
+
+  upstreamCauses(): ReturnType<CanaryState["upstreamCauses"]> {
+    return this.#upstreams.causes();
+  }
+
+  attempts(): ReturnType<CanaryState["attempts"]> {
+    return this.#monitor.attempts;
+  }
+
+  problem(): string | undefined {
+    return this.#problem;
+  }
+
+  stop(): void {
+    for (const cancel of this.#cancels) cancel();
+    this.#cancelExtraRound?.();
+    this.#detach("the canary is off");
+  }
+
+  #requestRound(): void {
+    this.#cancelExtraRound ??= this.#context.clock.schedule(FIRST_ROUND_MS, () => {
+      this.#cancelExtraRound = undefined;
+      this.#runRound();
+    });
+  }
+
+  #runRound(): void {
+    const { clock, log } = this.#context;
+    try {
+      const wasAttached = this.#current;
+      this.#reconcile();
+      this.#problem = undefined;
+      if (this.#current === undefined) return;
+      // The new link and the virtual IP need a moment.
+      if (this.#current !== wasAttached) this.#requestRound();
+      else if (this.#source.isSettled)
+        this.#current.checks.runRound(this.#current.site, Math.floor(clock.now() / ROUND_MS));
+    } catch (error) {
+      const problem = messageOf(error);
+      if (problem !== this.#problem) log.warn("canary failed", { problem });
+      this.#problem = problem;
+      this.#monitor.reset(problem);
+    }
+  }
+
+  #reconcile(): void {
+    const plan = this.#plan();
+    if (typeof plan === "string") {
+      this.#detach(plan);
+      return;
+    }
+    const { spec, ...placement } = plan;
+    if (this.#current !== undefined && this.#fits(plan) && this.#current.site.attachment.isIntact()) {
+      this.#current.site = { ...placement, attachment: this.#current.site.attachment };
+      return;
+    }
+    this.#mayHaveLeftovers = false;
+    this.#detach("the canary has just been attached");
+    const site = { ...placement, attachment: new CanaryAttachment(this.#context, spec) };
+    for (const address of site.attachment.addresses) this.#addresses.add(address);
+    this.#current = { site, checks: new CanaryChecks(this.#context, this.#source, this.#monitor, site) };
+    this.#context.find(l4lbFeature)?.setLocalService(buildCanaryService(site.v4));
+  }
+
+  #fits(plan: Plan | string): boolean {
+    const site = this.#current?.site;
+    if (typeof plan === "string" || site === undefined) return false;
+    return Bun.deepEquals([plan.spec, plan.overlay], [site.attachment.spec, site.overlay]);
+  }
+
+  /** Returns the reason if the node cannot have a canary. */
+  #plan(): Plan | string {
+    if (!isReleaseAtLeast(release(), MIN_CANARY_KERNEL))
+      return `the canary needs Linux ${MIN_CANARY_KERNEL.join(".")} or later`;
+    if (this.#overlay === undefined) return "the overlay is not set up yet";
+    const { cluster, node, networks } = this.#overlay;
+    const self = cluster.nodes.find(({ name }) => name === node);
+    const placement = self && placeCanary(cluster, self);
+    const network = networks.find(({ name }) => name === placement?.overlay.name);
+    if (!self || !placement || !network) return "this node has no IPv4 subnet for CNI containers";
+    const ips = network.ranges.flatMap(({ subnet, gateway }) => {
+      const ip = gateway.family === 4 ? placement.v4 : placement.v6;
+      return ip === undefined ? [] : { address: { ip, length: subnet.length }, gateway };
+    });
+    const { name, bridge, mtu, overlayRanges: unmasqueraded } = network;
+    return { ...placement, cluster, spec: { network: name, bridge, mtu, ips, unmasqueraded, hostIp: self.vtep.ip.ip } };
+  }
+
+  #detach(reason: string): void {
+    const attachment = this.#current?.site.attachment;
+    this.#current = undefined;
+    this.#monitor.reset(reason);
+    if (attachment !== undefined) {
+      this.#mayHaveLeftovers = true;
+      this.#context.find(l4lbFeature)?.setLocalService(undefined);
+      attachment.detach();
+    } else if (this.#mayHaveLeftovers) removeCanaryFirewall(this.#context);
+    this.#mayHaveLeftovers = false;
+  }
+
+  #describe(caller: string) {
+    const attachment = this.#current?.site.attachment;
+    const hasRoutes = this.#overlay?.cluster.nodes.some(({ name }) => name === caller) === true;
+    if (attachment === undefined || !hasRoutes || !attachment.isIntact())
+      return { addresses: [], attachedMs: 0, hasHostPort: false };
+    const attachedMs = this.#context.clock.monotonic() - attachment.attachedAt;
+    return { addresses: attachment.addresses, attachedMs, hasHostPort: attachment.ensureHostPort() };
+  }
+}
+
+interface Plan extends CanaryPlacement, Pick<CanarySite, "cluster"> {
+  readonly spec: AttachmentSpec;
+}

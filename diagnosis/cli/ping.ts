@@ -1,0 +1,88 @@
+import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { integerInRange } from "../../agent/cli/checked.ts";
+import { show } from "../../agent/cli/output.ts";
+import { type ProbeResult, probe } from "../../kernel/probe.ts";
+import { openContainerKernel } from "../../l4lb/agent/container-netns.ts";
+import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";
+import { formatIp, parseIp } from "../../lib/address.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { formatHost } from "../../lib/endpoint.ts";
+import { NetError } from "../../lib/error.ts";
+import { resolveDockerName } from "./container-name.ts";
+import { splitPort } from "./trace.ts";
+
+const CONNECT_TIMEOUT_MS = 2000;
+const INTERVAL_MS = 200;
+
+interface Options extends ApiOptions {
+  readonly count: number;
+  readonly from?: string;
+}
+
+/** The result of one connection attempt. */
+interface Ping extends ProbeResult {
+  readonly ip: string;
+  readonly port: number;
+}
+
+export function addPing(program: Command, app: App): void {
+  withApi(program.command("ping"))
+    .description("test a TCP virtual IP by connecting repeatedly; exits 1 if any connection fails")
+    .argument("<vip>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .option(
+      "--count <number>",
+      "number of connections to each address and port of the virtual IP",
+      integerInRange(1, 1000),
+      5,
+    )
+    .option(
+      "--from <container>",
+      "connect from a container, specified by Docker name, PID, network namespace path or CNI container ID",
+    )
+    .action((vip: string, options: Options) => ping(app, vip, options));
+}
+
+async function ping(app: App, destination: string, options: Options): Promise<void> {
+  const services = await fetchServices(app, destination, options);
+  const kernel =
+    options.from === undefined
+      ? app.kernel
+      : openContainerKernel(app.kernel, await resolveDockerName(app, options.from));
+  const pings: Ping[] = [];
+  for (let round = 0; round < options.count && app.out.isClosed?.() !== true; round++) {
+    if (round > 0) await Bun.sleep(INTERVAL_MS);
+    for (const { ip, port } of services) {
+      const attempt = {
+        ip: formatIp(parseIp(ip)),
+        port,
+        ...(await probe({ kernel, clock: systemClock }, parseIp(ip), port, CONNECT_TIMEOUT_MS)),
+      };
+      pings.push(attempt);
+      if (options.json !== true) app.out.line(formatPing(attempt));
+    }
+  }
+  if (kernel !== app.kernel) kernel.close();
+  const succeeded = pings.filter(({ result }) => result === "connected");
+  if (options.json === true) show(app.out, true, pings, () => []);
+  else app.out.line(`${succeeded.length} of ${pings.length} connections succeeded`);
+  if (succeeded.length < pings.length) app.exitCode = EXIT.bad;
+}
+
+async function fetchServices(app: App, destination: string, options: Options): Promise<readonly TracedService[]> {
+  const { name, port } = splitPort(destination);
+  const query = new URLSearchParams({ name, protocol: "tcp", ...(port === undefined ? {} : { port }) });
+  const { hops, services } = (await queryAgent(app, options, `/v1/vips/trace?${query}`)) as VipTraceBody;
+  if (services.length > 0) return services;
+  const reason = hops.find(({ ok }) => !ok)?.text ?? "no such TCP virtual IP";
+  throw new NetError("not-found", {
+    tried: `ping ${destination.slice(0, 100)}`,
+    said: reason,
+    remedy: "see `dcos-net vip ls`",
+  });
+}
+
+function formatPing({ ip, port, result, milliseconds }: Ping): string {
+  return `${formatHost(ip)} port ${port}: ${result}, ${milliseconds.toFixed(1)} ms`;
+}

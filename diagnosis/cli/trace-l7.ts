@@ -1,0 +1,48 @@
+import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { endpointOf } from "../../l7lb/pool.ts";
+import type { L7Trace } from "../../l7lb/trace.ts";
+import { parseIp } from "../../lib/address.ts";
+import { probeHttp } from "../trace/answer.ts";
+import { explainConnection } from "../trace/connect.ts";
+import { fetchTraceContext, type TraceContext, takeFirst } from "../trace/context.ts";
+import { type Hop, showHops } from "../trace/hop.ts";
+import { createHostOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { connect } from "../trace/probe.ts";
+
+const MAX_PROBED_TASKS = 50;
+
+export function addTraceL7(trace: Command, app: App): void {
+  withApi(trace.command("l7"))
+    .description("trace a request through this node's load balancer to its tasks; exits 1 if a hop fails")
+    .argument("<url>", "request URL, such as https://shop.example/cart")
+    .action((url: string, _: object, command: Command) => {
+      // The parent command defines the same options, so commander stores their values there.
+      return traceL7(app, url, command.optsWithGlobals<ApiOptions>());
+    });
+}
+
+async function traceL7(app: App, url: string, options: ApiOptions): Promise<void> {
+  const query = new URLSearchParams({ url });
+  const { hops, servers, address } = (await queryAgent(app, options, `/v1/l7/trace?${query}`)) as L7Trace;
+  if (servers.length === 0) return showHops(app, options.json === true, hops, []);
+  const context = await fetchTraceContext(app, options);
+  const host = createHostOrigin(app.kernel);
+  const failures = await Promise.all(
+    takeFirst(context, servers, MAX_PROBED_TASKS, "tasks were probed").map((each) => probeTask(context, host, each)),
+  );
+  const all: Hop[] = [...hops, ...failures.flat()];
+  // With --api, the load balancer can run on another host.
+  if (address !== undefined && options.api === undefined && all.every(({ ok }) => ok))
+    all.push(await probeHttp(context, host, /^https?:\/\//.test(url) ? url : `http://${url}`, address));
+  showHops(app, options.json === true, all, context.missing);
+}
+
+/** Returns a failed hop, or no hop if the task accepts connections. */
+async function probeTask(context: TraceContext, host: TraceOrigin, server: L7Trace["servers"][number]): Promise<Hop[]> {
+  const name = `task ${server.task} at ${endpointOf(server)}`;
+  const connection = { hop: "task", name, protocol: "tcp", ip: parseIp(server.ip), port: server.port } as const;
+  const first = await connect(host, connection);
+  return first.result === "connected" ? [] : [await explainConnection(context, host, connection, first)];
+}

@@ -1,0 +1,117 @@
+import { type Command, Option } from "commander";
+import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { UsageError } from "../../agent/cli/checked.ts";
+import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
+import { tryParseIp } from "../../lib/address.ts";
+import { fetchTraceContext } from "../trace/context.ts";
+import { type Destination, traceDestination } from "../trace/destination.ts";
+import { noteFlowCache } from "../trace/flow-cache.ts";
+import { showHops } from "../trace/hop.ts";
+import { NameTracer } from "../trace/name.ts";
+import { openOrigin, type TraceOrigin } from "../trace/origin.ts";
+import { explainBindError } from "../trace/source-ports.ts";
+import { fetchVipTrace, isRuledOut, traceNamedVip, traceVipBackends } from "../trace/vip.ts";
+import { addTraceL7 } from "./trace-l7.ts";
+
+interface Options extends ApiOptions {
+  readonly from?: string;
+  readonly protocol?: "tcp" | "udp";
+}
+
+const FROM_HELP = "trace from a container, specified by Docker name, PID, network namespace path or CNI container ID";
+
+export function addTrace(program: Command, app: App): void {
+  const trace = withApi(program.command("trace"))
+    .description("trace the path to a task, virtual IP, node, address or URL; exits 1 if a hop fails")
+    .argument("[destination]", "destination with an optional port, such as web.shop, 9.0.1.7:80 or 9.0.1.7:53/udp")
+    .option("--from <container>", FROM_HELP)
+    .action(async (selector: string | undefined, options: Options) => {
+      if (selector === undefined) trace.help({ error: true });
+      else await withOrigin(app, options, (origin) => runTrace(app, options, origin, parseDestination(selector)));
+    });
+  withApi(trace.command("vip"))
+    .description("trace a virtual IP from its labels to its backends; exits 1 if a hop fails")
+    .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .option("--from <container>", FROM_HELP)
+    .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp"]))
+    .action((name: string, _: object, command: Command) => {
+      // The parent command defines the same options, so commander stores their values there.
+      const options = command.optsWithGlobals<Options>();
+      return withOrigin(app, options, (origin) => runVipTrace(app, options, origin, name));
+    });
+  addTraceL7(trace, app);
+}
+
+async function withOrigin(app: App, { from }: Options, action: (origin: TraceOrigin) => Promise<void>): Promise<void> {
+  const origin = await openOrigin(app, from);
+  try {
+    await action(origin);
+  } finally {
+    origin.close();
+  }
+}
+
+async function runTrace(app: App, options: Options, origin: TraceOrigin, destination: Destination): Promise<void> {
+  const context = await fetchTraceContext(app, options);
+  let tasks: Promise<TaskEntry[]> | undefined = context.hasAgent ? undefined : Promise.resolve([]);
+  const listTasks = () => {
+    tasks ??= queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
+    return tasks;
+  };
+  const hops = await traceDestination({ context, origin, destination, listTasks }).catch((error: unknown) =>
+    explainBindError(context, origin, error),
+  );
+  showHops(app, options.json === true, hops, context.missing, noteFlowCache(app, context, origin));
+}
+
+async function runVipTrace(app: App, options: Options, origin: TraceOrigin, selector: string): Promise<void> {
+  const { endpoint, protocol = options.protocol } = splitProtocol(selector);
+  const { name, port } = splitPort(endpoint);
+  const body = await fetchVipTrace((path) => queryAgent(app, options, path), {
+    name,
+    port,
+    protocol,
+  });
+  if (isRuledOut(body.hops)) return showHops(app, options.json === true, body.hops, []);
+  const context = await fetchTraceContext(app, options);
+  const probe = async () =>
+    origin.isContainer && tryParseIp(name) === undefined
+      ? traceNamedVip(context, origin, body, await NameTracer.open(context, origin))
+      : traceVipBackends(context, origin, body);
+  const hops = await probe().catch((error: unknown) => explainBindError(context, origin, error));
+  showHops(app, options.json === true, hops, context.missing, noteFlowCache(app, context, origin));
+}
+
+/** Parses a destination such as `https://example.org/`, `web.shop:80` or `9.0.1.7`. */
+function parseDestination(text: string): Destination {
+  const url = /^https?:\/\//.test(text) ? URL.parse(text) : null;
+  if (url !== null) {
+    const port = url.port === "" ? (url.protocol === "https:" ? 443 : 80) : Number(url.port);
+    return { host: url.hostname.replace(/^\[|\]$/g, ""), port, protocol: "tcp", url: url.href };
+  }
+  const { endpoint, protocol } = splitProtocol(text);
+  const { name, port } = splitPort(endpoint);
+  if (name === "" || /:\/\/|:\d+\//.test(name) || Number(port ?? 1) < 1 || Number(port ?? 1) > 65_535) {
+    throw new UsageError("invalid", {
+      tried: `trace ${JSON.stringify(text.slice(0, 100))}`,
+      said: "expected a name or an address with an optional port from 1 to 65535 and an optional /tcp or /udp, or an HTTP or HTTPS URL",
+    });
+  }
+  return { host: name, port: port === undefined ? undefined : Number(port), protocol, url: undefined };
+}
+
+/** Splits off the suffix `/tcp` or `/udp`, which must follow a port. */
+function splitProtocol(text: string): { readonly endpoint: string; readonly protocol: Options["protocol"] } {
+  const [, endpoint = text, protocol] = /^(.*:\d+)\/(tcp|udp)$/.exec(text) ?? [];
+  return { endpoint, protocol: protocol as Options["protocol"] };
+}
+
+/** Splits `NAME[:PORT]`. An IPv6 address without brackets is treated as having no port. */
+export function splitPort(text: string): { readonly name: string; readonly port: string | undefined } {
+  const [, bracketed, digits] = /^\[(.+)\](?::(\d+))?$/.exec(text) ?? [];
+  if (bracketed !== undefined) return { name: bracketed, port: digits };
+  if (tryParseIp(text) !== undefined) return { name: text, port: undefined };
+  const [, name = text, port] = /^(.*):(\d+)$/.exec(text) ?? [];
+  return { name, port };
+}

@@ -1,0 +1,31 @@
+import type { Host } from "../../../agent/cleanup/host.ts";
+import { type ManagedResource, removeUnused } from "../../../agent/cleanup/resource.ts";
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import type { Feature } from "../../../agent/feature.ts";
+import { post } from "../../../agent/http/route-builders.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { RunningEvidence } from "./start.ts";
+import { listTraceTables } from "./tables.ts";
+
+/** Captures the kernel's verdicts on single flows, for `trace` and the canary. Does nothing between captures. */
+export const evidenceFeature: Feature<RunningEvidence> = {
+  name: "evidence",
+  since: "0.3.0",
+  async start(context) {
+    const { log } = context;
+    await removeUnused(listResources(context), log).catch((error: unknown) =>
+      log.warn("a capture's table could not be removed", { error: messageOf(error) }),
+    );
+    return new RunningEvidence(context, context.get(clusterFeature).source);
+  },
+  resources: async (host) => listResources(host),
+  routes: (state) => [
+    post("/v1/captures", (body) => state.captures().start(body)),
+    post("/v1/captures/result", (body) => state.captures().finish(body)),
+  ],
+};
+
+function listResources({ config, kernel }: Host): ManagedResource[] {
+  return isDcosMode(config) ? [] : listTraceTables(kernel);
+}

@@ -1,0 +1,117 @@
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
+import { parseIp } from "../../../lib/address.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
+import type { NamedNamespace } from "./containers.ts";
+import type { CaptureCoordinator, CaptureNode } from "./coordinator.ts";
+import { FINISH_CAPTURE, START_CAPTURE } from "./protocol.ts";
+import type { CaptureSessions } from "./sessions.ts";
+
+interface Loaded {
+  readonly sessions: CaptureSessions;
+  readonly coordinator: CaptureCoordinator;
+}
+
+/** Serves captures to other features, the API and peers. Loads their implementation on first use. */
+export class RunningEvidence implements RunningFeature {
+  readonly state = {
+    captures: () => ({
+      start: async (request: unknown) => (await this.#load()).coordinator.start(request),
+      finish: async (request: unknown) => (await this.#load()).coordinator.finish(request),
+    }),
+  };
+  readonly #cancels: readonly Cancel[];
+  #loaded: Promise<Loaded> | undefined;
+
+  constructor(
+    private readonly context: FeatureContext,
+    private readonly source: ClusterSource,
+  ) {
+    this.#cancels = [
+      source.rpc.handle(START_CAPTURE, async (request, caller) => ({
+        id: await (await this.#load()).sessions.start(request, caller),
+      })),
+      source.rpc.handle(FINISH_CAPTURE, async ({ id, sourcePort }, caller) =>
+        (await this.#load()).sessions.finish(id, caller, sourcePort),
+      ),
+    ];
+  }
+
+  /**
+   * Starts a capture on this node and on `request.peers`, runs `probe`, and explains the merged events. A node that
+   * cannot capture is reported in the result. `namespaces` are traced in addition to the containers at the flow's ends.
+   */
+  async captureFlow(
+    request: CaptureRequest,
+    probe: () => Promise<unknown>,
+    namespaces: readonly NamedNamespace[] = [],
+  ): Promise<CaptureResult> {
+    const { coordinator } = await this.#load();
+    const capture = await coordinator.start(request, namespaces);
+    try {
+      await probe();
+    } catch (error) {
+      await coordinator.finish(capture);
+      throw error;
+    }
+    return coordinator.finish(capture);
+  }
+
+  async stop(): Promise<void> {
+    for (const cancel of this.#cancels) cancel();
+    const loaded = await this.#loaded;
+    loaded?.coordinator.stop();
+    loaded?.sessions.stop();
+  }
+
+  #load(): Promise<Loaded> {
+    const { self, rpc } = this.source;
+    const { kernel, files, config, clock, isStatic } = this.context;
+    this.#loaded ??= Promise.all([import("./sessions.ts"), import("./coordinator.ts")]).then(
+      ([{ CaptureSessions }, { CaptureCoordinator }]) => {
+        const listTaskAddresses = (address: string) => this.#listTaskAddresses(address);
+        const sessions = new CaptureSessions({
+          kernel,
+          files,
+          clock,
+          listTaskAddresses,
+          listPortTargets: (flow) => this.#listPortTargets(flow),
+          isDcosMode: isDcosMode(config),
+        });
+        const findNode = (node: string) => this.#findNode(node);
+        return { sessions, coordinator: new CaptureCoordinator({ self, rpc, clock, sessions, isStatic, findNode }) };
+      },
+    );
+    return this.#loaded;
+  }
+
+  #listTaskAddresses(address: string): string[] {
+    for (const { body } of this.context.state.facts().tasks.values()) {
+      const addresses = body.addresses.map((each) => each.address);
+      if (body.state === "running" && addresses.includes(address)) return addresses;
+    }
+    return [];
+  }
+
+  #listPortTargets({ protocol, destination, destinationPort }: CapturedFlow): string[] {
+    if (destination === undefined || destinationPort === undefined) return [];
+    return [...this.context.state.facts().tasks.values()].flatMap(({ body }) => {
+      if (body.state !== "running" || !body.agent.addresses.includes(destination)) return [];
+      return findPortTarget(body, protocol, parseIp(destination), destinationPort)?.addresses ?? [];
+    });
+  }
+
+  #findNode(node: string): CaptureNode | undefined {
+    const { self } = this.source;
+    if (node === self.id || node === self.name) return self;
+    const { nodes } = this.context.state.facts();
+    const fact = (nodes.get(node) ?? [...nodes.values()].find(({ fact }) => fact.body.name === node))?.fact;
+    if (fact !== undefined) return { id: fact.key, name: fact.body.name };
+    // The nodes of a static cluster publish no facts.
+    const isListed = this.source.current()?.cluster.nodes.some(({ name }) => name === node);
+    return isListed ? { id: node, name: node } : undefined;
+  }
+}

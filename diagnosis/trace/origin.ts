@@ -1,0 +1,84 @@
+import type { App } from "../../agent/cli/app.ts";
+import { netnsIdentity } from "../../agent/host/process.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { lookUpRoutes } from "../../kernel/route-lookup.ts";
+import { findContainerNetns, openContainerKernel } from "../../l4lb/agent/container-netns.ts";
+import { type Family, formatIp, type Ip } from "../../lib/address.ts";
+import { resolveDockerName } from "../cli/container-name.ts";
+import { type ResolverFiles, readContainerFiles, readHostFiles } from "./resolver-files.ts";
+
+/** The starting point of a trace: this node or one of its containers. */
+export interface TraceOrigin {
+  /** For messages: `this node` or `container web`. */
+  readonly name: string;
+  readonly kernel: Kernel;
+  /** The container's overlay address. */
+  readonly address?: Ip;
+  readonly isContainer: boolean;
+  /** The path of the container's network namespace. */
+  readonly netns?: string;
+  /** Read on first use, so that a bad file does not prevent the trace of an address. */
+  readonly files: ResolverFiles;
+  close(): void;
+}
+
+export function createHostOrigin(kernel: Kernel): TraceOrigin {
+  return {
+    name: "this node",
+    kernel,
+    isContainer: false,
+    get files() {
+      return readHostFiles();
+    },
+    close() {},
+  };
+}
+
+/** Opens the container given by `--from`, or this node if `from` is undefined. Throws a NetError `not-found`. */
+export async function openOrigin(app: App, from: string | undefined): Promise<TraceOrigin> {
+  const { kernel } = app;
+  if (from === undefined) return createHostOrigin(kernel);
+  const container = await resolveDockerName(app, from);
+  const inside = openContainerKernel(kernel, container);
+  const netns = findContainerNetns(kernel, container);
+  const address = inside.addresses().find(({ scope, address: { ip } }) => scope === "global" && ip.family === 4);
+  let files: ResolverFiles | undefined;
+  return {
+    name: `container ${from}`,
+    kernel: inside,
+    // A container with host networking sends from the node's addresses.
+    isContainer: netnsIdentity(netns) !== netnsIdentity("/proc/self/ns/net"),
+    netns,
+    get files() {
+      files ??= readContainerFiles(netns);
+      return files;
+    },
+    close: () => inside.close(),
+    ...(address && { address: address.address.ip }),
+  };
+}
+
+/** Returns the gateway on the container's bridge, or undefined if the origin is not a container. */
+export function findGateway(host: Kernel, { address }: TraceOrigin): string | undefined {
+  if (address === undefined) return undefined;
+  const bridgeAddress = host.addresses().find(({ address: { ip, length } }) => {
+    const shift = BigInt(32 - length);
+    return ip.family === 4 && length < 32 && ip.value >> shift === address.value >> shift;
+  });
+  return bridgeAddress && formatIp(bridgeAddress.address.ip);
+}
+
+/** Returns the origin's address on the interface that leads to `to`. Without a route, any interface qualifies. */
+export function findSource({ kernel }: TraceOrigin, to: Ip): Ip | undefined {
+  const [route] = kernel.enter(() => lookUpRoutes([{ to }]));
+  const dev = route && kernel.linkAt(route.link)?.name;
+  return kernel.addresses(dev).find(({ scope, address }) => scope === "global" && address.ip.family === to.family)
+    ?.address.ip;
+}
+
+/** Returns the address families that the origin can use, with IPv4 first. */
+export function listFamilies({ kernel }: TraceOrigin): Family[] {
+  const addresses = kernel.addresses().filter(({ scope }) => scope === "global");
+  const families = ([4, 6] as const).filter((family) => addresses.some(({ address }) => address.ip.family === family));
+  return families.length > 0 ? families : [4, 6];
+}

@@ -1,0 +1,144 @@
+import type { Rpc } from "../../../cluster/rpc/rpc.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { compareText } from "../../../lib/compare-text.ts";
+import { messageOf, NetError } from "../../../lib/error.ts";
+import { forEachSliced } from "../../../lib/time-slice.ts";
+import { addCounts, compareTraffic, pairKey, weigh, zeroCounts } from "../pairs.ts";
+import {
+  type Counts,
+  HISTORY_MINUTES,
+  MINUTE_MS,
+  type MissingNode,
+  type NodeTraffic,
+  type PairTraffic,
+  type TrafficQuery,
+  type TrafficReport,
+} from "../report.ts";
+import { type NodeAnswer, READ_TRAFFIC, unpackCounts } from "./rpc.ts";
+
+export const CONCURRENCY = 16;
+/** No further node is queried after this time. */
+export const GATHER_LIMIT_MS = 8000;
+const MAX_MERGED_PAIRS = 10_000;
+
+export interface QueriedNode {
+  readonly id: string;
+  readonly name: string;
+  /** Set if a call is known to be useless. */
+  readonly gap?: Gap | undefined;
+}
+
+type Gap = Pick<MissingNode, "state" | "cause">;
+
+const NO_BYTES: Gap = { state: "not-counting", cause: "bytes, because traffic_counters is set to connections" };
+export const OLDER_RELEASE: Gap = { state: "not-counting", cause: "the node runs a release without traffic counters" };
+
+/** Queries the nodes and adds up their traffic. A node that fails is listed and does not fail the query. */
+export async function gatherTraffic(
+  { rpc, clock }: { readonly rpc: Pick<Rpc, "call">; readonly clock: Pick<Clock, "monotonic" | "now"> },
+  nodes: readonly QueriedNode[],
+  query: TrafficQuery,
+): Promise<TrafficReport> {
+  const deadline = clock.monotonic() + GATHER_LIMIT_MS;
+  const merger = new Merger(clock.now());
+  const incomplete: MissingNode[] = [];
+  const queryNode = async (node: QueriedNode): Promise<Gap | undefined> => {
+    if (node.gap !== undefined) return node.gap;
+    if (clock.monotonic() > deadline) return { state: "no-response", cause: "other nodes used up the time limit" };
+    const answer = await rpc.call(node.id, READ_TRAFFIC, query);
+    if (answer.problem === undefined || answer.pairs.length > 0) await merger.add(node, answer);
+    if (answer.problem !== undefined) return { state: "not-counting", cause: answer.problem };
+    if (answer.overflow !== undefined) return { state: "overflowed", cause: answer.overflow };
+    return answer.omitsBytes ? NO_BYTES : undefined;
+  };
+  const queue = nodes.values();
+  const work = async (): Promise<void> => {
+    for (const node of queue) {
+      const gap = await queryNode(node).catch(describeFailure);
+      if (gap !== undefined) incomplete.push({ id: node.id, name: node.name, ...gap });
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  return { ...(await merger.finish(query.limit)), incomplete: incomplete.sort((a, b) => compareText(a.name, b.name)) };
+}
+
+function describeFailure(error: unknown): Gap {
+  if (!(error instanceof NetError)) return { state: "no-response", cause: messageOf(error) };
+  return error.code === "unsupported" ? OLDER_RELEASE : { state: "no-response", cause: error.said ?? error.message };
+}
+
+class Merger {
+  readonly #now: number;
+  readonly #minute: number;
+  readonly #pairs = new Map<string, PairTraffic>();
+  readonly #other = zeroCounts();
+  /** Indexed by age in minutes. */
+  readonly #minutes = Array.from({ length: HISTORY_MINUTES + 1 }, zeroCounts);
+  readonly #nodes: NodeTraffic[] = [];
+  #coveredMs = 0;
+  #ageMs = 0;
+
+  constructor(now: number) {
+    this.#now = now;
+    this.#minute = Math.floor(now / MINUTE_MS);
+  }
+
+  async add({ id, name }: QueriedNode, answer: NodeAnswer): Promise<void> {
+    const total = unpackCounts(answer.other);
+    addCounts(this.#other, total);
+    await forEachSliced(answer.pairs, ({ counts: packed, ...pair }) => {
+      const [key, counts] = [pairKey(pair), unpackCounts(packed)];
+      if (!this.#pairs.has(key) && this.#pairs.size < MAX_MERGED_PAIRS)
+        this.#pairs.set(key, { ...pair, ...zeroCounts() });
+      addCounts(this.#pairs.get(key) ?? this.#other, counts);
+      addCounts(total, counts);
+    });
+    // A minute can end during the query. A larger difference is a wrong clock, whose latest minute is still current.
+    const shift = Math.abs(this.#minute - answer.minute) === 1 ? this.#minute - answer.minute : 0;
+    for (const [age, counts] of answer.minutes.toReversed().entries()) {
+      const sum = this.#minutes[Math.max(0, age + shift)];
+      if (sum !== undefined) addCounts(sum, unpackCounts(counts));
+    }
+    const ageMs = Math.min(answer.ageMs, HISTORY_MINUTES * MINUTE_MS + (this.#now % MINUTE_MS));
+    this.#nodes.push({ id, name, since: new Date(this.#now - ageMs).toISOString(), ...total });
+    this.#coveredMs = Math.max(this.#coveredMs, answer.coveredMs);
+    this.#ageMs = Math.max(this.#ageMs, ageMs);
+  }
+
+  async finish(limit: number): Promise<Omit<TrafficReport, "incomplete">> {
+    const pairs = (await attachDenials([...this.#pairs.values()])).sort(compareTraffic);
+    const other = pairs.splice(limit).reduce<Counts>(addCounts, this.#other);
+    const first = Math.floor((this.#now - this.#ageMs) / MINUTE_MS);
+    const oldest = Math.max(
+      this.#minute - first,
+      this.#minutes.findLastIndex((counts) => weigh(counts) > 0),
+    );
+    const history = this.#minutes
+      .slice(0, this.#nodes.length === 0 ? 0 : oldest + 1)
+      .map((counts, age) => ({ at: new Date((this.#minute - age) * MINUTE_MS).toISOString(), ...counts }));
+    return {
+      seconds: Math.round(this.#coveredMs / 1000),
+      total: this.#nodes.reduce<Counts>(addCounts, zeroCounts()),
+      pairs,
+      other,
+      history: history.reverse(),
+      nodes: this.#nodes.sort((a, b) => compareText(a.name, b.name)),
+    };
+  }
+}
+
+/** A policy does not see the virtual IP. If all failed attempts of a pair used one, the denials belong to that pair. */
+async function attachDenials(pairs: readonly PairTraffic[]): Promise<PairTraffic[]> {
+  const groups = new Map<string, PairTraffic[]>();
+  await forEachSliced(pairs, (pair) => {
+    const key = pairKey({ ...pair, vip: undefined });
+    groups.set(key, [...(groups.get(key) ?? []), pair]);
+  });
+  return [...groups.values()].flatMap((group) => {
+    const denials = group.find((pair) => pair.denied > 0 && pair.denied === weigh(pair));
+    const [failed, ...others] = group.filter(({ failures }) => failures > 0);
+    if (denials === undefined || failed === undefined || others.length > 0) return group;
+    addCounts(failed, denials);
+    return group.filter((pair) => pair !== denials);
+  });
+}

@@ -1,0 +1,15 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import type { Feature } from "../../../agent/feature.ts";
+import { trafficFeature } from "./feature.ts";
+import { trafficRoutes } from "./routes.ts";
+
+/** The last hour of traffic between services. It exists only in memory. */
+export const serviceMapFeature: Feature = {
+  name: "service-map",
+  since: "0.3.0",
+  routes: trafficRoutes,
+  async start(context) {
+    const { ServiceMap } = await import("./service-map.ts");
+    return new ServiceMap(context, context.get(clusterFeature).source, context.get(trafficFeature).feed);
+  },
+};

@@ -1,0 +1,124 @@
+import type { FeatureContext } from "../../../agent/feature.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import { formatIp, parseIp } from "../../../lib/address.ts";
+import { runSliced } from "../../../lib/time-slice.ts";
+import { splitWords } from "../../../lib/words.ts";
+import { createLocator } from "../../../policy/agent/locator.ts";
+import type { Denial } from "../../../policy/denials/denial.ts";
+import type { TrafficReading } from "../edge.ts";
+import { TrafficHistory } from "../history.ts";
+import { OutcomeTracker } from "../outcomes.ts";
+import { zeroCounts } from "../pairs.ts";
+import { MAX_PAIRS, MINUTE_MS, type PairTraffic, type TrafficQuery } from "../report.ts";
+import { HolderFinder } from "./holders.ts";
+import { PairNamer } from "./naming.ts";
+import { RequestSampler } from "./requests.ts";
+import { type NodeAnswer, packCounts } from "./rpc.ts";
+import { addTargets } from "./targets.ts";
+
+/** HAProxy's statistics grow with the number of backends, so they are read less often than the kernel's counters. */
+const REQUEST_INTERVAL_MS = 19_000;
+/** Applies while the readings fail. */
+const MAX_WAITING_DENIALS = 10_000;
+
+/** Records this node's traffic by service. It has no timer: the readings of the kernel's counters drive it. */
+export class TrafficRecorder {
+  readonly #context: Pick<FeatureContext, "clock" | "state">;
+  readonly #history = new TrafficHistory();
+  readonly #outcomes = new OutcomeTracker();
+  readonly #holders: HolderFinder;
+  readonly #namer: PairNamer;
+  readonly #requests: RequestSampler;
+  /** Denials and requests, which the next reading adds to the history. */
+  readonly #waiting: PairTraffic[] = [];
+  #isSampling = false;
+  /** Monotonic times. */
+  readonly #startedAt: number;
+  #recordedAt: number;
+  #sampledAt = Number.NEGATIVE_INFINITY;
+  #overflowedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(context: Pick<FeatureContext, "clock" | "state" | "config">, source: ClusterSource) {
+    const { clock, config } = context;
+    const { view } = source.facts;
+    const locator = createLocator(source, config);
+    const now = (): number => clock.monotonic();
+    const nodeAt = (address: string): string | undefined => locator.nodeAt(address)?.node;
+    const dnsAddresses = new Set(splitWords(config.dns_addresses).map((address) => formatIp(parseIp(address))));
+    this.#context = context;
+    this.#holders = new HolderFinder(
+      view,
+      { ...locator, self: source.self.id, nodeAt, hostPortsAt: () => undefined },
+      now,
+    );
+    this.#namer = new PairNamer({ ...locator, dnsAddresses, now });
+    this.#requests = new RequestSampler(() =>
+      view
+        .snapshot()
+        .tasks.values()
+        .map(({ body }) => body),
+    );
+    this.#startedAt = now();
+    this.#recordedAt = now();
+  }
+
+  async record(reading: TrafficReading): Promise<void> {
+    const { clock } = this.#context;
+    const now = clock.monotonic();
+    if (reading.overflow > 0) this.#overflowedAt = now;
+    await runSliced(this.#recordEdges(reading), clock);
+    this.#recordedAt = now;
+    // A stalled HAProxy must not delay the next reading.
+    if (!this.#isSampling && now - this.#sampledAt >= REQUEST_INTERVAL_MS) void this.#recordRequests(now);
+  }
+
+  recordDenial({ client, server, protocol, port, count }: Denial): void {
+    if (this.#waiting.length >= MAX_WAITING_DENIALS) return;
+    const ends = { client: this.#namer.nameParty(client), server: this.#namer.nameParty(server) };
+    this.#waiting.push({ ...ends, protocol, port, ...zeroCounts(), denied: count });
+  }
+
+  answer(query: TrafficQuery): NodeAnswer {
+    const { clock } = this.#context;
+    const [wall, now] = [clock.now(), clock.monotonic()];
+    const { pairs, other, minutes, hasOverflowed } = this.#history.read(wall, query);
+    const windowStart = now - query.minutes * MINUTE_MS - (wall % MINUTE_MS);
+    const overflow =
+      this.#overflowedAt >= windowStart
+        ? "the kernel's counters were full, so some traffic was not counted"
+        : `the node has more than ${MAX_PAIRS} pairs, so the least active ones are counted as other traffic`;
+    return {
+      ...((hasOverflowed || this.#overflowedAt >= windowStart) && { overflow }),
+      minute: Math.floor(wall / MINUTE_MS),
+      ageMs: now - this.#startedAt,
+      coveredMs: Math.max(0, this.#recordedAt - Math.max(windowStart, this.#startedAt)),
+      pairs: pairs.map((entry) => {
+        const { client, server, protocol, port, vip } = entry;
+        return { client, server, protocol, port, vip, counts: packCounts(entry) };
+      }),
+      other: packCounts(other),
+      minutes: minutes.map(packCounts),
+    };
+  }
+
+  stop(): void {
+    this.#holders.stop();
+  }
+
+  *#recordEdges({ edges }: TrafficReading): Generator<void> {
+    const { state, clock } = this.#context;
+    const targeted = yield* addTargets(edges, state.vips()?.current()?.rows() ?? []);
+    const holders = yield* this.#holders.find(targeted);
+    const named = targeted.values().map((edge) => [this.#namer.nameEdge(edge, holders), edge] as const);
+    const traffic = yield* this.#outcomes.convert(named);
+    yield* this.#history.record(clock.now(), [...traffic, ...this.#waiting.splice(0)]);
+  }
+
+  async #recordRequests(now: number): Promise<void> {
+    this.#isSampling = true;
+    this.#sampledAt = now;
+    const traffic = await this.#requests.sample([...(this.#context.state.l7()?.pools() ?? [])]);
+    this.#waiting.push(...traffic);
+    this.#isSampling = false;
+  }
+}

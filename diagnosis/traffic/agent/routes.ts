@@ -1,0 +1,32 @@
+import { readChoice, readNumber, readQuery } from "../../../agent/http/query.ts";
+import type { Route } from "../../../agent/http/route.ts";
+import { coalesceRequests, get, ok } from "../../../agent/http/route-builders.ts";
+import type { ApiState } from "../../../agent/http/state.ts";
+import { NetError } from "../../../lib/error.ts";
+import { HISTORY_MINUTES, MAX_PAIRS } from "../report.ts";
+
+const PARAMETERS = ["service", "direction", "node", "vip", "protocol", "minutes", "limit"] as const;
+const TRIED = "read the traffic";
+
+export function trafficRoutes(state: ApiState): Route[] {
+  const answer = coalesceRequests(async (parameters) => {
+    const values = readQuery(parameters, PARAMETERS);
+    const { service, direction, node, vip, protocol, minutes, limit } = values;
+    const empty = PARAMETERS.find((name) => values[name] === "");
+    if (empty !== undefined) throw new NetError("invalid", { tried: TRIED, said: `the ${empty} is empty` });
+    if (direction !== undefined && service === undefined)
+      throw new NetError("invalid", { tried: TRIED, said: "a direction requires a service" });
+    const query = {
+      service,
+      direction: readChoice("direction", direction, ["in", "out"]),
+      vip,
+      protocol: readChoice("protocol", protocol, ["tcp", "udp", "http"]),
+      minutes: readNumber("minutes", minutes, { min: 1, max: HISTORY_MINUTES, fallback: 5 }),
+      limit: readNumber("limit", limit, { min: 1, max: MAX_PAIRS, fallback: 100 }),
+    };
+    if (state.serviceMap === undefined)
+      throw new NetError("unavailable", { tried: TRIED, said: "the agent is starting" });
+    return ok(await state.serviceMap.report(query, node));
+  });
+  return [get("/v1/traffic", answer)];
+}

@@ -1,0 +1,119 @@
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { supportsDefinition } from "../../../cluster/definition/support.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { NetError } from "../../../lib/error.ts";
+import type { Denial } from "../../../policy/denials/denial.ts";
+import type { ServiceMapState } from "../api/service-map.ts";
+import type { TrafficSource } from "../edge.ts";
+import type { TrafficQuery, TrafficReport } from "../report.ts";
+import { gatherTraffic, OLDER_RELEASE, type QueriedNode } from "./gather.ts";
+import { TrafficRecorder } from "./recorder.ts";
+import { type NodeAnswer, READ_TRAFFIC } from "./rpc.ts";
+import { shortenVip } from "./targets.ts";
+
+/** Every local user can start a query, and each query calls every node. */
+const MAX_RUNNING_QUERIES = 4;
+const EMPTY: NodeAnswer = { minute: 0, ageMs: 0, coveredMs: 0, pairs: [], other: [], minutes: [] };
+
+/** Keeps this node's history while the counters are enabled, and serves it to the API and to other nodes. */
+export class ServiceMap implements RunningFeature, ServiceMapState {
+  readonly state = { serviceMap: this };
+  readonly #context: FeatureContext;
+  readonly #source: ClusterSource;
+  readonly #counters: TrafficSource;
+  readonly #cancels: readonly Cancel[];
+  #recorder: TrafficRecorder | undefined;
+  #runningQueries = 0;
+
+  constructor(context: FeatureContext, source: ClusterSource, counters: TrafficSource) {
+    this.#context = context;
+    this.#source = source;
+    this.#counters = counters;
+    this.#cancels = [
+      counters.subscribe((reading) => this.#syncRecorder()?.record(reading)),
+      source.rpc.handle(READ_TRAFFIC, (query) => this.#answer(query)),
+    ];
+    this.#syncRecorder();
+  }
+
+  async report(query: TrafficQuery, node: string | undefined): Promise<TrafficReport> {
+    const nodes = this.#selectNodes(node);
+    if (this.#runningQueries >= MAX_RUNNING_QUERIES) {
+      const said = `${MAX_RUNNING_QUERIES} other traffic queries are running`;
+      throw new NetError("busy", { tried: "read the traffic", said, remedy: "try again in a few seconds" });
+    }
+    this.#runningQueries++;
+    try {
+      const peers = { rpc: this.#source.rpc, clock: this.#context.clock };
+      return await gatherTraffic(peers, nodes, { ...query, vip: query.vip && shortenVip(query.vip) });
+    } finally {
+      this.#runningQueries--;
+    }
+  }
+
+  recordDenial(denial: Denial): void {
+    this.#recorder?.recordDenial(denial);
+  }
+
+  reload(): void {
+    this.#syncRecorder();
+  }
+
+  stop(): void {
+    for (const cancel of this.#cancels) cancel();
+    this.#recorder?.stop();
+  }
+
+  /** Disabling the counters releases the history. */
+  #syncRecorder(): TrafficRecorder | undefined {
+    if (this.#context.config.traffic_counters === "off") {
+      this.#recorder?.stop();
+      this.#recorder = undefined;
+    } else this.#recorder ??= new TrafficRecorder(this.#context, this.#source);
+    return this.#recorder;
+  }
+
+  #answer(query: TrafficQuery): NodeAnswer {
+    const status = this.#counters.status();
+    const answer = this.#syncRecorder()?.answer(query);
+    if (answer === undefined)
+      return { ...EMPTY, problem: "the setting traffic_counters is off, or the node is in the DC/OS mode" };
+    if (query.vip !== undefined && this.#context.state.vips()?.current()?.dataplane.kind === "socket")
+      return { ...answer, problem: "the socket data plane does not reveal the virtual IP; filter by service instead" };
+    if (status.state === "off") return { ...answer, problem: "the counters are starting" };
+    if (status.state === "failed") return { ...answer, problem: status.problem.slice(0, 1000) };
+    return this.#context.config.traffic_counters === "connections" ? { ...answer, omitsBytes: true } : answer;
+  }
+
+  #selectNodes(wanted: string | undefined): QueriedNode[] {
+    const all = this.#listNodes();
+    const selected = all.filter(({ id, name }) => wanted === undefined || id === wanted || name === wanted);
+    if (selected.length > 0) return selected;
+    throw new NetError("not-found", {
+      tried: `read the traffic of node ${JSON.stringify(wanted?.slice(0, 100))}`,
+      said: "no node has this name or ID",
+      remedy: "run `dcos-net node ls` to list the nodes",
+    });
+  }
+
+  /** This node is first, so that the time limit never excludes it. */
+  #listNodes(): QueriedNode[] {
+    const { id: self, name } = this.#context.state.self;
+    const peers = this.#context.isStatic ? this.#listStaticPeers() : this.#listGossipPeers();
+    return [{ id: self, name }, ...peers.filter(({ id }) => id !== self)];
+  }
+
+  #listStaticPeers(): QueriedNode[] {
+    const gap = { state: "no-response", cause: "the nodes of a static cluster cannot query each other" } as const;
+    return (this.#source.current()?.cluster.nodes ?? []).map(({ name }) => ({ id: name, name, gap }));
+  }
+
+  #listGossipPeers(): QueriedNode[] {
+    return [...this.#source.facts.view.snapshot().nodes].map(([id, { fact, liveness }]): QueriedNode => {
+      const node = { id, name: fact.body.name };
+      if (liveness !== "alive") return { ...node, gap: { state: "no-response", cause: "the node is unreachable" } };
+      return supportsDefinition(fact.body) ? node : { ...node, gap: OLDER_RELEASE };
+    });
+  }
+}

@@ -1,0 +1,144 @@
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { TimedSetReader } from "../../../kernel/nft/timed-set.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { TrafficCounters } from "../counters.ts";
+import type { TrafficFeed } from "../counters-feed.ts";
+import { CheckpointFile } from "../counters-file.ts";
+import { READING_INTERVAL_MS } from "../edge.ts";
+import { type TableInput, TRAFFIC_TABLE } from "../table.ts";
+import { computeTableInput } from "./table-input.ts";
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries">;
+
+/** The interval between checks of the table and its input. */
+const POLL_INTERVAL_MS = 2000;
+const POLLS_PER_READING = READING_INTERVAL_MS / POLL_INTERVAL_MS;
+/** A reading of this many counters takes about 5 ms. */
+const MAX_SAMPLED_COUNTERS = 2000;
+/** A regular reading of at most this age replaces an early one. */
+const FRESH_READING_MS = 100;
+const OPERATION = "count traffic";
+
+/** Keeps the traffic table in place, and publishes a reading every 10 seconds. */
+export class TrafficCounting implements RunningFeature {
+  readonly #dependencies: Dependencies;
+  readonly #feed: TrafficFeed;
+  readonly #cancel: Cancel;
+  #overlay: AppliedOverlay | undefined;
+  #opened: { readonly sets: TimedSetReader; readonly counters: TrafficCounters } | undefined;
+  #input: { readonly overlay: AppliedOverlay | undefined; readonly value: TableInput } | undefined;
+  #pass: Promise<void> | undefined;
+  #sampling: Promise<void> | undefined;
+  #polls = 0;
+  /** The monotonic time of the last regular reading. */
+  #readAt = Number.NEGATIVE_INFINITY;
+  #hasEarlyReading = false;
+  #isStopped = false;
+
+  constructor(dependencies: Dependencies, feed: TrafficFeed) {
+    this.#dependencies = dependencies;
+    this.#feed = feed;
+    feed.setStatus({ state: "on" });
+    this.#cancel = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    const isFirst = this.#overlay === undefined;
+    this.#overlay = overlay;
+    if (isFirst) this.#start(false);
+  }
+
+  /** Takes an early reading for the feed's samplers, unless that would be expensive. Never rejects. */
+  async sample(): Promise<void> {
+    while (this.#pass !== undefined) await this.#pass;
+    const counters = this.#opened?.counters;
+    if (this.#isStopped || this.#feed.status().state !== "on") return;
+    const isFresh = this.#dependencies.clock.monotonic() - this.#readAt < FRESH_READING_MS;
+    if (counters === undefined || counters.size > MAX_SAMPLED_COUNTERS || isFresh) return;
+    // A regular poll reports any error.
+    this.#sampling ??= this.#readEarly(counters)
+      .catch(() => undefined)
+      .finally(() => {
+        this.#sampling = undefined;
+      });
+    await this.#sampling;
+  }
+
+  async #readEarly(counters: TrafficCounters): Promise<void> {
+    const reading = await counters.read();
+    if (reading === undefined) return;
+    this.#hasEarlyReading = true;
+    await this.#feed.sample(reading);
+  }
+
+  /** The table keeps counting, and the next run reports that traffic. */
+  async stop(): Promise<void> {
+    this.#cancel();
+    this.#isStopped = true;
+    await this.#sampling;
+    await this.#pass;
+    await this.#opened?.sets.close();
+    this.#dependencies.retries.cancel(OPERATION);
+    this.#feed.setStatus({ state: "off" });
+  }
+
+  #poll(): void {
+    const isDue = ++this.#polls >= POLLS_PER_READING;
+    // Without the overlay, a restarted agent would remove its containers from the table. Failed transactions are slow.
+    const canPoll = this.#overlay !== undefined && this.#feed.status().state === "on";
+    if (isDue || canPoll) this.#start(isDue);
+  }
+
+  #start(isReadingDue: boolean): void {
+    this.#pass ??= this.#run(isReadingDue).finally(() => {
+      this.#pass = undefined;
+    });
+  }
+
+  async #run(isReadingDue: boolean): Promise<void> {
+    const { retries, clock } = this.#dependencies;
+    if (isReadingDue) this.#polls = 0;
+    try {
+      if (this.#sampling !== undefined) await this.#sampling;
+      const { counters } = this.#open();
+      await counters.reconcile(this.#currentInput());
+      const reading = isReadingDue ? await counters.read() : undefined;
+      if (reading !== undefined) {
+        await this.#feed.publish(reading);
+        this.#readAt = clock.monotonic();
+      }
+      this.#hasEarlyReading &&= reading === undefined;
+      // The next run must report the traffic that has not been published.
+      if (!this.#hasEarlyReading) await counters.save();
+      this.#feed.setStatus({ state: "on" });
+      retries.note(OPERATION, undefined);
+    } catch (error) {
+      const problem = messageOf(error);
+      this.#feed.setStatus({ state: "failed", problem });
+      retries.note(OPERATION, `${problem}; to run without the service map, set traffic_counters to off`);
+    }
+  }
+
+  #open(): { readonly counters: TrafficCounters } {
+    const { config, kernel, files, clock } = this.#dependencies;
+    if (this.#opened !== undefined) return this.#opened;
+    const sets = new TimedSetReader("inet", TRAFFIC_TABLE);
+    const file = new CheckpointFile(files, clock, config.run_dir);
+    this.#opened = { sets, counters: new TrafficCounters({ nftables: kernel.nftables, sets, file, clock }) };
+    return this.#opened;
+  }
+
+  /** Returns the same object until the input changes. An overlay pass follows every change of the host's addresses. */
+  #currentInput(): TableInput {
+    const { config, kernel } = this.#dependencies;
+    const overlay = this.#overlay;
+    const known = this.#input;
+    const isCurrent = overlay === known?.overlay && known?.value.countsBytes === (config.traffic_counters === "on");
+    if (overlay !== undefined && isCurrent) return known.value;
+    const value = computeTableInput(config, kernel, overlay);
+    this.#input = { overlay, value: known !== undefined && Bun.deepEquals(known.value, value) ? known.value : value };
+    return this.#input.value;
+  }
+}

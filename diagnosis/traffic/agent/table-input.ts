@@ -1,0 +1,43 @@
+import type { Config } from "../../../agent/config/config.ts";
+import type { AppliedOverlay } from "../../../agent/feature.ts";
+import { DEFAULT_ENCRYPTION_PORT } from "../../../cluster/definition/kinds/encryption.ts";
+import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
+import { formatIp, hostPrefix, networkPrefix, overlaps, type Prefix, parseIp } from "../../../lib/address.ts";
+import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos-ports.ts";
+import type { TableInput } from "../table.ts";
+
+/** Upstream DNS, the Mesos master and agent, and Mesos-DNS. */
+const QUERIED_PORTS = [53, 5050, 5051, 8123, 61_053];
+
+/** Determines this node's clients and the agent's own traffic. `overlay` is undefined before the node has joined. */
+export function computeTableInput(
+  config: Config,
+  kernel: Pick<Kernel, "addresses" | "link">,
+  overlay: AppliedOverlay | undefined,
+): TableInput {
+  const { cluster, node } = overlay ?? {};
+  const addresses = (overlay?.addresses ?? kernel.addresses()).filter(({ scope }) => scope === "global");
+  const self = cluster?.nodes.find(({ name }) => name === node);
+  const subnets = [...(self?.subnets.values() ?? [])].flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat());
+  const statics = [...(cluster?.staticNodes ?? [])].flatMap(([ip, owner]) => (owner === node ? parseIp(ip) : []));
+  // The bridge of a flat network has the range of all nodes, and a bridge with the node's address is an uplink.
+  const ranges = (cluster?.overlays ?? []).flatMap(({ v4, v6 }) => [v4?.subnet ?? [], v6?.subnet ?? []].flat());
+  const uplink = addresses.find(({ address }) => self !== undefined && formatIp(address.ip) === formatIp(self.address));
+  const isOtherBridge = ({ dev, address }: LinkAddress): boolean =>
+    dev !== uplink?.dev && !ranges.some((range) => overlaps(range, address)) && kernel.link(dev)?.kind === "bridge";
+  const isSubnet = ({ address }: LinkAddress): boolean => address.length < hostPrefix(address.ip).length;
+  const bridges: Prefix[] = self === undefined ? [] : addresses.filter(isSubnet).filter(isOtherBridge).map(toSubnet);
+  const vxlanPort = cluster?.port ?? config.vxlan_port;
+  const tunnelPorts = [vxlanPort, overlay?.encryption?.port ?? DEFAULT_ENCRYPTION_PORT];
+  return {
+    containers: [...subnets, ...statics.map(hostPrefix), ...bridges],
+    host: addresses.map(({ address }) => address.ip),
+    agentPorts: [...tunnelPorts, config.gossip_port, MIGRATED_GOSSIP_PORT, config.api_port, ...QUERIED_PORTS],
+    vxlanPort,
+    countsBytes: config.traffic_counters === "on",
+  };
+}
+
+function toSubnet({ address }: LinkAddress): Prefix {
+  return networkPrefix(address);
+}

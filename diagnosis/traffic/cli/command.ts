@@ -1,0 +1,21 @@
+import { type Command, Option } from "commander";
+import { withApi } from "../../../agent/cli/api-option.ts";
+import type { App } from "../../../agent/cli/app.ts";
+import { integerInRange } from "../../../agent/cli/checked.ts";
+import { HISTORY_MINUTES, MAX_PAIRS } from "../report.ts";
+import type { TrafficOptions } from "./format.ts";
+
+export function addTraffic(program: Command, app: App): void {
+  withApi(program.command("traffic"))
+    .description("show the cluster's traffic between services: rates, failures and policy denials")
+    .option("--service <name>", "filter by the NAME, NAME.FRAMEWORK or address of either end")
+    .addOption(new Option("--direction <direction>", "only traffic to or from --service").choices(["in", "out"]))
+    .option("--node <node>", "only the traffic that this node recorded, by name or ID")
+    .option("--vip <vip>", "filter by virtual IP, such as web.marathon:80")
+    .addOption(new Option("--protocol <protocol>", "filter by protocol").choices(["tcp", "udp", "http"]))
+    .option("--minutes <count>", "number of minutes to add up", integerInRange(1, HISTORY_MINUTES), 5)
+    .option("--limit <count>", "maximum number of pairs", integerInRange(1, MAX_PAIRS), 100)
+    .addOption(new Option("--history", "print one row for each minute of the last hour").conflicts("byNode"))
+    .option("--by-node", "print one row for each node")
+    .action(async (options: TrafficOptions) => (await import("./format.ts")).showTraffic(app, options));
+}

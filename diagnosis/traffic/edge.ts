@@ -1,0 +1,75 @@
+import type { Cancel } from "../../lib/clock.ts";
+
+/** All connections from one client address to one destination that the same backend serves. Addresses are canonical. */
+export interface Edge {
+  readonly protocol: "tcp" | "udp";
+  /** The address of a container on this node, or of the node itself. */
+  readonly client: string;
+  /** The address and port that the client used, such as a virtual IP. */
+  readonly destination: string;
+  readonly port: number;
+  /** The address after this node's translation. It equals the destination for direct traffic. */
+  readonly backend: string;
+}
+
+export interface EdgeCounts {
+  /** New TCP connections or UDP flows. */
+  readonly attempts: number;
+  /** TCP connections that the server accepted, or UDP flows that received a reply. */
+  readonly accepted: number;
+  /** TCP attempts that were answered with a reset. An attempt that is neither accepted nor reset had no answer. */
+  readonly resets: number;
+  /** Bytes from the client, including IP headers. Packets are sampled, so this is an estimate. */
+  readonly sentBytes: number;
+  /** Bytes to the client, estimated in the same way. */
+  readonly receivedBytes: number;
+}
+
+export type EdgeTraffic = Edge & EdgeCounts;
+
+/** The traffic since the previous reading. An attempt and its answer can fall into consecutive readings. */
+export interface TrafficReading {
+  /** The end of the interval, in Unix milliseconds. */
+  readonly at: number;
+  readonly intervalMs: number;
+  /** Only edges that had traffic in the interval. */
+  readonly edges: readonly EdgeTraffic[];
+  /** The number of packets that were not counted in the interval because a kernel set was full. */
+  readonly overflow: number;
+}
+
+/** An edge that has had attempts but no accepted connection since `since`. */
+export interface FailingEdge extends Edge, Pick<EdgeCounts, "attempts" | "resets"> {
+  /** Unix milliseconds. */
+  readonly since: number;
+}
+
+/** `off`: the setting or the DC/OS mode disables counting. `failed`: the table cannot be installed or read. */
+export type CountingStatus = { readonly state: "on" | "off" } | { readonly state: "failed"; readonly problem: string };
+
+/** The traffic of this node's clients. Subscriptions stay valid while `traffic_counters` is turned off and on. */
+export interface TrafficSource {
+  /** Calls `listener` after each reading, including empty ones. A listener must slice work that grows with the edges. */
+  subscribe(listener: (reading: TrafficReading) => void | Promise<void>): Cancel;
+  /** Returns the TCP edges whose recent attempts all failed, most attempts first. */
+  failingEdges(): readonly FailingEdge[];
+  status(): CountingStatus;
+}
+
+/** The state of the counting itself. The totals cover the time since the agent started. */
+export interface CountingReport {
+  readonly status: CountingStatus;
+  readonly totals: EdgeCounts & Pick<TrafficReading, "overflow">;
+  /** The number of edges in the last reading. */
+  readonly activeEdges: number;
+  readonly failingEdges: number;
+}
+
+export const NO_COUNTS: EdgeCounts = { attempts: 0, accepted: 0, resets: 0, sentBytes: 0, receivedBytes: 0 };
+
+export const READING_INTERVAL_MS = 10_000;
+
+/** Returns a string that identifies an edge. */
+export function edgeKey({ protocol, client, destination, port, backend }: Edge): string {
+  return `${protocol} ${client} ${destination} ${port} ${backend}`;
+}

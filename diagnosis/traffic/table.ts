@@ -1,0 +1,161 @@
+import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+
+// The nftables table that counts traffic. It only observes: no rule drops or changes a packet.
+
+export const TRAFFIC_TABLE = "dcos_traffic";
+
+/** The maximum number of counters per address family. An edge has up to seven, and typically four. */
+export const MAX_COUNTERS = 32_768;
+/** A counter expires this long after its last packet, so a restarted agent can catch up for this long. */
+export const COUNTER_TIMEOUT_MS = 120_000;
+/** The time for which the `resumed` sets remember when a counter's packets began. */
+export const RESUMED_TIMEOUT_MS = 60_000;
+/** Bytes are counted for one in this many packets. Large packets carry most bytes and cost more anyway. */
+export const SAMPLING_RATES = { large: 16, small: 64 } as const;
+const LARGE_PACKET_BYTES = 8192;
+/** The conntrack label bit that marks a connection whose first reply has been counted. */
+const ANSWERED_LABEL = 120;
+
+/** A counter's kind is stored in its key by index, so change the order only together with a set name. */
+export const KINDS = [
+  "attempts",
+  "accepted",
+  "resets",
+  "sent_large",
+  "received_large",
+  "sent_small",
+  "received_small",
+] as const;
+export type CounterKind = (typeof KINDS)[number];
+export const PROTOCOLS = ["tcp", "udp"] as const;
+
+export const FAMILIES = [4, 6] as const;
+export const EDGE_SETS = { 4: "edges4", 6: "edges6" } as const;
+export const RESUMED_SETS = { 4: "resumed4", 6: "resumed6" } as const;
+export const OVERFLOW_SET = "overflow";
+
+export interface TableInput {
+  /** The addresses of this node's containers. */
+  readonly containers: readonly Prefix[];
+  readonly host: readonly Ip[];
+  /** The host's connections to these ports are the agent's own traffic. */
+  readonly agentPorts: readonly number[];
+  readonly vxlanPort: number;
+  readonly countsBytes: boolean;
+}
+
+const TABLE = `inet ${TRAFFIC_TABLE}`;
+const HEADER = { 4: "ip", 6: "ip6" } as const;
+const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
+
+/**
+ * Each packet passes one of these hooks. Forwarding and output come before filter chains, so that dropped attempts are
+ * counted. Input comes after IPVS, which sends its packets through the output hook once it has selected a backend.
+ */
+const PRIORITIES = { forward: -20, output: -20, input: 150 } as const;
+
+/** Returns the commands that create the table's sets and empty chains. */
+export function buildDeclarations(): string[] {
+  const sets = FAMILIES.flatMap((family) => {
+    const address = ADDRESS_TYPE[family];
+    // nft lists and reloads keys of at most five fields, so the last field holds both the protocol and the kind.
+    const key = `type ${address} . ${address} . ${address} . inet_service . mark`;
+    const timed = (timeoutMs: number, size: number) =>
+      `${key} ; flags dynamic,timeout ; timeout ${timeoutMs / 1000}s ; gc-interval 20s ; size ${size} ;`;
+    return [
+      `${EDGE_SETS[family]} { ${timed(COUNTER_TIMEOUT_MS, MAX_COUNTERS)} }`,
+      `${RESUMED_SETS[family]} { ${timed(RESUMED_TIMEOUT_MS, 2 * MAX_COUNTERS)} }`,
+      `containers${family} { type ${address} ; flags interval ; auto-merge ; }`,
+      `host${family} { type ${address} ; }`,
+    ];
+  });
+  sets.push(`${OVERFLOW_SET} { type inet_proto ; flags dynamic ; size 8 ; }`, "agent_ports { type inet_service ; }");
+  const hooks = new Map(Object.entries(PRIORITIES));
+  return [
+    `add table ${TABLE}`,
+    ...sets.map((set) => `add set ${TABLE} ${set}`),
+    ...Object.keys(buildChains(0, true)).map((name) => {
+      const hook = hooks.has(name) ? ` { type filter hook ${name} priority ${hooks.get(name)} ; policy accept ; }` : "";
+      return `add chain ${TABLE} ${name}${hook}`;
+    }),
+  ];
+}
+
+/** Returns the commands that replace the rules and the input sets. The counters are preserved. */
+export function buildContents({ containers, host, agentPorts, vxlanPort, countsBytes }: TableInput): string[] {
+  const fill = (set: string, elements: readonly (string | number)[]) => [
+    `flush set ${TABLE} ${set}`,
+    ...(elements.length === 0 ? [] : [`add element ${TABLE} ${set} { ${[...new Set(elements)].sort().join(", ")} }`]),
+  ];
+  return [
+    ...FAMILIES.flatMap((family) => [
+      ...fill(`containers${family}`, containers.filter(({ ip }) => ip.family === family).map(formatPrefix)),
+      ...fill(`host${family}`, host.filter((ip) => ip.family === family).map(formatIp)),
+    ]),
+    ...fill("agent_ports", agentPorts),
+    ...Object.entries(buildChains(vxlanPort, countsBytes)).flatMap(([name, rules]) => [
+      `flush chain ${TABLE} ${name}`,
+      ...rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`),
+    ]),
+  ];
+}
+
+function buildChains(vxlanPort: number, countsBytes: boolean): Record<string, readonly string[]> {
+  // Most packets of an established connection evaluate only these rules, without any set lookup.
+  const everyPacket = [
+    "ct status & assured == 0 jump opening",
+    ...(countsBytes ? [`numgen random mod ${SAMPLING_RATES.large} == 0 goto sample`] : []),
+  ];
+  const hostPacket = [`udp dport ${vxlanPort} accept`, ...everyPacket];
+  const unanswered = `ct label & ${ANSWERED_LABEL} != ${ANSWERED_LABEL}`;
+  const syn = "tcp flags & (syn | rst) == syn";
+  return {
+    forward: everyPacket,
+    output: hostPacket,
+    input: hostPacket,
+    // Conntrack confirms a connection after its first packet has passed all hooks.
+    opening: [
+      `ct direction reply ${unanswered} goto answer`,
+      "ct direction original ct status & confirmed == 0 goto first",
+    ],
+    first: ["jump select", `${syn} goto attempts`, "meta l4proto udp goto attempts"],
+    answer: [
+      "jump select",
+      `ct label set ${ANSWERED_LABEL}`,
+      `${syn} goto accepted`,
+      "tcp flags & rst == rst goto resets",
+      "meta l4proto udp goto accepted",
+    ],
+    sample: [
+      `meta length >= ${LARGE_PACKET_BYTES} goto large`,
+      `numgen random mod ${SAMPLING_RATES.small / SAMPLING_RATES.large} == 0 goto small`,
+    ],
+    large: ["jump select", "ct direction original goto sent_large", "goto received_large"],
+    small: ["jump select", "ct direction original goto sent_small", "goto received_small"],
+    // Returns only for the connections of this node's clients, so that the cluster counts each connection once.
+    select: [
+      "meta l4proto != tcp meta l4proto != udp accept",
+      // The output hook has already seen this packet.
+      "meta iiftype loopback accept",
+      ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @containers${family} return`),
+      ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @host${family} goto from_host`),
+      "accept",
+    ],
+    from_host: PROTOCOLS.map((protocol) => `meta l4proto ${protocol} ct original proto-dst @agent_ports accept`),
+    ...Object.fromEntries(KINDS.map((kind, index) => [kind, buildCountRules(index)])),
+  };
+}
+
+/** A rule ends early if its set is full, so the last rule sees the packets that could not be counted. */
+function buildCountRules(kindIndex: number): string[] {
+  const rules = FAMILIES.flatMap((family) =>
+    PROTOCOLS.map((protocol, protocolIndex) => {
+      const ip = HEADER[family];
+      const addresses = `ct original ${ip} saddr . ct original ${ip} daddr . ct reply ${ip} saddr`;
+      const key = `${addresses} . ct original proto-dst . ${kindIndex * PROTOCOLS.length + protocolIndex}`;
+      const updates = `update @${EDGE_SETS[family]} { ${key} counter } add @${RESUMED_SETS[family]} { ${key} }`;
+      return `meta l4proto ${protocol} ${updates} return`;
+    }),
+  );
+  return [...rules, `update @${OVERFLOW_SET} { meta l4proto counter }`];
+}

@@ -1,0 +1,41 @@
+import type { FeatureFindings, HostObservations } from "../../agent/feature.ts";
+import type { DnsReport } from "../report.ts";
+import { DNS_RULES, type DnsObservations, type ObservedDns } from "./rules.ts";
+
+export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
+  rules: DNS_RULES,
+  observe(state, host) {
+    const dns = state.dns();
+    if (dns === undefined) return {};
+    // During a handover, the previous server still answers on the addresses.
+    const report = { ...dns.report(), ...(dns.isDeferring?.() === true && { waiting: [] }) };
+    return { dns: observeDns(report, host) };
+  },
+};
+
+function observeDns({ waiting, problems, forwarding }: DnsReport, host: HostObservations): ObservedDns {
+  const hasDefaultRoute = host.hasDefaultRoute;
+  return {
+    hasDefaultRoute,
+    unboundAddresses: waiting.map((address) => {
+      const holder = host.portHolder(address);
+      return { address, ...(holder && { holder }) };
+    }),
+    problems,
+    zones: forwarding.zones.map(({ zone, upstreams }) => ({
+      zone,
+      upstreams: upstreams.map(
+        ({ upstream, health, latencyMs, lastFailure, invents, answered, rejectsAll, tcpFailure }) => ({
+          upstream,
+          health,
+          hijacksNxdomain: invents,
+          rejectsAll,
+          tcpFailure,
+          isUnroutable: !hasDefaultRoute && answered === 0 && lastFailure?.startsWith("ENETUNREACH") === true,
+          ...(latencyMs !== undefined && { latencyMs }),
+          ...(lastFailure !== undefined && { lastFailure }),
+        }),
+      ),
+    })),
+  };
+}

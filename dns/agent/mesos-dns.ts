@@ -1,0 +1,153 @@
+import type { Caller } from "../../facts/sources/mesos-http.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
+import type { Log } from "../../lib/log.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { VERSION } from "../../lib/version.ts";
+import { resolveHosts } from "../hosts.ts";
+import { MesosDnsApi } from "../mesos/api.ts";
+import { configuredLabelMode, listensOnAllAddresses, type MesosDnsConfig } from "../mesos/config.ts";
+import { generateMesosRecords, type MesosRecords, type RecordOptions, type SourceRule } from "../mesos/records.ts";
+import { ServedNames } from "../mesos/served-names.ts";
+import type { HostPort, MesosState } from "../mesos/state.ts";
+import { buildMesosZone } from "../mesos/zone.ts";
+import type { Name } from "../name.ts";
+import type { DnsRecord } from "../record.ts";
+import type { Zone } from "../zone.ts";
+import { createMasterDiscovery, type MesosMasters } from "./mesos-masters.ts";
+import { fetchState } from "./mesos-state.ts";
+import { listHostAddresses } from "./own-addresses.ts";
+
+/**
+ * Delay between a change notification and the refresh. The delay batches changes and gives the masters time to receive
+ * updates from the Mesos agents.
+ */
+const REFRESH_DELAY_MS = 5000;
+
+export interface MesosDnsOptions {
+  readonly config: MesosDnsConfig;
+  readonly sourceRule: SourceRule;
+  readonly files: Files;
+  readonly log: Log;
+  /** HTTP client for the masters. By default, it is built from the configuration. */
+  readonly caller?: Caller;
+  /** Called when a name's records change. The list is empty if the name was removed. */
+  readonly onName: (name: Name, records: readonly DnsRecord[]) => void;
+  /** Called after each successful refresh, once all changed names have been reported. */
+  readonly onRead: () => void;
+  /** Called with the error after a failed refresh, and with undefined after a successful one. */
+  readonly onProblem?: (problem: string | undefined) => void;
+}
+
+/**
+ * Polls the Mesos masters, generates Mesos-DNS records and serves the HTTP API. The caller serves the records over DNS.
+ */
+export class MesosDns {
+  readonly zone: Zone;
+  readonly #options: MesosDnsOptions;
+  readonly #masters: MesosMasters;
+  readonly #api: MesosDnsApi;
+  readonly #served: ServedNames;
+  #loop: Loop | undefined;
+  #cancelRefresh: Cancel | undefined;
+  #generated: MesosRecords | undefined;
+  #http: HttpServer | undefined;
+
+  /** Throws a NetError `invalid` if the configuration is invalid. */
+  constructor(options: MesosDnsOptions) {
+    const { config, files } = options;
+    this.#options = options;
+    this.#masters = createMasterDiscovery(config, files);
+    this.zone = buildMesosZone(config, config.SOASerial);
+    this.#served = new ServedNames(config);
+    const { serial } = this.zone.soa;
+    this.#api = new MesosDnsApi(() => ({ config, generated: this.#generated, serial, version: VERSION }));
+  }
+
+  /** Starts polling. As in Mesos-DNS, the HTTP API (if enabled) starts after the first successful refresh. */
+  start(): void {
+    const { config, log } = this.#options;
+    const loop = startLoop({
+      run: () => this.#refresh(),
+      clock: systemClock,
+      random: Math.random,
+      minGapMs: 100,
+      maxGapMs: config.RefreshSeconds * 1000,
+      firstRetryMs: 500,
+      maxRetryMs: config.RefreshSeconds * 1000,
+      onFailure: (error, retry_ms) => {
+        log.warn("cannot refresh", { error: messageOf(error), retry_ms });
+        this.#options.onProblem?.(messageOf(error));
+      },
+    });
+    this.#masters.watch(() => loop.request());
+    this.#loop = loop;
+  }
+
+  /** Requests an immediate refresh. */
+  refresh(): void {
+    this.#loop?.request();
+  }
+
+  /** Schedules a refresh after a short delay, ahead of the regular interval. */
+  refreshSoon(): void {
+    this.#cancelRefresh ??= systemClock.schedule(REFRESH_DELAY_MS, () => {
+      this.#cancelRefresh = undefined;
+      this.#loop?.request();
+    });
+  }
+
+  async stop(): Promise<void> {
+    this.#cancelRefresh?.();
+    await this.#masters.stop();
+    await this.#loop?.stop();
+    // Stop the HTTP server last, because a refresh that was still running may have started it.
+    this.#http?.stop();
+  }
+
+  async #refresh(): Promise<void> {
+    const { config, caller, log, onName, onRead } = this.#options;
+    const onSkipped = (what: string): void => log.warn("left out of the state", { what });
+    const masters = await this.#masters.list();
+    const state = await fetchState({ config, masters, caller, onSkipped });
+    this.#generated = await generateMesosRecords(state, await this.#buildRecordOptions(masters, state));
+    log.debug("state read", { records: this.#generated.records.length });
+    await this.#served.take(this.#generated.records, onName);
+    onRead();
+    this.#options.onProblem?.(undefined);
+    if (config.HttpOn) this.#http ??= await this.#serve();
+  }
+
+  async #buildRecordOptions(masters: readonly HostPort[], state: MesosState): Promise<RecordOptions> {
+    const { config, sourceRule } = this.#options;
+    const resolve = await resolveHosts([
+      state.leader.host,
+      ...masters.map(({ host }) => host),
+      ...state.agents.flatMap(({ endpoint }) => endpoint?.host ?? []),
+      ...state.frameworks.flatMap(({ scheduler }) => scheduler?.host ?? []),
+    ]);
+    return {
+      domain: config.Domain,
+      labels: configuredLabelMode(config),
+      sources: config.IPSources,
+      sourceRule,
+      masters,
+      server: config.SOAMname,
+      serverAddresses: listensOnAllAddresses(config) ? listHostAddresses() : [config.Listener],
+      resolve,
+    };
+  }
+
+  async #serve(): Promise<HttpServer> {
+    const { HTTPListener, HttpPort: port } = this.#options.config;
+    const server = serveHttp("mesos-dns", { host: HTTPListener || "::", port }, ({ method, url, headers }) => {
+      const path = new URL(url.startsWith("/") ? `http://localhost${url}` : url).pathname;
+      const { status, type, body } = this.#api.answer({ method, path, accept: headers.get("accept") ?? "" });
+      return { status, body, headers: { "Content-Type": type } };
+    });
+    await server.listening;
+    return server;
+  }
+}

@@ -1,0 +1,211 @@
+import { subjectsOf } from "../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import type { Explanation } from "../../diagnosis/evidence/model.ts";
+import type { BoundProcess, Observations } from "../../diagnosis/observations.ts";
+import { isCutOff } from "../../diagnosis/rules/paths.ts";
+
+export interface DnsObservations extends Pick<Observations, "cluster" | "missing"> {
+  readonly dns?: ObservedDns;
+  /** The faults of this host that stop queries, by upstream. The canary captures them. */
+  readonly upstreamCauses?: Readonly<Record<string, Explanation>>;
+}
+
+export interface ObservedDns {
+  /** Listen addresses that could not be bound, each with the conflicting process if known. */
+  readonly unboundAddresses: readonly { readonly address: string; readonly holder?: BoundProcess }[];
+  readonly problems: readonly string[];
+  /** True if the host has a default route, and therefore needs to resolve external names. */
+  readonly hasDefaultRoute: boolean;
+  readonly zones: readonly { readonly zone: string; readonly upstreams: readonly ObservedUpstream[] }[];
+}
+
+export interface ObservedUpstream {
+  readonly upstream: string;
+  readonly health: "good" | "down" | "loop" | "unknown";
+  readonly latencyMs?: number;
+  readonly lastFailure?: string;
+  /** The response code, if the resolver rejects every query. */
+  readonly rejectsAll?: string | undefined;
+  /** The last error, if the resolver truncates responses and does not answer over TCP. */
+  readonly tcpFailure?: string | undefined;
+  /** True if the resolver returns addresses for nonexistent names. */
+  readonly hijacksNxdomain?: boolean;
+  /**
+   * True if the resolver has never responded and the host has no route to the resolver. Such a host has no use for
+   * external names, so the resolver produces no finding.
+   */
+  readonly isUnroutable?: boolean;
+}
+
+/** Latency above which users notice the delay. */
+const SLOW_MS = 500;
+const EXTERNAL_NAMES = "external names";
+
+export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
+  {
+    kind: "dns-address",
+    severity: "failing",
+    *find({ dns }) {
+      for (const { address, holder } of dns?.unboundAddresses ?? []) {
+        yield {
+          object: `DNS at ${address}`,
+          cause:
+            holder === undefined
+              ? "the DNS server cannot bind this address"
+              : `${formatProcess(holder)} is using the port`,
+          remedy:
+            holder === undefined
+              ? "find the process that is using the port: `ss -lnptu sport = :53`"
+              : suggestStop(holder),
+          impact: `queries to ${address} fail or reach a different DNS server`,
+          scope: address,
+        };
+      }
+    },
+  },
+  {
+    kind: "dns-problem",
+    severity: "degraded",
+    *find({ dns }) {
+      for (const problem of dns?.problems ?? []) {
+        yield { object: "DNS", cause: problem, remedy: "check the agent log: `journalctl -u dcos-net-agent -n 50`" };
+      }
+    },
+  },
+  {
+    kind: "upstreams-none",
+    severity: "failing",
+    *find({ dns }) {
+      const root = dns?.zones.find(({ zone }) => zone === "");
+      if (root === undefined || root.upstreams.length > 0 || !dns?.hasDefaultRoute) return;
+      yield {
+        object: "DNS upstreams",
+        cause: `no resolver is configured for ${EXTERNAL_NAMES}: /etc/resolv.conf lists no name server other than this node`,
+        remedy: suggestUpstreamFix(root.zone),
+        impact: `${EXTERNAL_NAMES} do not resolve`,
+      };
+    },
+  },
+  {
+    kind: "upstreams-dead",
+    severity: "failing",
+    suppresses: ["upstream"],
+    *find(observations) {
+      const { dns, upstreamCauses } = observations;
+      for (const { zone, upstreams } of dns?.zones ?? []) {
+        if (upstreams.length === 0 || !upstreams.every(isDead)) continue;
+        const names = zone === "" ? EXTERNAL_NAMES : `names in zone ${zone}`;
+        const isHostSuspect = isCutOff(observations) && upstreams.every(({ health }) => health === "down");
+        const first = isHostSuspect
+          ? "no other node responds either, so check this host's network first; if it works, "
+          : "";
+        yield {
+          object: `DNS upstreams${zone === "" ? "" : ` of ${zone}`}`,
+          subjects: subjectsOf("upstream", ...upstreams.map(({ upstream }) => upstream)),
+          cause: `all resolvers for ${names} are failing: ${upstreams.map(describeFailure).join("; ")}`,
+          remedy: first + suggestUpstreamFix(zone),
+          impact: `${names} do not resolve`,
+          scope: zone,
+          ...upstreams.map((upstream) => blameHost(upstream, upstreamCauses)).find(Boolean),
+        };
+      }
+    },
+  },
+  {
+    kind: "upstream",
+    severity: "degraded",
+    *find({ dns, upstreamCauses }) {
+      for (const { zone, upstream } of eachUpstream(dns)) {
+        const cause = diagnoseUpstream(upstream);
+        if (cause === undefined) continue;
+        yield {
+          object: `upstream ${upstream.upstream}`,
+          subjects: subjectsOf("upstream", upstream.upstream),
+          cause,
+          remedy: suggestUpstreamFix(zone),
+          scope: zone,
+          ...blameHost(upstream, upstreamCauses),
+        };
+      }
+    },
+  },
+  {
+    kind: "upstream-tcp",
+    severity: "degraded",
+    *find({ dns, upstreamCauses }) {
+      for (const { upstream: observed } of eachUpstream(dns)) {
+        const { upstream, health, tcpFailure } = observed;
+        if (tcpFailure === undefined || health !== "good") continue;
+        yield {
+          object: `upstream ${upstream}`,
+          subjects: subjectsOf("upstream", upstream),
+          cause: `the resolver truncates large responses and does not answer over TCP: ${tcpFailure}`,
+          remedy: `enable TCP on the resolver, and allow TCP connections to ${upstream} in the firewalls on the path`,
+          impact: "names with large responses do not resolve through this resolver",
+          ...blameHost(observed, upstreamCauses),
+        };
+      }
+    },
+  },
+];
+
+/** Returns the cause and the fix if this host stops the queries. Another resolver would not help then. */
+function blameHost({ upstream, health, lastFailure }: ObservedUpstream, causes: DnsObservations["upstreamCauses"]) {
+  const start = `this node's queries to the resolver ${upstream} fail`;
+  const remedy = `allow this host's traffic to ${upstream}`;
+  const captured = causes?.[upstream];
+  if (captured !== undefined) return { cause: `${start}: ${captured.cause}`, remedy: captured.remedy ?? remedy };
+  if (health !== "down" || !lastFailure?.startsWith("EPERM")) return undefined;
+  return { cause: `${start}: the host refuses to send them (EPERM), as it does if its firewall drops them`, remedy };
+}
+
+/** The root zone, "", uses the dns_upstreams setting. That setting has no effect on other zones. */
+function suggestUpstreamFix(zone: string): string {
+  const reload = "run `systemctl reload dcos-net-agent`";
+  return zone === ""
+    ? `set dns_upstreams to a working resolver in this node's configuration file and ${reload}, or set the cluster-wide default: \`dcos-net config set dns_upstreams ADDRESS\``
+    : `repair the resolver for zone ${zone}; if the dns_forward_zones setting lists the wrong resolver, correct the setting and ${reload}`;
+}
+
+function formatProcess({ program, pid }: BoundProcess): string {
+  return `${program} (process ${pid})`;
+}
+
+/** Disabling the DC/OS unit would stop the agent itself on a migrated host. */
+function suggestStop({ unit, pid }: BoundProcess): string {
+  return unit === undefined || unit === "dcos-net.service"
+    ? `stop the process: \`kill ${pid}\``
+    : `disable the service: \`systemctl disable --now ${unit}\``;
+}
+
+function* eachUpstream(
+  dns: ObservedDns | undefined,
+): Generator<{ readonly zone: string; readonly upstream: ObservedUpstream }> {
+  const seen = new Set<string>();
+  for (const { zone, upstreams } of dns?.zones ?? []) {
+    for (const upstream of upstreams) if (!seen.has(upstream.upstream)) yield { zone, upstream };
+    for (const { upstream } of upstreams) seen.add(upstream);
+  }
+}
+
+function isDead({ health, isUnroutable, rejectsAll }: ObservedUpstream): boolean {
+  if (health === "good") return rejectsAll !== undefined;
+  return (health === "down" || health === "loop") && isUnroutable !== true;
+}
+
+function describeFailure({ upstream, health, rejectsAll, lastFailure = "no answer" }: ObservedUpstream): string {
+  if (health === "good") return `${upstream} (answers ${rejectsAll} to every query)`;
+  return `${upstream} (${health === "loop" ? "forwarding loop" : lastFailure})`;
+}
+
+function diagnoseUpstream(upstream: ObservedUpstream): string | undefined {
+  const { health, hijacksNxdomain, latencyMs = 0 } = upstream;
+  if (upstream.isUnroutable === true) return undefined;
+  if (health === "loop") return "forwarding loop: the resolver sends queries back to this node";
+  if (health === "down") return `the resolver is down: ${upstream.lastFailure ?? "no response"}`;
+  if (health === "good" && upstream.rejectsAll !== undefined)
+    return `the resolver answers ${upstream.rejectsAll} to every query`;
+  if (hijacksNxdomain === true) return "the resolver returns addresses for nonexistent names (NXDOMAIN hijacking)";
+  if (latencyMs > SLOW_MS) return `the resolver takes ${Math.round(latencyMs)} ms to respond`;
+  return undefined;
+}

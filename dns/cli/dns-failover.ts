@@ -1,0 +1,31 @@
+import type { Command } from "commander";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { createDaemonLog } from "../../agent/cli/daemon.ts";
+import { type Config, inspectConfig } from "../../agent/config/config.ts";
+import { requireRoot } from "../../agent/host/self.ts";
+import { failOver } from "../agent/failover.ts";
+
+/** `dns failover` runs at boot and after the agent exits, so that the host resolves external names without the agent. */
+export function addDnsFailover(dns: Command, app: App): void {
+  dns
+    .command("failover", { hidden: true })
+    .description("restore the host's name servers unless the DNS server is running; runs automatically")
+    .action(async () => {
+      requireRoot("restore the host's name servers");
+      if (!(await failOverHost(app, readUsableSettings(app)))) app.exitCode = EXIT.bad;
+    });
+}
+
+/** Restores the host's own name servers unless the DNS server is running. Returns false if that change fails. */
+export function failOverHost({ kernel, files }: App, config: Config): Promise<boolean> {
+  return failOver({ config, kernel, files }, createDaemonLog(config, "dns"));
+}
+
+/** Replaces invalid settings with their defaults. The agent reports the errors when it fails to start. */
+export function readUsableSettings(app: App): Config {
+  try {
+    return app.inspectSettings().config;
+  } catch {
+    return inspectConfig({ text: undefined, file: "", env: app.env }).config;
+  }
+}

@@ -1,0 +1,83 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import type { AppliedOverlay, Feature, FeatureFindings, RunningFeature } from "../../../agent/feature.ts";
+import { get, post, withoutQuery } from "../../../agent/http/route-builders.ts";
+import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
+import type { ProbedAddresses } from "../../../facts/kinds/node.ts";
+import { type Binding, type BindingSource, Bindings } from "../../../lib/bindings.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import { SHARING_RULES, type SharingObservations } from "../rules/sharing.ts";
+import { listGateways, listOverlayRanges, selectReserved } from "./reserved.ts";
+
+export interface RunningBindings extends RunningFeature {
+  readonly bindings: BindingSource;
+  readonly publishProbed: (probed: ProbedAddresses) => void;
+}
+
+const MAX_CLAIMS = 10;
+
+const findings: FeatureFindings<SharingObservations> = {
+  rules: SHARING_RULES,
+  observe(state) {
+    const pools = [...(state.l7()?.pools() ?? [])].flatMap((pool) => pool.sharedClaims?.() ?? []);
+    const vips = state.vips()?.current()?.sharedClaims() ?? [];
+    return { sharedClaims: [...vips.slice(0, MAX_CLAIMS), ...pools.slice(0, MAX_CLAIMS)] };
+  },
+};
+
+function listBindings(records: ReadonlyMap<string, Omit<Binding, "target">>): Binding[] {
+  return [...records].sort(([a], [b]) => (a < b ? -1 : 1)).map(([target, { frameworks }]) => ({ target, frameworks }));
+}
+
+/** Provides the limits on what labels may claim: the operator's bindings, and the addresses that this node uses. */
+export const bindingsFeature: Feature<RunningBindings> = {
+  name: "bindings",
+  since: "0.3.0",
+  async start(context) {
+    const { kernel, state, retries, log } = context;
+    const { source } = context.get(clusterFeature);
+    const { definition } = source;
+    const index = memoLast((records: Parameters<typeof listBindings>[0]) => new Bindings(listBindings(records)));
+    let probed: ProbedAddresses | undefined = context.config.l4lb === "off" ? undefined : { used: [], unused: [] };
+    const publish = (known?: AppliedOverlay): void => {
+      const operation = "publish the addresses of this node";
+      try {
+        const addresses = known?.addresses ?? kernel.addresses();
+        const host = { addresses, advertised: source.self.addresses, dns: state.dns()?.report() };
+        const overlayRanges = listOverlayRanges(source);
+        const gateways = listGateways(known?.routes ?? kernel.routes(), overlayRanges);
+        source.publishReserved({ ...selectReserved({ ...host, overlayRanges }), gateways, ...(probed && { probed }) });
+        retries.note(operation, undefined);
+      } catch (error) {
+        retries.note(operation, messageOf(error));
+      }
+    };
+    publish();
+    const change = async (body: unknown) => (await import("./change.ts")).changeBinding(source, log, body);
+    return {
+      bindings: {
+        current: () => index(definition.list(bindingKind)),
+        subscribe: (onChange) => definition.subscribe(bindingKind, onChange),
+      },
+      publishProbed(next) {
+        if (Bun.deepEquals(next, probed)) return;
+        probed = next;
+        publish();
+      },
+      state: { bindings: () => ({ list: () => listBindings(definition.list(bindingKind)), change }) },
+      // The overlay runs a pass after every change of the host's addresses, so this feature needs no timer.
+      overlayApplied: publish,
+      reload: () => publish(),
+      stop() {},
+    };
+  },
+  routes: (state) => [
+    get(
+      "/v1/bindings",
+      withoutQuery(() => state.bindings().list()),
+    ),
+    post("/v1/bindings", (body) => state.bindings().change(body)),
+  ],
+  findings,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+};

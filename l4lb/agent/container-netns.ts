@@ -1,0 +1,55 @@
+import { listActiveNetns } from "../../agent/host/process.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { isPeerInNetns } from "../../kernel/link-netns.ts";
+import { NetError } from "../../lib/error.ts";
+
+/** The directory in which Mesos mounts the namespaces of its containers, whichever plugin connected them. */
+const MESOS_CONTAINERS = "/var/run/mesos/isolators/network/cni";
+
+/**
+ * Opens a container's network namespace by path, process ID or CNI container ID. The caller must close the result.
+ * Throws a `not-found` NetError if nothing matches.
+ */
+export function openContainerKernel(kernel: Kernel, container: string): Kernel {
+  const netns = kernel.openNetns(findContainerNetns(kernel, container));
+  if (netns !== undefined) return kernel.within(netns);
+  throw new NetError("not-found", {
+    tried: `find container ${JSON.stringify(container.slice(0, 100))}`,
+    said: "no matching process, network namespace or overlay container exists on this node",
+    remedy: "specify the container's Docker name, process ID, network namespace path or full CNI container ID",
+  });
+}
+
+/** Returns the path of the namespace that {@link openContainerKernel} opens. The path may not exist. */
+export function findContainerNetns(kernel: Kernel, container: string): string {
+  if (container.startsWith("/")) return container;
+  if (/^\d+$/.test(container)) return `/proc/${container}/ns/net`;
+  return findCniNetns(kernel, container) ?? `${MESOS_CONTAINERS}/${container}/ns`;
+}
+
+/**
+ * Finds the host end of the container's veth pair by its alias, `dcos-net <overlay> <container> <interface>`. Returns
+ * the path of the network namespace that holds the other end.
+ */
+export function findCniNetns(kernel: Kernel, container: string): string | undefined {
+  const link = kernel.links().find(({ alias }) => alias?.split(" ")[2] === container);
+  if (link?.peer === undefined) return undefined;
+  for (const { path } of listActiveNetns()) {
+    if (hasLink(kernel, path, link.peer, link.index)) return path;
+  }
+  return undefined;
+}
+
+function hasLink(kernel: Kernel, path: string, index: number, peer: number): boolean {
+  const netns = kernel.openNetns(path);
+  if (netns === undefined) return false;
+  const containerKernel = kernel.within(netns);
+  const hostNetns = kernel.netns();
+  try {
+    return containerKernel.linkAt(index)?.peer === peer && containerKernel.enter(() => isPeerInNetns(index, hostNetns));
+  } finally {
+    containerKernel.close();
+    netns.close();
+    hostNetns.close();
+  }
+}

@@ -1,0 +1,321 @@
+import type { Config } from "../../agent/config/config.ts";
+import { createViewReadiness } from "../../agent/view-readiness.ts";
+import type { NodeFacts } from "../../cluster/node-facts.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { ViewReadiness } from "../../cluster/view-readiness.ts";
+import type { RunningDns } from "../../dns/agent/start.ts";
+import { watchDirectory } from "../../facts/sources/file-watch.ts";
+import { vipKey } from "../../facts/vip-key.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
+import type { BindingSource } from "../../lib/bindings.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import { type Log, truncateList } from "../../lib/log.ts";
+import type { Retries } from "../../lib/retries.ts";
+import type { IsolationServices } from "../../overlay/agent/isolation/services.ts";
+import { parseNetworkPool } from "../../overlay/agent/settings.ts";
+import { poolHas } from "../address.ts";
+import { chooseDataplane } from "../choose-dataplane.ts";
+import type { Dataplane, DataplaneKind } from "../dataplane.ts";
+import { createDataplaneFactories } from "../dataplanes/openers.ts";
+import { LabelRules } from "../label-rules.ts";
+import type { ClaimUpdate } from "../own-claims.ts";
+import type { PublishedName } from "../published.ts";
+import type { VipState } from "../report.ts";
+import { backendName, type Service } from "../service.ts";
+import { parseVipSettings, type VipSettings } from "../settings.ts";
+import { UsedDataplanes } from "../used-dataplanes.ts";
+import { Vips } from "../vips.ts";
+import { AddressMonitor, type AddressMonitorOptions } from "./address-monitor.ts";
+import { listOverlayRanges } from "./bindings/reserved.ts";
+import { watchRegistrations } from "./registrations.ts";
+import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
+import { withSelfTest } from "./trial.ts";
+
+/** Retry interval if no data plane is available. A missing kernel module may be loaded later. */
+const RETRY_MS = 10_000;
+const MAX_LISTED_OBJECTS = 20;
+
+export interface VipDependencies {
+  readonly config: Config;
+  readonly kernel: Kernel;
+  readonly files: Files;
+  readonly log: Log;
+  readonly retries: Retries;
+  readonly source: ClusterSource;
+  /** Serves virtual IP names. Undefined if the DNS server is disabled. */
+  readonly dns: RunningDns | undefined;
+  readonly isolation?: Pick<IsolationServices, "follow">;
+  readonly bindings: BindingSource;
+  readonly publishProbed: AddressMonitorOptions["publish"];
+}
+
+type RemovalDependencies = Omit<VipDependencies, "source" | "dns" | "bindings" | "publishProbed">;
+
+/** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
+export function removeVips(dependencies: RemovalDependencies): void {
+  removeOtherDataplanes(dependencies, new UsedDataplanes(dependencies.files, dependencies.config.state_dir), undefined);
+}
+
+/** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
+export class RunningVips implements VipState {
+  #settings: VipSettings;
+  readonly #dependencies: VipDependencies;
+  readonly #usedDataplanes: UsedDataplanes;
+  readonly #readiness: ViewReadiness;
+  readonly #rules: LabelRules;
+  readonly #monitor: AddressMonitor;
+  /** Defined until the first complete pass has replaced the services of the previous agent. */
+  #wasServed: ((address: string) => boolean) | undefined;
+  readonly #cancelBindings: Cancel;
+  #vips: Vips | undefined;
+  #localService: Service | undefined;
+  #problem: string | undefined;
+  #cancelRetry: Cancel | undefined;
+  readonly #cancelWatch: Cancel | undefined;
+  readonly #namesPublished = Promise.withResolvers<void>();
+  #onChange = () => {};
+
+  /** Throws an `invalid` NetError if a setting is invalid. */
+  constructor(dependencies: VipDependencies) {
+    this.#dependencies = dependencies;
+    this.#settings = parseVipSettings(dependencies.config);
+    this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
+    const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
+    this.#readiness = createViewReadiness(dependencies);
+    const { source, bindings } = dependencies;
+    this.#rules = new LabelRules({
+      snapshot: () => source.facts.view.snapshot(),
+      bindings: () => bindings.current(),
+      overlayRanges: () => listOverlayRanges(source),
+      isComplete: () => this.#readiness.isComplete(),
+      wasServed: (address) => this.#wasServed?.(address) === true,
+      onClaim: () => this.#monitor.request(),
+    });
+    this.#monitor = new AddressMonitor({
+      ...dependencies,
+      clock: systemClock,
+      random: Math.random,
+      rules: this.#rules,
+      snapshot: () => source.facts.view.snapshot(),
+      listClaimed: () => this.#vips?.labels.listClaimedAddresses() ?? [],
+      publish: dependencies.publishProbed,
+    });
+    this.#applyLabelRanges(dependencies.config);
+    this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
+    this.#tryStart();
+    if (mode === "dcos") {
+      this.#cancelWatch = watchRegistrations(directory, watchDirectory, systemClock, () => this.#vips?.request());
+    }
+  }
+
+  /** Resolves once all virtual IP names are published, or when startup fails. */
+  get named(): Promise<void> {
+    return this.#namesPublished.promise;
+  }
+
+  current(): Vips | undefined {
+    return this.#vips;
+  }
+
+  problem(): string | undefined {
+    return this.#vips === undefined ? this.#problem : this.#vips.failure;
+  }
+
+  stopped(): ReadonlyMap<string, string> {
+    const countsReserved = this.#dependencies.config.blocked_services === "fail";
+    const stopped = new Map<string, string>();
+    for (const claim of this.#vips?.labels.listDoubtfulClaims() ?? []) {
+      const refusal = this.#rules.checkAddress(claim.ip, claim.task.framework.name);
+      if (refusal?.kind === "displaced" || (countsReserved && refusal?.kind === "reserved"))
+        stopped.set(backendName(claim), refusal.reason);
+    }
+    return stopped;
+  }
+
+  /** A previous data plane stays recorded, and serves traffic, until the chosen one has all services. */
+  mayUse(kind: DataplaneKind): boolean {
+    return this.#vips === undefined || this.#usedDataplanes.others(undefined).includes(kind);
+  }
+
+  /** Calls `onChange` whenever the state may have changed. */
+  watch(onChange: () => void): void {
+    this.#onChange = onChange;
+  }
+
+  setLocalService(service: Service | undefined): void {
+    this.#localService = service;
+    this.#vips?.setLocalService(service);
+  }
+
+  reload(config: Config): void {
+    const previous = this.#settings;
+    this.#settings = parseVipSettings(config);
+    this.#applyLabelRanges(config);
+    if (!Bun.deepEquals(previous.pools, this.#settings.pools)) this.#vips?.setPools(this.#settings.pools);
+  }
+
+  async stop(): Promise<void> {
+    this.#monitor.stop();
+    this.#cancelBindings();
+    this.#cancelRetry?.();
+    this.#cancelWatch?.();
+    await this.#vips?.stop();
+  }
+
+  #applyLabelRanges(config: Config): void {
+    this.#rules.setAllowedRanges(parseNetworkPool(config.l4lb_label_ranges) ?? []);
+    this.#vips?.recheckLabels();
+  }
+
+  #isInPool(ip: Ip): boolean {
+    const pool = this.#settings.pools[ip.family];
+    return pool !== undefined && poolHas(pool, ip);
+  }
+
+  #tryStart(): void {
+    const { log } = this.#dependencies;
+    try {
+      this.#vips = this.#start();
+      this.#vips.setLocalService(this.#localService);
+      this.#problem = undefined;
+    } catch (error) {
+      const problem = messageOf(error);
+      if (problem !== this.#problem) log.error("no virtual IPs", { problem });
+      this.#problem = problem;
+      this.#namesPublished.resolve();
+      this.#cancelRetry = systemClock.schedule(RETRY_MS, () => this.#tryStart());
+    }
+    this.#onChange();
+  }
+
+  #start(): Vips {
+    const { config, kernel, log, source, dns, retries } = this.#dependencies;
+    // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
+    const needsSelfTest = config.l4lb === "auto" && !this.#usedDataplanes.others(undefined).includes("nftables");
+    const allowed = createDataplaneFactories(
+      config,
+      (problem) =>
+        retries.note(
+          "update the IP sets of virtual IPs",
+          problem,
+          "a host port may capture connections to a virtual IP",
+        ),
+      (ip) => this.#isInPool(ip),
+    );
+    const factories = needsSelfTest ? withSelfTest(allowed) : allowed;
+    const chosen = chooseDataplane(factories, kernel, config.l4lb === "off" ? "auto" : config.l4lb, (dataplane) => {
+      if (dataplane.kind === "socket") {
+        void retries.attempt("record l4lb_bpf_dir", () => bpfDirHistory(this.#dependencies).add(config.l4lb_bpf_dir));
+      }
+      const result = this.#usedDataplanes.prepare(dataplane);
+      if (result.created.length > 0)
+        log.info("data plane prepared", {
+          dataplane: dataplane.kind,
+          objects: truncateList(result.created, MAX_LISTED_OBJECTS),
+        });
+      return result;
+    });
+    const { kind } = chosen.dataplane;
+    log.info("data plane of virtual IPs", { dataplane: kind, reason: chosen.reason });
+    this.#wasServed = createServedCheck(chosen.dataplane);
+    return new Vips({
+      chosen: { ...chosen, dataplane: this.#dependencies.isolation?.follow(chosen.dataplane) ?? chosen.dataplane },
+      settings: this.#settings,
+      node: source.self.id,
+      addresses: source.self.addresses,
+      view: source.facts.view,
+      rules: this.#rules,
+      bypassesDocker: () => kind === "ipvs" && isDockerProxyDisabled(kernel),
+      log,
+      isComplete: () => this.#readiness.isComplete(),
+      allowsCreation: () => this.#readiness.allowsCreation(),
+      publish: (updates) => publishClaims(source.facts, updates, log),
+      name: (names) => publishNames(dns, names),
+      onSettled: () => {
+        this.#wasServed = undefined;
+        // The rules record which addresses are in service only with a complete view.
+        this.#rules.invalidate();
+        this.#vips?.recheckLabels();
+        this.#namesPublished.resolve();
+        void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
+          releaseBpfDirs(this.#dependencies, config.l4lb_bpf_dir),
+        );
+        return removeOtherDataplanes(this.#dependencies, this.#usedDataplanes, kind);
+      },
+      onChange: () => this.#onChange(),
+      clock: systemClock,
+      random: Math.random,
+    });
+  }
+}
+
+/** Reads the data plane on the first call, which only a label in a node's network or on another host causes. */
+function createServedCheck(dataplane: Dataplane): (address: string) => boolean {
+  let served: ReadonlySet<string> | undefined;
+  return (address) => {
+    try {
+      served ??= new Set(dataplane.read().map(({ ip }) => formatIp(ip)));
+    } catch {
+      // The label then waits for its probe, and the next pass reports the error.
+      return false;
+    }
+    return served.has(address);
+  };
+}
+
+/**
+ * Packets from IPVS skip DNAT, so only Docker's userland proxy can forward them from a local host port. If the proxy is
+ * disabled, Docker sets route_localnet on its bridges, and enables hairpin mode so that a container can reach itself.
+ */
+function isDockerProxyDisabled(kernel: Kernel): boolean {
+  return kernel.sysctl("net/ipv4/conf/docker0/route_localnet") === "1";
+}
+
+/** Removes all recorded data planes except `activeKind`. Returns true if there were any. */
+function removeOtherDataplanes(
+  dependencies: RemovalDependencies,
+  used: UsedDataplanes,
+  activeKind: DataplaneKind | undefined,
+): boolean {
+  const { config, log, retries } = dependencies;
+  // The DC/OS mode cannot open the other data planes. Their records stay for a later cleanup.
+  const allowed = createDataplaneFactories(config);
+  const obsoleteKinds = used.others(activeKind).filter((kind) => allowed.has(kind));
+  for (const kind of obsoleteKinds) {
+    void retries.attempt(`remove the previous virtual IP data plane (${kind})`, () => {
+      removeDataplane(dependencies, kind);
+      used.delete(kind);
+      log.info("former data plane of virtual IPs removed", { dataplane: kind });
+    });
+  }
+  return obsoleteKinds.length > 0;
+}
+
+function publishClaims({ publisher }: NodeFacts, updates: readonly ClaimUpdate[], log: Log): void {
+  for (const { key, claim } of updates) {
+    const { name, family } = key;
+    try {
+      if (claim === undefined) publisher.remove({ kind: "vip", key: `${family}/${name}` });
+      else {
+        const body = { name, address: formatIp(claim.address), since: claim.since };
+        publisher.put({ kind: "vip", key: vipKey(body), body });
+      }
+    } catch (error) {
+      log.error("address of a virtual IP not claimed", { name, problem: messageOf(error) });
+    }
+  }
+  publisher.flush();
+}
+
+function publishNames(running: RunningDns | undefined, names: readonly PublishedName[]): void {
+  if (running === undefined || names.length === 0) return;
+  running.dns.names.vips(
+    names.map(({ name, addresses }) => {
+      return { key: name, vip: addresses.length === 0 ? undefined : { label: name, framework: "", addresses } };
+    }),
+  );
+  running.dns.server.publish();
+}

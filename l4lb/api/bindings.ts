@@ -1,0 +1,18 @@
+import type { Binding } from "../../lib/bindings.ts";
+
+/** The response of `POST /v1/bindings`. */
+export interface BindingChange extends Binding {
+  /** The frameworks before the change. An empty list, here or in `frameworks`, means that there is no binding. */
+  readonly before: readonly string[];
+  /** Names of the nodes that did not respond. They receive the change when they reconnect. */
+  readonly pendingOn: readonly string[];
+  /** Names of the nodes that run an older release, which ignores bindings. */
+  readonly unsupportedOn: readonly string[];
+}
+
+export interface BindingsState {
+  /** Sorted by target. */
+  list(): Binding[];
+  /** Validates and applies the body of `POST /v1/bindings`. Rejects with a NetError. */
+  change(body: unknown): Promise<BindingChange>;
+}

@@ -1,0 +1,57 @@
+import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { show, table } from "../../agent/cli/output.ts";
+import { type Binding, describeBinding } from "../../lib/bindings.ts";
+import type { BindingChange } from "../api/bindings.ts";
+
+const TARGET = "an address, a subnet, a hostname or a wildcard such as '*.example.com'";
+
+export function addBinding(program: Command, app: App): void {
+  const binding = program
+    .command("binding")
+    .description("reserve addresses and hostnames for the labels of some frameworks")
+    .addHelpText(
+      "after",
+      `
+Bindings apply to the whole cluster, and the most specific binding decides. The labels of other
+frameworks are refused, and \`dcos-net status\` reports them. To bind a named virtual IP, use its
+DNS name, such as db.shop.l4lb.thisdcos.directory.`,
+    );
+  withApi(binding.command("add"))
+    .description("allow these frameworks to use an address range or hostname, and refuse all unlisted frameworks")
+    .argument("<target>", TARGET)
+    .argument("<framework...>", "exact framework names")
+    .action((target: string, frameworks: string[], options: ApiOptions) =>
+      change(app, { action: "add", target, frameworks }, options),
+    );
+  withApi(binding.command("rm"))
+    .description("remove a binding, or some of its frameworks")
+    .argument("<target>", TARGET)
+    .argument("[framework...]", "the frameworks to remove (default: all)")
+    .action((target: string, frameworks: string[], options: ApiOptions) =>
+      change(app, { action: "remove", target, ...(frameworks.length > 0 && { frameworks }) }, options),
+    );
+  withApi(binding.command("ls"))
+    .description("list the bindings")
+    .action((options: ApiOptions) => list(app, options));
+}
+
+async function change(app: App, request: object, options: ApiOptions): Promise<void> {
+  const result = (await queryAgent(app, options, "/v1/bindings", request)) as BindingChange;
+  show(app.out, options.json === true, result, ({ target, frameworks, pendingOn, unsupportedOn }) => [
+    frameworks.length === 0 ? `${target} is no longer bound` : describeBinding({ target, frameworks }),
+    ...(pendingOn.length === 0 ? [] : [`these nodes apply the change when they reconnect: ${pendingOn.join(", ")}`]),
+    ...(unsupportedOn.length === 0
+      ? []
+      : [`these nodes run an older release and ignore bindings: ${unsupportedOn.join(", ")}`]),
+  ]);
+}
+
+async function list(app: App, options: ApiOptions): Promise<void> {
+  const bindings = (await queryAgent(app, options, "/v1/bindings")) as readonly Binding[];
+  show(app.out, options.json === true, bindings, (all) => {
+    const rows = all.map(({ target, frameworks }) => [target, frameworks.join(", ")]);
+    return rows.length === 0 ? ["there are no bindings"] : table(["TARGET", "FRAMEWORKS"], rows);
+  });
+}

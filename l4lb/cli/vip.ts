@@ -1,0 +1,100 @@
+import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { formatAge, show, table } from "../../agent/cli/output.ts";
+import { formatEndpoint } from "../../gossip/endpoint.ts";
+import { NetError } from "../../lib/error.ts";
+import type { VipAddressEntry, VipBackendEntry, VipEntry } from "../api/vips.ts";
+
+export function addVip(program: Command, app: App): void {
+  const vip = program.command("vip").description("inspect virtual IPs and their state on this node");
+  withApi(vip.command("ls"))
+    .description("list virtual IPs; exits 1 if any are missing from the kernel")
+    .action((options: ApiOptions) => list(app, options));
+  withApi(vip.command("show"))
+    .description("show a virtual IP's backends with their weight, health, traffic, drain state and reporting node")
+    .argument("<name>", "NAME[:PORT] or ADDRESS[:PORT]; the suffix .l4lb.thisdcos.directory is optional")
+    .action((name: string, options: ApiOptions) => showOne(app, name, options));
+}
+
+async function list(app: App, options: ApiOptions): Promise<void> {
+  const vips = (await queryAgent(app, options, "/v1/vips")) as readonly VipEntry[];
+  show(app.out, options.json === true, vips, formatVips);
+  if (!vips.every(isServed)) app.exitCode = EXIT.bad;
+}
+
+async function showOne(app: App, name: string, options: ApiOptions): Promise<void> {
+  const query = new URLSearchParams({ vip: name, counters: "yes" });
+  const vips = (await queryAgent(app, options, `/v1/vips?${query}`)) as readonly VipEntry[];
+  if (vips.length === 0) {
+    throw new NetError("not-found", {
+      tried: `show virtual IP ${JSON.stringify(name.slice(0, 100))}`,
+      said: "no virtual IP has this name or address",
+      remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
+    });
+  }
+  show(app.out, options.json === true, vips, (output) => output.flatMap(formatVipDetails));
+  if (!vips.every(isServed)) app.exitCode = EXIT.bad;
+}
+
+function isServed({ addresses }: VipEntry): boolean {
+  return addresses.every(({ kernel }) => kernel === "ok");
+}
+
+/** Formats one line per virtual IP, followed by any conflicts. */
+export function formatVips(vips: readonly VipEntry[]): string[] {
+  const rows = vips.map(({ vip, protocol, backend, addresses, scheduler }) => [
+    vip,
+    protocol,
+    addresses.map(({ ip }) => ip).join(" "),
+    `${backend.filter(({ weight }) => weight > 0).length}/${backend.length}`,
+    scheduler,
+    formatKernelState(addresses),
+  ]);
+  const problems = vips.flatMap(({ problems: all }) => all.map((problem) => `! ${problem}`));
+  return [...table(["VIP", "PROTOCOL", "ADDRESSES", "BACKENDS", "BALANCE", "KERNEL"], rows), ...problems];
+}
+
+function formatKernelState(addresses: readonly VipAddressEntry[]): string {
+  const states = [...new Set(addresses.map(({ kernel }) => kernel))].join(" ");
+  const lost = addresses.some((address) => address.lost) ? ", all backend nodes unreachable" : "";
+  const unnamed = addresses.some(({ inDns }) => inDns === false) ? ", not in DNS" : "";
+  return `${states}${lost}${unnamed}`;
+}
+
+function formatVipDetails({ vip, protocol, backend, addresses, scheduler, affinity, problems }: VipEntry): string[] {
+  const affinityText = affinity === 0 ? "" : `, client affinity ${affinity} s`;
+  return [
+    `${vip} ${protocol}, scheduler ${scheduler}${affinityText}`,
+    ...problems.map((problem) => `  ! ${problem}`),
+    ...addresses.map((address) => `  ${address.ip}: ${formatKernelState([address])}${formatRejection(address)}`),
+    ...table(
+      ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
+      backend.map(formatBackendRow),
+      [1, 5, 6, 7, 8],
+    ),
+  ];
+}
+
+function formatRejection({ refusal }: VipAddressEntry): string {
+  return refusal === undefined ? "" : `: ${refusal}`;
+}
+
+function formatBackendRow({ ip, port, weight, tasks, counters = {} }: VipBackendEntry): string[] {
+  const { active, total, bytesIn, bytesOut } = counters;
+  const number = (value: number | undefined): string => (value === undefined ? "-" : String(value));
+  return [
+    `  ${formatEndpoint(ip, port)}`,
+    String(weight),
+    tasks.map(({ task }) => task).join(" "),
+    tasks.map(formatTaskState).join(" "),
+    tasks.map(({ health }) => health).join(" "),
+    ...[active, total, bytesIn, bytesOut].map(number),
+    tasks.map(({ owner, age: seconds }) => `${owner} ${formatAge(seconds * 1000)} ago`).join(" "),
+  ];
+}
+
+function formatTaskState({ state, drain, lost }: VipBackendEntry["tasks"][number]): string {
+  const drained = drain === undefined ? "" : ` (${drain.cause}, drained ${formatAge(drain.age * 1000)})`;
+  return `${state}${drained}${lost ? " (lost)" : ""}`;
+}

@@ -1,0 +1,132 @@
+import type { Snapshot } from "../../facts/view.ts";
+import { tryParseIp } from "../../lib/address.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { affectsChallenges, collectChallenges } from "../acme/manager.ts";
+import {
+  ADMIN_ROUTER,
+  type AdminRouterOptions,
+  buildAdminRouterBackend,
+  buildAdminRouterPool,
+  type Master,
+} from "../admin-router.ts";
+import type { Balancer } from "../balancer.ts";
+import { isCertificate, parsePemBlocks } from "../tls/pem.ts";
+import { type PoolDependencies, startBalancer } from "./start-balancer.ts";
+
+const POLL_INTERVAL_MS = 500;
+
+export interface AdminRouterDependencies extends PoolDependencies {
+  /** True once the cluster view is complete and obsolete load balancers have released their ports. */
+  readonly canStart: () => boolean;
+}
+
+/** Runs the `admin-router` pool, which terminates TLS with the operator's certificate and proxies to the masters. */
+export class RunningAdminRouter {
+  readonly #dependencies: AdminRouterDependencies;
+  readonly #stopWaiting: Cancel;
+  #balancer: Balancer | undefined;
+  #unsubscribe = (): void => {};
+  #masters: readonly Master[] = [];
+  #problem: string | undefined;
+
+  /** Throws a NetError `invalid` if a setting is invalid. */
+  constructor(dependencies: AdminRouterDependencies) {
+    this.#dependencies = dependencies;
+    checkAdminRouterAddress(dependencies.config.l7_admin_router_address);
+    this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
+      if (!dependencies.canStart() || dependencies.certificateStore.lines.length === 0) return;
+      this.#problem = this.#checkCaFile();
+      if (this.#problem !== undefined) return;
+      this.#stopWaiting();
+      this.#start();
+    });
+  }
+
+  /** The error that makes the masters unreachable through this pool, if any. */
+  get problem(): string | undefined {
+    return this.#problem ?? this.#balancer?.failure ?? this.#balancer?.refusals[0]?.problem;
+  }
+
+  /** Updates the pool's HAProxy. Call this method after the certificates change. */
+  change(): void {
+    this.#balancer?.change([], true);
+  }
+
+  /** Stops managing the pool, but leaves HAProxy running. */
+  async stop(): Promise<void> {
+    this.#stopWaiting();
+    this.#unsubscribe();
+    await this.#balancer?.stop();
+  }
+
+  /** Checks the CA file, which HAProxy needs in order to start. */
+  #checkCaFile(): string | undefined {
+    const { config, files, log } = this.#dependencies;
+    const path = config.l7_admin_router_authorities;
+    const text = new TextDecoder().decode(files.read(path) ?? new Uint8Array(0));
+    if (parsePemBlocks(text).some(isCertificate)) return undefined;
+    const problem = `${path} contains no CA certificate, so the masters cannot be verified`;
+    const remedy = "set l7_admin_router_authorities to the CA file for the masters' certificates";
+    if (this.#problem === undefined) log.error("no pool admin-router", { problem, remedy });
+    return problem;
+  }
+
+  #start(): void {
+    const { config, files, log, source, certificateStore } = this.#dependencies;
+    const { view } = source.facts;
+    this.#masters = listMasters(view.snapshot());
+    const options = (): AdminRouterOptions => ({
+      address: config.l7_admin_router_address,
+      port: config.l7_admin_router_port,
+      httpPort: config.l7_admin_router_http_port,
+      masterPort: config.l7_admin_router_master_port,
+      authorities: config.l7_admin_router_authorities,
+      masterName: config.l7_admin_router_master_name,
+      tls: { list: certificateStore.list, revision: certificateStore.revision },
+    });
+    const balancer = startBalancer({
+      config,
+      files,
+      log,
+      certificateStore,
+      claims: this.#dependencies.claims,
+      name: ADMIN_ROUTER,
+      source: {
+        pool: () => ({
+          ...buildAdminRouterPool(options(), this.#masters),
+          challenges: collectChallenges(view.snapshot()),
+        }),
+        backend: () => buildAdminRouterBackend(options(), this.#masters),
+      },
+    });
+    this.#balancer = balancer;
+    this.#unsubscribe = view.subscribe((delta, snapshot) => {
+      if (affectsChallenges(delta)) balancer.change([], true);
+      const masters = listMasters(snapshot);
+      if (Bun.deepEquals(masters, this.#masters)) return;
+      this.#masters = masters;
+      balancer.change([ADMIN_ROUTER], false);
+    });
+  }
+}
+
+/**
+ * Lists all masters, including those that gossip reports as unreachable. A master can serve requests while its dcos-net
+ * agent is down, and HAProxy runs its own health checks.
+ */
+function listMasters({ nodes }: Snapshot): Master[] {
+  const masters = [...nodes.values()].flatMap(({ fact: { body, key } }) => {
+    const [address] = body.addresses;
+    return body.role === "master" && address !== undefined ? [{ id: key, address }] : [];
+  });
+  return masters.sort((a, b) => (a.id < b.id ? -1 : 1));
+}
+
+export function checkAdminRouterAddress(address: string): void {
+  if (address !== "" && tryParseIp(address) === undefined) {
+    const reason = `${JSON.stringify(address)} is not an IP address`;
+    throw new NetError("invalid", { tried: "use the setting l7_admin_router_address", said: reason });
+  }
+}

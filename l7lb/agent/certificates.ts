@@ -1,0 +1,208 @@
+import { readFileSync } from "node:fs";
+import { watchDirectory } from "../../facts/sources/file-watch.ts";
+import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
+import type { Files } from "../../lib/files.ts";
+import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
+import type { Log } from "../../lib/log.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { ACME_PREFIX } from "../tls/choice.ts";
+import type { FileProblem } from "../tls/identities.ts";
+import { CertificateStore } from "../tls/store.ts";
+import { CertificateReader, fileSignature, omitIgnoredFiles, readContent, scanDirectory } from "./certificate-files.ts";
+import { checkConfigFile } from "./haproxy.ts";
+
+/** Files written within this interval are loaded together. */
+const DEBOUNCE_MS = 50;
+/** Minimum time between directory scans. Slow scans lengthen the interval. */
+const POLL_INTERVAL_MS = 500;
+const SCAN_INTERVAL_FACTOR = 50;
+const MAX_WATCHES = 1000;
+/** Certificates are rechecked periodically, because expiry warnings start without any file changing. */
+const RECHECK_INTERVAL_MS = 600_000;
+
+export interface CertificateOptions {
+  /** The directory of operator-supplied certificates. */
+  readonly directory: string;
+  /** The directory of ACME certificates. Undefined if ACME is disabled. */
+  readonly acmeDirectory: string | undefined;
+  /** The CA file for client certificates, or an empty string. */
+  readonly clientAuthorities: string;
+  /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
+  readonly stateDir: string;
+  readonly ignored: IgnoredInputs;
+  readonly haproxy: string;
+  readonly files: Files;
+  readonly log: Log;
+  /** Called when the load balancers must update their certificates. */
+  readonly onChange: () => void;
+}
+
+/** A certificate directory. Its file names are reported with `prefix` prepended. */
+interface CertificateSource {
+  readonly directory: string;
+  readonly prefix: string;
+  readonly reader: CertificateReader;
+}
+
+/** Watches the certificate directories and keeps the certificate store up to date. */
+export class RunningCertificates {
+  readonly certificateStore: CertificateStore;
+  readonly #options: CertificateOptions;
+  readonly #sources: readonly CertificateSource[];
+  readonly #loop: Loop;
+  /** Functions that cancel the watches, keyed by directory. */
+  readonly #watched = new Map<string, () => void>();
+  #cancelPoll: Cancel;
+  #signature: string | undefined;
+  #checkedAt = 0;
+  #isReady = false;
+  #failure: FileProblem | undefined;
+  #scanProblems: readonly FileProblem[] = [];
+  /**
+   * The problems that have been logged. A problem is logged only once a scan finds the files unchanged, because a
+   * partly written file looks invalid.
+   */
+  #loggedProblems: readonly string[] = [];
+
+  constructor(options: CertificateOptions) {
+    const { files, stateDir, haproxy, log, directory, acmeDirectory } = options;
+    this.#options = options;
+    const sources = [
+      { directory, prefix: "" },
+      ...(acmeDirectory === undefined ? [] : [{ directory: acmeDirectory, prefix: ACME_PREFIX }]),
+    ];
+    this.#sources = sources.map((source) => ({ ...source, reader: new CertificateReader(source.directory) }));
+    this.certificateStore = new CertificateStore({
+      directory: `${stateDir}/certificates`,
+      files,
+      clock: systemClock,
+      check: (file) => checkConfigFile(haproxy, file),
+      isUsed: (path) =>
+        files.list(stateDir).some((pool) => readTextOrEmpty(`${stateDir}/${pool}/haproxy.cfg`).includes(path)),
+    });
+    this.#loop = startLoop({
+      run: () => this.#load(),
+      clock: systemClock,
+      random: Math.random,
+      minGapMs: DEBOUNCE_MS,
+      maxGapMs: RECHECK_INTERVAL_MS,
+      firstRetryMs: 1000,
+      maxRetryMs: 30_000,
+      onFailure: (error) => {
+        // Do not log the same error on every retry.
+        if (messageOf(error) !== this.#failure?.problem) {
+          log.error("certificates not taken", { problem: messageOf(error) });
+        }
+        const remedy = (error instanceof NetError && error.remedy) || "see the agent's log";
+        this.#failure = { file: directory, problem: messageOf(error), remedy };
+      },
+    });
+    this.#cancelPoll = systemClock.schedule(POLL_INTERVAL_MS, () => this.#poll());
+  }
+
+  /** True once the store has a certificate to serve. */
+  get isReady(): boolean {
+    return this.#isReady;
+  }
+
+  problems(): readonly FileProblem[] {
+    return [...(this.#failure === undefined ? [] : [this.#failure]), ...this.#listFileProblems()];
+  }
+
+  #listFileProblems(): FileProblem[] {
+    return [...this.#scanProblems, ...this.certificateStore.problems];
+  }
+
+  /** Returns true if an operator-supplied certificate covers the hostname for at least another day. */
+  hasOwn(name: string): boolean {
+    return this.certificateStore.hasOwn(name);
+  }
+
+  async stop(): Promise<void> {
+    this.#cancelPoll();
+    for (const unwatch of this.#watched.values()) unwatch();
+    await this.#loop.stop();
+  }
+
+  /** Polls for changes that inotify misses, such as a modified symlink target or a newly created directory. */
+  #poll(): void {
+    const startedAt = systemClock.monotonic();
+    const { signature } = this.#scan();
+    const now = systemClock.now();
+    const isDue = now >= this.certificateStore.nextChange || Math.abs(now - this.#checkedAt) > RECHECK_INTERVAL_MS;
+    if (signature !== this.#signature || isDue) this.#loop.request();
+    else this.#logProblems();
+    const elapsedMs = systemClock.monotonic() - startedAt;
+    this.#cancelPoll = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
+      this.#poll(),
+    );
+  }
+
+  #scan() {
+    const { clientAuthorities: clientCaFile } = this.#options;
+    const scans = this.#sources.map((source) => ({
+      ...source,
+      found: omitIgnoredFiles(scanDirectory(source.directory), this.#options.ignored),
+    }));
+    const signatures = scans.map(({ found }) => [...found.signatures, JSON.stringify(found.problems)].join("\n"));
+    return {
+      scans,
+      signature: [...signatures, clientCaFile === "" ? "" : fileSignature(clientCaFile)].join("\n\n"),
+    };
+  }
+
+  async #load(): Promise<void> {
+    const { clientAuthorities: clientCaFile, onChange } = this.#options;
+    const { scans, signature } = this.#scan();
+    this.#watch(scans.flatMap(({ found }) => found.directories));
+    const contents = scans.flatMap(({ prefix, reader, found }) =>
+      [...reader.read(found)].map(([path, content]) => [`${prefix}${path}`, content] as const),
+    );
+    await this.certificateStore.update(new Map(contents), clientCaFile === "" ? undefined : readContent(clientCaFile));
+    this.#scanProblems = scans.flatMap(({ found }) => found.problems);
+    this.#signature = signature;
+    this.#checkedAt = systemClock.now();
+    this.#isReady = true;
+    this.#failure = undefined;
+    onChange();
+  }
+
+  #watch(directories: readonly string[]): void {
+    for (const [directory, unwatch] of this.#watched) {
+      if (directories.includes(directory)) continue;
+      unwatch();
+      this.#watched.delete(directory);
+    }
+    for (const directory of directories.slice(0, MAX_WATCHES)) {
+      if (this.#watched.has(directory)) continue;
+      try {
+        this.#watched.set(
+          directory,
+          watchDirectory(directory, () => this.#loop.request()),
+        );
+      } catch {
+        // The directory does not exist yet, or the inotify limit is reached. Polling covers both cases.
+      }
+    }
+  }
+
+  #logProblems(): void {
+    const problems = this.#listFileProblems();
+    const texts = problems.map(({ file, problem }) => `${file} ${problem}`);
+    for (const [index, { file, problem, remedy, isNotice }] of problems.entries()) {
+      if (this.#loggedProblems.includes(texts[index] ?? "")) continue;
+      if (isNotice === true) this.#options.log.info("certificate file skipped", { file, problem, remedy });
+      else this.#options.log.warn("certificate with a problem", { file, problem, remedy });
+    }
+    this.#loggedProblems = texts;
+  }
+}
+
+function readTextOrEmpty(path: string): string {
+  try {
+    return readFileSync(path, "utf8");
+  } catch {
+    return "";
+  }
+}

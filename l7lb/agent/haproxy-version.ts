@@ -1,0 +1,24 @@
+import { childEnvironment } from "../../agent/host/systemd.ts";
+import { fileSignature } from "./certificate-files.ts";
+
+const TIMEOUT_MS = 5000;
+
+/** Keyed by the executable's signature, because the HAProxy package can be upgraded while the agent runs. */
+let cached: { readonly signature: string; readonly version: string | undefined } | undefined;
+
+/** Returns false for HAProxy 3.3 and later, which reject a frontend that has the name of a backend. */
+export function acceptsSharedNames(program: string): boolean {
+  const signature = fileSignature(program);
+  if (cached?.signature !== signature) cached = { signature, version: readVersion(program) };
+  return cached.version !== undefined && Bun.semver.order(`${cached.version}.0`, "3.3.0") < 0;
+}
+
+function readVersion(program: string): string | undefined {
+  try {
+    const { stdout } = Bun.spawnSync([program, "-v"], { env: childEnvironment(), timeout: TIMEOUT_MS });
+    return /version (\d+\.\d+)/.exec(stdout.toString())?.[1];
+  } catch {
+    // The reconciler reports an executable that cannot be started.
+    return undefined;
+  }
+}

@@ -1,0 +1,105 @@
+import { subjectsOf } from "../../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+
+export interface BalancerObservations {
+  readonly balancers?: readonly ObservedBalancer[];
+}
+
+export interface ObservedBalancer {
+  readonly pool: string;
+  /** The HAProxy reconciliation error, if any. */
+  readonly problem?: string;
+  /** The first few backends that have tasks but cannot serve requests. */
+  readonly outages?: readonly {
+    readonly backend: string;
+    readonly cause: string;
+    readonly hostnames?: readonly string[];
+  }[];
+  /** The first few servers without a health check to which HAProxy cannot connect. */
+  readonly unreachable?: readonly {
+    readonly backend: string;
+    readonly task: string;
+    readonly endpoint: string;
+    /** An errno name or `no answer`. */
+    readonly error: string;
+    readonly hostnames: readonly string[];
+  }[];
+  /** The first few labels or pool settings that could not be applied. */
+  readonly refused: readonly {
+    readonly object: string;
+    readonly cause: string;
+    readonly remedy: string;
+    /** True if a port is closed because the load balancer cannot enforce a rule that may restrict access. */
+    readonly isBlocked?: boolean;
+  }[];
+}
+
+/** Rules for layer 7 load balancers. */
+export const BALANCER_RULES: readonly DiagnosisRule<BalancerObservations>[] = [
+  {
+    kind: "l7-failing",
+    severity: "failing",
+    *find({ balancers = [] }) {
+      for (const { pool, problem } of balancers) {
+        if (problem === undefined) continue;
+        yield {
+          object: `pool ${pool}`,
+          cause: problem,
+          // HAProxy logs nothing if it cannot be started.
+          remedy: "check the logs of the agent and HAProxy: `journalctl -t dcos-net -t haproxy -n 50`",
+          impact: "new tasks receive no requests, and requests may be sent to stopped tasks",
+        };
+      }
+    },
+  },
+  {
+    kind: "l7-backend-down",
+    severity: "degraded",
+    area: "application",
+    *find({ balancers = [] }) {
+      for (const { pool, outages = [] } of balancers) {
+        for (const { backend, cause, hostnames = [] } of outages) {
+          yield {
+            object: `service ${backend} in pool ${pool}`,
+            subjects: subjectsOf("hostname", ...hostnames),
+            cause,
+            remedy: "check the application and its health check; `dcos-net l7 ls` lists the state of each task",
+            impact: "requests for the service fail",
+          };
+        }
+      }
+    },
+  },
+  {
+    kind: "l7-backend-unreachable",
+    severity: "degraded",
+    *find({ balancers = [] }) {
+      for (const { pool, unreachable = [] } of balancers) {
+        for (const { backend, task, endpoint, error, hostnames } of unreachable) {
+          const isRefused = error === "ECONNREFUSED";
+          yield {
+            object: `server ${endpoint} of service ${backend} in pool ${pool}`,
+            area: isRefused ? "application" : "network",
+            subjects: [...subjectsOf("task", task), ...subjectsOf("hostname", ...hostnames)],
+            cause: `HAProxy cannot connect to task ${task}: ${isRefused ? "the connection is refused" : error}`,
+            remedy: `find the cause with \`dcos-net trace ${endpoint.startsWith("[") ? `'${endpoint}'` : endpoint}\`; add a health check, so that HAProxy avoids unreachable tasks`,
+            impact: "requests for the service are slow or fail",
+          };
+        }
+      }
+    },
+  },
+  {
+    kind: "l7-refused",
+    severity: "degraded",
+    area: "application",
+    *find({ balancers = [] }) {
+      for (const { refused } of balancers) {
+        for (const { object, cause, remedy, isBlocked } of refused) {
+          const outage = { severity: "failing", impact: "clients cannot reach the application's port" } as const;
+          yield { object, cause, remedy, subjects: [], ...(isBlocked && outage) };
+        }
+      }
+    },
+  },
+];

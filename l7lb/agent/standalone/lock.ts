@@ -1,0 +1,41 @@
+import type { Host } from "../../../agent/cleanup/host.ts";
+import { NetError } from "../../../lib/error.ts";
+import type { FileLock } from "../../../lib/files.ts";
+import { labelPoolName } from "../settings.ts";
+import { listStandaloneProcesses } from "./processes.ts";
+
+// The standalone command `dcos-net l7 marathon-lb` can use the same directories as an agent. The command locks its
+// pool, so that the agent does not stop the pool's HAProxy as obsolete.
+
+type Directories = Pick<Host, "config" | "files">;
+
+/** How long to wait for the lock. An agent takes the lock briefly to test whether the pool is standalone. */
+const LOCK_WAIT_MS = 2000;
+
+/** Throws a NetError `busy` if another standalone load balancer serves the pool. */
+export function lockStandalone(host: Directories, pool: string): FileLock {
+  host.files.makeDirectory(host.config.run_dir);
+  return host.files.lock(lockPath(host, pool), LOCK_WAIT_MS);
+}
+
+/** Releases before 0.3.0 take no lock, so their processes are recognized by their command lines. */
+export function isStandalone(host: Directories, pool: string): boolean {
+  return isLocked(host, pool) || listStandaloneProcesses(host.config.run_dir).map(labelPoolName).includes(pool);
+}
+
+/** Throws if the lock cannot be tested, because a wrong `false` would stop a running load balancer. */
+function isLocked(host: Directories, pool: string): boolean {
+  const path = lockPath(host, pool);
+  if (host.files.stat(path) === undefined) return false;
+  try {
+    host.files.lock(path, 0).release();
+    return false;
+  } catch (error) {
+    if (error instanceof NetError && error.code === "busy") return true;
+    throw error;
+  }
+}
+
+function lockPath({ config }: Directories, pool: string): string {
+  return `${config.run_dir}/marathon-lb-${pool}.lock`;
+}

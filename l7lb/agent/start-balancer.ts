@@ -1,0 +1,138 @@
+import { readdirSync } from "node:fs";
+import { type Config, SCHEMA } from "../../agent/config/config.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { BindingSource } from "../../lib/bindings.ts";
+import { systemClock } from "../../lib/clock.ts";
+import type { Files } from "../../lib/files.ts";
+import type { Log } from "../../lib/log.ts";
+import { Balancer } from "../balancer.ts";
+import { Control } from "../control.ts";
+import { createSocketSender } from "../control-socket.ts";
+import type { PoolSource } from "../desired.ts";
+import type { HaproxyEnvironment } from "../environment.ts";
+import { copyErrorPages } from "../error-pages.ts";
+import type { PortClaims } from "../listeners.ts";
+import type { Pool } from "../pool.ts";
+import { ResolvedSource } from "../targets.ts";
+import { ProcessCertificates } from "../tls/process.ts";
+import type { CertificateStore } from "../tls/store.ts";
+import { validatePool } from "../validate.ts";
+import { checkConfigFile, createHaproxyHost, findWorkerUser } from "./haproxy.ts";
+import { acceptsSharedNames } from "./haproxy-version.ts";
+import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
+import { parseTrustedProxies } from "./settings.ts";
+
+export interface EnvironmentOptions {
+  readonly config: Config;
+  readonly files: Files;
+  readonly log: Log;
+  /** Letters, digits and `-` only, because the name appears in unit names and paths. */
+  readonly name: string;
+  /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does, if its defaults apply. */
+  readonly keepsForwardedProto?: boolean;
+}
+
+export interface StartBalancerOptions extends EnvironmentOptions {
+  readonly source: Pick<PoolSource, "pool" | "backend">;
+  readonly certificateStore: CertificateStore;
+  /** The ports of all pools on this node. */
+  readonly claims: PortClaims;
+  /** Called when HAProxy opens or closes a port, or when its state becomes unknown. */
+  readonly onListeners?: () => void;
+}
+
+/** The dependencies that all pools on a node share. */
+export interface PoolDependencies
+  extends Pick<StartBalancerOptions, "config" | "files" | "log" | "certificateStore" | "claims" | "onListeners"> {
+  readonly bindings?: BindingSource;
+  readonly source: ClusterSource;
+}
+
+/** Starts the reconciler for one pool's HAProxy. */
+export function startBalancer(options: StartBalancerOptions): Balancer {
+  const { config, files, log, name, certificateStore, claims, onListeners } = options;
+  const environment = buildEnvironment(options);
+  // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
+  const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
+    (key) => config[key] === SCHEMA[key].fallback,
+  );
+  const sendCommand = createSocketSender(systemClock);
+  const directory = `${config.state_dir}/l7/${name}`;
+  const source = new ResolvedSource({
+    source: options.source,
+    clock: systemClock,
+    lookup: (host) => lookupServerName(config, host),
+    saved: readSavedAddresses(files, `${directory}/addresses.json`),
+    save(addresses) {
+      files.makeDirectory(directory, 0o755);
+      files.replace(`${directory}/addresses.json`, JSON.stringify(Object.fromEntries(addresses)), 0o644);
+    },
+    onChange: (backends) => balancer.change(backends, false),
+  });
+  let reportedPorts: string | undefined;
+  const balancer: Balancer = new Balancer({
+    name,
+    environment,
+    files,
+    log,
+    source,
+    claims,
+    onChange() {
+      const ports = balancer.listeners?.map(({ port }) => port).join() ?? "unknown";
+      if (ports !== reportedPorts) onListeners?.();
+      reportedPorts = ports;
+    },
+    clock: systemClock,
+    random: Math.random,
+    control: new Control(environment, sendCommand),
+    runtimeSync: new ProcessCertificates({ certificateStore, sendCommand, log, socket: environment.runtimeSocket }),
+    host: createHaproxyHost(config.l7_haproxy, hasUnit ? `dcos-net-l7@${name}` : undefined, environment),
+  });
+  return balancer;
+}
+
+/** Returns the paths and settings of a pool's HAProxy. Copies the error pages into the pool's directory. */
+export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironment {
+  const { config, files, log, name, keepsForwardedProto = false } = options;
+  const [run, state] = [`${config.run_dir}/l7/${name}`, `${config.state_dir}/l7/${name}`];
+  return {
+    config: `${state}/haproxy.cfg`,
+    maps: `${state}/maps`,
+    runtimeSocket: `${run}/runtime.sock`,
+    masterSocket: `${run}/master.sock`,
+    user: findWorkerUser(),
+    ipv6: hasIpv6(),
+    sharesProxyNames: () => config.l7_proxy_names === "plain" && acceptsSharedNames(config.l7_haproxy),
+    keepsCheckInterval: config.l7_check_timing === "declared",
+    forwarding: {
+      trustedProxies: parseTrustedProxies(config),
+      keepsProto: keepsForwardedProto && config.l7_standalone_defaults === "marathon-lb",
+      ...(config.l7_proxy_protocol === "on" && { proxyProtocolPorts: [config.l7_http_port, config.l7_https_port] }),
+    },
+    oldWorkers: { drainMs: config.l7_drain_ms, count: config.l7_max_old_workers },
+    errorPages: copyErrorPages(files, config.l7_error_pages, `${state}/error-pages`, (problem) =>
+      log.error("error page not used", { pool: name, problem }),
+    ),
+  };
+}
+
+/** Validates a pool with HAProxy without changing anything. Returns the errors, or undefined if the pool is valid. */
+export async function checkPool(options: EnvironmentOptions, pool: Pool): Promise<string | undefined> {
+  const { config, files } = options;
+  const { refusals } = await validatePool(pool, {
+    files,
+    environment: buildEnvironment(options),
+    check: (file) => checkConfigFile(config.l7_haproxy, file),
+  });
+  return refusals.length === 0
+    ? undefined
+    : refusals.map(({ backend, problem }) => `${backend}: ${problem}`).join("; ");
+}
+
+function hasIpv6(): boolean {
+  try {
+    return readdirSync("/proc/sys/net/ipv6/conf").length > 0;
+  } catch {
+    return false;
+  }
+}

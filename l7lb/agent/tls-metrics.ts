@@ -1,0 +1,27 @@
+import { gauge, labelled, type Metric } from "../../agent/http/metric.ts";
+
+/** Only the certificates that expire first are reported, to bound the number of series. */
+const MAX_CERTIFICATE_SERIES = 100;
+
+/** Certificate metrics for the layer 7 load balancers. */
+export const TLS_METRICS: readonly Metric[] = [
+  labelled(
+    "gauge",
+    "dcos_net_l7_certificate_end_timestamp_seconds",
+    "file",
+    "Expiry of each served certificate as Unix time. Limited to the 100 that expire first.",
+    ({ state }) =>
+      [...(state.tls()?.certificates ?? [])]
+        .sort((a, b) => a.until - b.until)
+        .slice(0, MAX_CERTIFICATE_SERIES)
+        .map(({ file, until }) => [file, until / 1000]),
+  ),
+  gauge(
+    "dcos_net_l7_certificate_problems",
+    "Number of unusable or expiring certificate files, plus hostnames for which ACME issuance failed.",
+    ({ state }) => {
+      const tls = state.tls();
+      return tls === undefined ? 0 : tls.problems.filter(({ isNotice }) => !isNotice).length + tls.refusals.length;
+    },
+  ),
+];

@@ -1,0 +1,128 @@
+import { asNetError } from "../../../lib/error.ts";
+import { asRecord } from "../../../lib/object.ts";
+import { ShapeError } from "../../../lib/shape.ts";
+import { ADMIN_ROUTER } from "../../admin-router.ts";
+import { buildCompileOptions } from "../../agent/document-pool.ts";
+import { labelPoolName } from "../../agent/settings.ts";
+import { findSharedPorts, listListeners, listUsedFrontends, restrictsNodes } from "../../api/pool-plan.ts";
+import { serializePool } from "../../api/pools.ts";
+import type { FoundDefinition } from "../../check/definitions.ts";
+import { type CheckConflict, type CheckResult, type Finding, judge } from "../../check/report.ts";
+import { DEFAULT_ROLE, type Placement, readPlacement } from "../../edge-lb/placement.ts";
+import { reviewDefinition } from "../../edge-lb/review.ts";
+import { DocumentTable } from "../../edge-lb/table.ts";
+import type { Listener, Pool } from "../../pool.ts";
+import { type Target, validateWithHaproxy } from "./target.ts";
+
+/** Reviews a pool definition as `pool create` does, and validates its configuration. */
+export async function checkPool(definition: FoundDefinition, target: Target): Promise<CheckResult> {
+  const { config, certificateStore, standalone } = target;
+  if (standalone !== undefined) {
+    const remedy = "use the agent, and check the pool without --standalone";
+    return judge(definition, false, [{ problem: "standalone mode serves no pools", remedy }]);
+  }
+  const options = buildCompileOptions(config, certificateStore);
+  const { document, errors, warnings, notes } = reviewDefinition(definition.value, options);
+  const placement = checkPlacement(definition, target);
+  const findings = [
+    ...errors,
+    ...excuseSecrets(warnings, definition),
+    ...placement.findings,
+    ...notes.map((note) => ({ ...note, isNote: true })),
+  ];
+  if (document === undefined || !placement.isValid) return judge(definition, false, findings);
+  const obstacle = findObstacle(definition, target);
+  if (obstacle !== undefined) return judge(definition, false, [obstacle, ...findings]);
+  const table = new DocumentTable(document, { addresses: [], compile: () => options });
+  table.refresh();
+  const { pool, refusals } = await validateWithHaproxy(target, document.name, table.pool());
+  const rejected = refusals.map(({ backend, ...refusal }) => ({ at: backend, ...refusal }));
+  const isServed = pool.frontends.length > 0 || document.haproxy.frontends.length === 0;
+  return judge(definition, isServed, [...rejected, ...findings]);
+}
+
+/** Secrets and variables that hold files make no difference, because a missing file has its own warning. */
+function excuseSecrets(warnings: readonly Finding[], { value }: FoundDefinition): Finding[] {
+  const text = JSON.stringify(value["haproxy"] ?? {});
+  const holdsFiles = Object.keys(asRecord(value["environmentVariables"])).every((name) =>
+    text.includes(`"$ENVFILE/${name}"`),
+  );
+  const isHarmless = ({ at }: Finding): boolean => at === "secrets" || (at === "environmentVariables" && holdsFiles);
+  return warnings.map((warning) => (isHarmless(warning) ? { ...warning, isNote: true } : warning));
+}
+
+/** Returns the reason why a valid definition cannot be stored or served, if any. */
+function findObstacle({ id, value }: FoundDefinition, { config }: Target): Finding | undefined {
+  if ([labelPoolName(config), ADMIN_ROUTER].includes(id)) {
+    return { at: "name", problem: "is the name of a built-in load balancer", remedy: "rename the pool" };
+  }
+  try {
+    serializePool(value);
+    return undefined;
+  } catch (error) {
+    const { said, message, remedy } = asNetError(error);
+    return { problem: said ?? message, remedy };
+  }
+}
+
+function checkPlacement(
+  { value }: FoundDefinition,
+  { config }: Target,
+): { readonly isValid: boolean; readonly findings: readonly Finding[] } {
+  const appliesPlacement = config.l7_pool_roles !== "";
+  const placement = tryReadPlacement(value);
+  if (placement instanceof ShapeError) {
+    return { isValid: !appliesPlacement, findings: [{ at: placement.at, problem: placement.problem }] };
+  }
+  if (appliesPlacement || !restrictsNodes(placement)) return { isValid: true, findings: [] };
+  const finding = {
+    at: ["role", "count", "constraints"].filter((field) => field in value).join(", "),
+    problem: "placement has no effect without the setting l7_pool_roles, so every load balancer node serves the pool",
+    remedy: `set l7_pool_roles on each load balancer node, for example to ${placement.role}`,
+  };
+  return { isValid: true, findings: [finding] };
+}
+
+function tryReadPlacement(value: unknown): Placement | ShapeError {
+  try {
+    return readPlacement(value);
+  } catch (error) {
+    if (error instanceof ShapeError) return error;
+    throw error;
+  }
+}
+
+interface Claimant {
+  readonly name: string;
+  readonly listeners: readonly Listener[];
+  /** The role of the nodes that all serve the pool. Undefined if the pool's nodes depend on the cluster. */
+  readonly role: string | undefined;
+}
+
+/** Finds the ports that several pools, or a pool and task labels, need on the same nodes. */
+export function findPoolConflicts(pools: readonly FoundDefinition[], labelPool: Pool, target: Target): CheckConflict[] {
+  const appliesPlacement = target.config.l7_pool_roles !== "";
+  const claimants = pools.map(({ id, value }): Claimant => {
+    const role = appliesPlacement ? findUnrestrictedRole(value) : DEFAULT_ROLE;
+    return { name: `pool ${id}`, listeners: listListeners(JSON.stringify(value)), role };
+  });
+  const labels: Claimant = { name: "task labels", listeners: listUsedFrontends(labelPool), role: undefined };
+  const shares = claimants.flatMap((own, index) =>
+    [labels, ...claimants.slice(0, index).filter(({ role }) => role !== undefined && role === own.role)].flatMap(
+      (other) =>
+        findSharedPorts(own.listeners, other.listeners).map((port) => ({ port, names: [other.name, own.name] })),
+    ),
+  );
+  return [...Map.groupBy(shares, ({ port }) => port)].map(([port, all]) => ({
+    between: [...new Set(all.flatMap(({ names }) => names))],
+    problem: `only one load balancer on a node can listen on port ${port}`,
+    remedy: "change bindPort, or place the pools on different nodes with l7_pool_roles and role, count or constraints",
+  }));
+}
+
+function findUnrestrictedRole(value: unknown): string | undefined {
+  const placement = tryReadPlacement(value);
+  return placement instanceof ShapeError || restrictsNodes({ ...placement, role: DEFAULT_ROLE })
+    ? undefined
+    : placement.role;
+}

@@ -1,0 +1,73 @@
+import type { Command } from "commander";
+import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { type App, EXIT } from "../../agent/cli/app.ts";
+import { formatAge, show, table } from "../../agent/cli/output.ts";
+import type { PoolEntry } from "../api/l7.ts";
+import { endpointOf } from "../pool.ts";
+import { type BackendEntry, explainOutage, explainServer, isInService } from "../report.ts";
+import { addL7Check } from "./l7-check.ts";
+import { addMarathonLb } from "./l7-marathon-lb.ts";
+
+const MAX_IDLE_SERVERS = 3;
+
+export function addL7(program: Command, app: App): void {
+  const l7 = program.command("l7").description("inspect and run layer 7 load balancers");
+  withApi(l7.command("ls"))
+    .description("list services with their tasks and HAProxy state; exits 1 if a service is not served")
+    .action((options: ApiOptions) => list(app, options));
+  addL7Check(l7, app);
+  addMarathonLb(l7, app);
+}
+
+async function list(app: App, options: ApiOptions): Promise<void> {
+  const pools = (await queryAgent(app, options, "/v1/l7")) as readonly PoolEntry[];
+  show(app.out, options.json === true, pools, formatPools);
+  if (!pools.every(isServed)) app.exitCode = EXIT.bad;
+}
+
+/** A backend without tasks is not an error, because its application may be scaled to zero. */
+export function isServed({ failure, backends, blockedPorts = [] }: PoolEntry): boolean {
+  const isHealthy = (backend: BackendEntry): boolean => ["ok", "no tasks"].includes(summarizeBackendState(backend));
+  return failure === undefined && blockedPorts.length === 0 && backends.every(isHealthy);
+}
+
+/** Formats one line per service, followed by the pool's problems. */
+export function formatPools(pools: readonly PoolEntry[]): string[] {
+  if (pools.length === 0) return ["no layer 7 load balancer is running on this node (setting l7)"];
+  return pools.flatMap((pool) => {
+    const { name, failure, newestEvent, counters, backends, problems } = pool;
+    const event = newestEvent === undefined ? "no event yet" : `last event ${formatAge(newestEvent * 1000)} ago`;
+    const rows = backends.map((backend) => [
+      backend.name,
+      backend.mode,
+      `${backend.servers.filter(isInService).length}/${backend.servers.length}`,
+      summarizeBackendState(backend),
+      backend.reachedBy.join(" "),
+    ]);
+    return [
+      `pool ${name}: ${event}, ${counters.changes} changes without reload, ${counters.reloads} reloads`,
+      ...(failure === undefined ? [] : [`! ${failure}`]),
+      ...table(["SERVICE", "MODE", "TASKS", "HAPROXY", "ROUTES"], rows),
+      ...backends.flatMap(formatIdleServers),
+      ...problems.map(({ object, at, problem, remedy, isNote }) => {
+        return `${isNote ? "note:" : "!"} ${object}${at ? `, ${at}` : ""}: ${problem}; ${remedy}`;
+      }),
+    ];
+  });
+}
+
+/** Explains the first few servers that receive no traffic. */
+function formatIdleServers(backend: BackendEntry): string[] {
+  const idle = backend.servers.filter((server) => !isInService(server));
+  const mark = explainOutage(backend) === undefined ? "note:" : "!";
+  const lines = idle.slice(0, MAX_IDLE_SERVERS).map((server) => `${endpointOf(server)}: ${explainServer(server)}`);
+  const rest = idle.length > lines.length ? [`${idle.length - lines.length} more tasks receive no traffic`] : [];
+  return [...lines, ...rest].map((line) => `${mark} ${backend.name}, ${line}`);
+}
+
+function summarizeBackendState(backend: BackendEntry): string {
+  if (backend.servers.length === 0) return "no tasks";
+  const states = new Set(backend.servers.map(({ haproxy }) => haproxy).filter((state) => state !== "ok"));
+  if (states.size > 0) return [...states].join(" ");
+  return explainOutage(backend) === undefined ? "ok" : "down";
+}

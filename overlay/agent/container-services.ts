@@ -1,0 +1,26 @@
+import type { Config } from "../../agent/config/config.ts";
+import { listUsableNameServers } from "../../agent/config/name-servers.ts";
+import { listServiceRanges } from "../../containers/docker/service-ranges.ts";
+import { recordDirectory } from "../../lib/container-records.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
+import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
+import type { ContainerServices } from "../cni-config.ts";
+
+/** Returns a function that describes the node's services for the CNI files and the isolation rules. */
+export function followContainerServices(config: Config): () => ContainerServices {
+  // The arguments are the settings that can change without a restart.
+  const describe = memoLast((_pool4: string, _pool6: string, _access: string) => ({
+    recordDirectory: recordDirectory(config.run_dir),
+    nameservers: listNameservers(config),
+    taskDnsFile: mesosTaskDnsPath(config.state_dir),
+    ranges: listServiceRanges(config),
+    mesosAgent: findMesosAgentPort(config),
+  }));
+  return () => describe(config.l4lb_pool, config.l4lb_pool6, config.mesos_agent_access);
+}
+
+/** Lists the name servers that the CNI plugin can give to containers. */
+export function listNameservers(config: Config): string[] {
+  return config.short_names === "on" ? listUsableNameServers(config) : [];
+}

@@ -1,0 +1,51 @@
+import { readTableOutline } from "../../../agent/cleanup/tables.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { MASQUERADE } from "../../../firewall/masquerade.ts";
+import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
+
+const DRIFT_CHECK_INTERVAL_MS = 2000;
+const OPERATION = "masquerade traffic to external addresses in the overlay ranges";
+
+type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "retries" | "state">;
+
+/** Keeps the table of overlay/egress.ts in sync. */
+export class EgressReconciler implements RunningFeature {
+  readonly stop: Cancel;
+  readonly #dependencies: Dependencies;
+  readonly #table: ManagedTable;
+  /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
+  #commands: readonly string[] | undefined;
+
+  constructor(dependencies: Dependencies) {
+    this.#dependencies = dependencies;
+    this.#table = new ManagedTable(dependencies.kernel.nftables, EGRESS_TABLE);
+    this.stop = every(dependencies.clock, DRIFT_CHECK_INTERVAL_MS, () => this.#reconcile());
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    this.#commands = buildEgressCommands(overlay);
+    this.#reconcile();
+  }
+
+  #reconcile(): void {
+    const { retries } = this.#dependencies;
+    if (this.#commands === undefined) return;
+    try {
+      this.#table.put(this.#commands.length > 0 && this.#usesNat() ? this.#commands : []);
+      retries.note(OPERATION, undefined);
+    } catch (error) {
+      retries.note(OPERATION, messageOf(error));
+    }
+  }
+
+  /** A masquerade rule enables connection tracking, which this table must not be the first to do. */
+  #usesNat(): boolean {
+    const { kernel, state } = this.#dependencies;
+    if (state.vips()?.current()?.dataplane.kind === "nftables") return true;
+    return Object.values(MASQUERADE).some(({ family, name }) => readTableOutline(kernel, family, name) !== undefined);
+  }
+}

@@ -1,0 +1,36 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import { DirectoryChanges } from "../../../agent/directory-changes.ts";
+import type { Feature, RunningFeature } from "../../../agent/feature.ts";
+import { dockerFeature } from "../../../containers/docker/feature.ts";
+import { memoUntilChange } from "../../../lib/memo.ts";
+import { listPortMapperBridges } from "./mapped-bridges.ts";
+import type { HostFirewall } from "./start.ts";
+
+/** Allows cluster and container traffic through firewalld, ufw and iptables. */
+export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen">> = {
+  name: "host_firewall",
+  since: "a5a9f4e",
+  isEnabled: (config) => config.host_firewall === "on",
+  async start(context) {
+    const { config, files } = context;
+    const { source } = context.get(clusterFeature);
+    const docker = context.find(dockerFeature);
+    const { startHostFirewall } = await import("./start.ts");
+    const changes = new DirectoryChanges(context, config.cni_dir);
+    const listMappedBridges = memoUntilChange(changes, () => listPortMapperBridges(files, config.cni_dir));
+    const firewall = startHostFirewall({
+      ...context,
+      otherBridges: () => [...(docker?.bridges() ?? []), ...listMappedBridges()],
+    });
+    docker?.delayJoins(firewall.whenOpen);
+    return {
+      overlayApplied: ({ cluster, networks, encryption }) =>
+        firewall.update(cluster, networks, source.self.addresses, encryption?.port),
+      whenOpen: firewall.whenOpen,
+      stop: () => firewall.stop().finally(() => changes.close()),
+    };
+  },
+  resources: async (host) => (isDcosMode(host.config) ? [] : (await import("./resources.ts")).firewallResources(host)),
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+};

@@ -1,0 +1,46 @@
+import type { Host } from "../../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
+import {
+  closeFirewalld,
+  firewalldMarkerDir,
+  listFirewalldEntries,
+  podmanMarkerDir,
+} from "../../../firewall/host/firewalld.ts";
+import { buildIptablesRemovals } from "../../../firewall/host/iptables.ts";
+import { openDBus } from "../../../lib/dbus.ts";
+
+/**
+ * Lists the host firewall rules that dcos-net added. Running containers need these rules, so remove the containers'
+ * links before the rules. A rollback always keeps them, because the firewall would otherwise cut off the host.
+ */
+export function firewallResources({ config, kernel, files }: Host): ManagedResource[] {
+  const markerDirs = [firewalldMarkerDir(config.state_dir), podmanMarkerDir(config.state_dir)];
+  const entries = markerDirs.flatMap((directory) => listFirewalldEntries(files, directory));
+  return [
+    ...(["ip", "ip6"] as const).flatMap((family) => {
+      const commands = buildIptablesRemovals(kernel, family);
+      if (commands.length === 0) return [];
+      return {
+        since: "eb7dac5" as const,
+        what: `dcos-net chains in table ${family} filter`,
+        remove: () => kernel.nftables.run(commands),
+      };
+    }),
+    ...(entries.length === 0
+      ? []
+      : [
+          {
+            since: "eb7dac5" as const,
+            what: `in firewalld: ${entries.join(", ")}`,
+            async remove() {
+              const bus = await openDBus();
+              try {
+                for (const directory of markerDirs) await closeFirewalld(bus, files, directory);
+              } finally {
+                bus?.close();
+              }
+            },
+          },
+        ]),
+  ];
+}

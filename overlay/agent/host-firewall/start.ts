@@ -1,0 +1,187 @@
+import type { Config } from "../../../agent/config/config.ts";
+import type { Cluster } from "../../../cluster/networks/cluster.ts";
+import { bridgeName } from "../../../cluster/networks/subnet.ts";
+import { firewalldMarkerDir, hasFirewalld, openFirewalld } from "../../../firewall/host/firewalld.ts";
+import { openIptables } from "../../../firewall/host/iptables.ts";
+import type { AllowedTraffic } from "../../../firewall/host/opening.ts";
+import { replaceWithWildcards } from "../../../firewall/host/wildcards.ts";
+import type { Kernel } from "../../../kernel/kernel.ts";
+import { formatIp } from "../../../lib/address.ts";
+import { type Clock, systemClock } from "../../../lib/clock.ts";
+import { openDBus } from "../../../lib/dbus.ts";
+import { messageOf } from "../../../lib/error.ts";
+import type { Files } from "../../../lib/files.ts";
+import type { Log } from "../../../lib/log.ts";
+import { startLoop } from "../../../lib/loop.ts";
+import { memoUntilChange } from "../../../lib/memo.ts";
+import type { Retries } from "../../../lib/retries.ts";
+import { splitWords } from "../../../lib/words.ts";
+import type { LocalNetwork } from "../../cni-config.ts";
+import { listTunnelDevices } from "../../tunnel-devices.ts";
+
+const OPERATION = "allow overlay traffic through the host firewall";
+const MIN_GAP_MS = 500;
+const MAX_GAP_MS = 5000;
+const FIRST_RETRY_MS = 1000;
+const MAX_RETRY_MS = 30_000;
+/** The longest time for which a slow firewalld delays a container's start. */
+const MAX_WAIT_MS = 5000;
+
+export interface HostFirewallOptions {
+  readonly config: Config;
+  readonly kernel: Kernel;
+  readonly files: Files;
+  readonly log: Log;
+  readonly retries: Retries;
+  readonly clock?: Clock;
+  /** Bridges to allow in addition to the overlay bridges. */
+  readonly otherBridges: () => readonly string[];
+}
+
+/** Keeps the host firewalls open for overlay traffic. */
+export interface HostFirewall {
+  /**
+   * Sets the currently applied overlays. `addresses` are this node's underlay addresses. `wireguardPort` is set while
+   * the node has an encrypted tunnel.
+   */
+  readonly update: (
+    cluster: Cluster,
+    networks: readonly LocalNetwork[],
+    addresses: readonly string[],
+    wireguardPort?: number,
+  ) => void;
+  /** Resolves when a pass has tried to allow the bridges of all applied overlays, or after a few seconds. */
+  readonly whenOpen: () => Promise<void>;
+  /** Stops reconciling. The firewall rules stay in place, so that container traffic continues. */
+  stop(): Promise<void>;
+}
+
+export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
+  const { config, kernel, files, log, clock = systemClock, otherBridges, retries } = options;
+  let lastUpdate: Parameters<HostFirewall["update"]> | undefined;
+  const bridges = new BridgesInUse(kernel);
+  /** Ruleset generation and desired state after the last successful pass. A pass is skipped if neither has changed. */
+  let appliedState = "";
+  /** Set from a change of the overlays until the end of the first pass that starts after the change. */
+  let pending: PromiseWithResolvers<void> | undefined;
+  const plan = memoUntilChange(kernel, (update: Parameters<HostFirewall["update"]>, others: string) => {
+    const opening = buildOpening(config, kernel, update, [...splitWords(others), ...bridges.scan()]);
+    return { opening, text: JSON.stringify(opening) };
+  });
+  const runPass = async (): Promise<void> => {
+    if (lastUpdate === undefined) return;
+    const { opening, text } = plan(lastUpdate, otherBridges().join(" "));
+    const state = () => `${kernel.nftables.generation()} ${text}`;
+    if (state() === appliedState) return;
+    if (openIptables(kernel, opening)) log.info("iptables opened for the overlays", { links: opening.links });
+    if (hasFirewalld(kernel)) await reconcileFirewalld(files, log, firewalldMarkerDir(config.state_dir), opening);
+    appliedState = state();
+  };
+  const loop = startLoop({
+    async run() {
+      const served = pending;
+      try {
+        await runPass();
+        retries.note(OPERATION, undefined);
+      } finally {
+        served?.resolve();
+        if (pending === served) pending = undefined;
+      }
+    },
+    clock,
+    random: Math.random,
+    minGapMs: MIN_GAP_MS,
+    maxGapMs: MAX_GAP_MS,
+    firstRetryMs: FIRST_RETRY_MS,
+    maxRetryMs: MAX_RETRY_MS,
+    onFailure: (error, retryMs) => {
+      retries.note(OPERATION, messageOf(error));
+      log.error("this host's firewall is not open for the overlays", {
+        problem: messageOf(error),
+        retryMs: Math.round(retryMs),
+      });
+    },
+  });
+  return {
+    update(...next) {
+      const hasChanged = listNames(next[1]) !== listNames(lastUpdate?.[1] ?? []) || next[3] !== lastUpdate?.[3];
+      lastUpdate = next;
+      if (!hasChanged) return loop.request();
+      const previous = pending;
+      pending = Promise.withResolvers();
+      previous?.resolve(pending.promise);
+      loop.requestUrgently();
+    },
+    whenOpen() {
+      // A failing firewall is reported, and must not delay every container until the next retry.
+      if (pending === undefined || loop.status().failuresInARow > 0) return Promise.resolve();
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const cancel = clock.schedule(MAX_WAIT_MS, resolve);
+      return Promise.race([pending.promise, promise]).finally(cancel);
+    },
+    stop: () => loop.stop(),
+  };
+}
+
+function listNames(networks: readonly LocalNetwork[]): string {
+  return networks.map(({ name }) => name).join();
+}
+
+async function reconcileFirewalld(files: Files, log: Log, markerDir: string, opening: AllowedTraffic): Promise<void> {
+  const bus = await openDBus();
+  if (bus === undefined) return;
+  try {
+    const changes = await openFirewalld(bus, files, markerDir, opening);
+    if (changes.length > 0) log.info("firewalld opened for the overlays", { changes });
+  } finally {
+    bus.close();
+  }
+}
+
+function buildOpening(
+  config: Config,
+  kernel: Kernel,
+  [cluster, networks, addresses, wireguardPort]: Parameters<HostFirewall["update"]>,
+  otherBridges: readonly string[],
+): AllowedTraffic {
+  const docker = config.docker === "on" ? networks.map(({ name }) => bridgeName("d", name)) : [];
+  const cni = networks.flatMap(({ bridge, isDockerOnly }) => (isDockerOnly ? [] : bridge));
+  const existing = kernel.links().map(({ name }) => name);
+  const bridges = replaceWithWildcards([...new Set([...cni, ...docker, ...otherBridges])].sort(), existing);
+  const underlayAddresses = kernel.addresses().filter(({ address }) => addresses.includes(formatIp(address.ip)));
+  const isStaticCluster = config.cluster_secret_file === "";
+  const tunnels = listTunnelDevices(cluster.vni, wireguardPort !== undefined);
+  return {
+    links: networks.length === 0 ? bridges : [...bridges, ...tunnels],
+    ports: [
+      { protocol: "udp", port: cluster.port },
+      ...(wireguardPort === undefined ? [] : [{ protocol: "udp", port: wireguardPort } as const]),
+      ...(isStaticCluster ? [] : (["udp", "tcp"] as const).map((protocol) => ({ protocol, port: config.gossip_port }))),
+    ],
+    uplinks: [...new Set(underlayAddresses.map(({ dev }) => dev))].sort(),
+  };
+}
+
+/**
+ * Tracks the bridges to which the CNI plugins have attached containers, on any network. A bridge stays listed until it
+ * is deleted, so that starting and stopping containers does not change the firewall rules.
+ */
+class BridgesInUse {
+  readonly #kernel: Kernel;
+  #bridgeNames: readonly string[] = [];
+
+  constructor(kernel: Kernel) {
+    this.#kernel = kernel;
+  }
+
+  scan(): readonly string[] {
+    const links = this.#kernel.links();
+    const masters = new Set(
+      links.flatMap(({ alias, master }) => (alias?.startsWith("dcos-net ") ? master : undefined)),
+    );
+    this.#bridgeNames = links.flatMap(({ name, kind, index }) =>
+      kind === "bridge" && (masters.has(index) || this.#bridgeNames.includes(name)) ? name : [],
+    );
+    return this.#bridgeNames;
+  }
+}

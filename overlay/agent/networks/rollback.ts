@@ -1,0 +1,92 @@
+import { dirname } from "node:path";
+import { listObjects, listSyntaxChanges, planEdit, removeNewerKeys } from "../../../agent/rollback/documents.ts";
+import type { RollbackContext, RollbackEffect } from "../../../agent/rollback/effects.ts";
+import type { OverlayNetwork } from "../../../cluster/allocation/network.ts";
+import { serializeNetwork } from "../../../cluster/allocation/stored.ts";
+import type { OverlaySpec } from "../../../cluster/definition/kinds/overlay.ts";
+import { bridgeName } from "../../../cluster/networks/subnet.ts";
+import { loadOverlayNetwork } from "../../../cluster/prepare.ts";
+import { DockerStore } from "../../../cnm-driver/store.ts";
+import type { Release } from "../../../lib/releases.ts";
+
+/** The limit of releases before 0.3.0. */
+const MAX_EARLIER_OVERLAYS = 64;
+
+const OVERLAY_KEY_RELEASES: Readonly<Record<keyof OverlaySpec, Release>> = {
+  subnet: "eb7dac5",
+  prefix: "eb7dac5",
+  subnet6: "eb7dac5",
+  prefix6: "eb7dac5",
+  enabled: "eb7dac5",
+  isolated: "eb7dac5",
+  closed: "0.3.0",
+  internal: "0.3.0",
+  project: "0.3.0",
+  gateway: "0.3.0",
+  dynamic: "0.3.0",
+  static: "0.3.0",
+};
+
+export function listRollbackEffects(context: RollbackContext): RollbackEffect[] {
+  const effects = [...checkClosedNetworks(context), ...checkDockerNetworks(context), ...convertOverlayFile(context)];
+  if (context.overlays.filter(({ closed }) => !closed).length > MAX_EARLIER_OVERLAYS)
+    effects.push({ blocker: `the release supports only ${MAX_EARLIER_OVERLAYS} networks; remove the others first` });
+  return effects;
+}
+
+function checkClosedNetworks({ config, kernel, overlays }: RollbackContext): RollbackEffect[] {
+  const links = kernel.links();
+  const masters = new Set(links.map(({ master }) => master));
+  const usedBridges = new Set(links.flatMap(({ name, index }) => (masters.has(index) ? name : [])));
+  return overlays
+    .filter(({ closed }) => closed)
+    .map(({ name, internal }) => {
+      const network = `the ${internal ? "internal" : "closed"} network ${name}`;
+      if (config.cluster_secret_file === "")
+        return { blocker: `${network} would become open; remove it from ${config.nodes_file} first` };
+      if (config.role === "master")
+        return {
+          blocker: `this master could not read allocations with ${network}; run \`dcos-net network rm ${name}\` or promote another node`,
+        };
+      if (usedBridges.has(bridgeName("m", name)) || usedBridges.has(bridgeName("d", name)))
+        return { blocker: `this node's containers on ${network} would be cut off; stop them first` };
+      return { loss: `${network}: this node can no longer use it` };
+    });
+}
+
+function checkDockerNetworks({ config, files, log }: RollbackContext): RollbackEffect[] {
+  if (files.stat(config.docker_dir) === undefined) return [];
+  return new DockerStore(files, config.docker_dir, log)
+    .networks()
+    .filter(({ isBound, isFlat }) => isBound || isFlat)
+    .map(({ id, overlay }) => ({
+      loss: `the Docker cluster network ${id.slice(0, 12)} on ${overlay}: containers can no longer start on it`,
+    }));
+}
+
+/** An earlier master reads the overlays only from its file, and would undo the changes of the `network` commands. */
+function convertOverlayFile(context: RollbackContext): RollbackEffect[] {
+  const { config, configFile, files, network: active, release, log } = context;
+  const convert = (path: string): RollbackEffect[] =>
+    planEdit(files, path, ({ overlays }, text) => [
+      ...listSyntaxChanges(text, release),
+      ...listObjects(overlays).flatMap((overlay) => removeNewerKeys(overlay, OVERLAY_KEY_RELEASES, release)),
+    ]).map((edit) => ({ edit }));
+  if (config.cluster_secret_file === "") return convert(config.nodes_file);
+  if (config.role !== "master" || active === undefined) return [];
+  const configured = config.overlay_network_file;
+  if (Bun.deepEquals(normalize(loadOverlayNetwork(config, log)), normalize(active)))
+    return configured === "" ? [] : convert(configured);
+  // The file must last as long as the setting. An earlier `leave` keeps the setting, but empties the state directory.
+  const path = configured || `${dirname(configFile)}/rollback-networks.json`;
+  const edits = planEdit(files, path, (content) => {
+    for (const key of Object.keys(content)) delete content[key];
+    Object.assign(content, serializeNetwork(active));
+    return ["write the cluster's current networks"];
+  });
+  return edits.map((edit) => ({ edit, settings: configured === "" ? { overlay_network_file: path } : {} }));
+}
+
+function normalize(network: OverlayNetwork): object {
+  return serializeNetwork({ ...network, overlays: network.overlays.toSorted((a, b) => (a.name < b.name ? -1 : 1)) });
+}

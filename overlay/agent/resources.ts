@@ -1,0 +1,63 @@
+import { rmSync } from "node:fs";
+import { listTable } from "../../agent/cleanup/feature-tables.ts";
+import type { Host } from "../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../agent/cleanup/resource.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { describeOperation } from "../../kernel/encode.ts";
+import type { Operation } from "../../kernel/kernel.ts";
+import { recordDirectory } from "../../lib/container-records.ts";
+import { ISOLATION_TABLE } from "../isolation.ts";
+import { findOverlayLeftovers } from "../leftovers.ts";
+import { releaseTunnel } from "../release.ts";
+import { listPreviousCniFiles } from "./cni-dir.ts";
+
+/**
+ * Lists the overlay's managed resources. The CNI configuration files come first, so that no container attaches while
+ * the other resources are being removed.
+ */
+export function overlayResources({ config, kernel, files }: Host): ManagedResource[] {
+  if (isDcosMode(config))
+    return [{ since: "eb7dac5", what: "changes to the DC/OS tunnel", remove: () => releaseTunnel(kernel) }];
+  const { files: current, inUse, operations, isolation } = findOverlayLeftovers(kernel, files, config.cni_dir);
+  const paths = [...current, ...listPreviousCniFiles(config, files)];
+  return [
+    ...paths.map((path): ManagedResource => ({ since: "eb7dac5", what: path, remove: () => void files.remove(path) })),
+    ...listRecordResources(files, recordDirectory(config.run_dir), inUse.length > 0),
+    ...inUse.map(
+      (dev): ManagedResource => ({
+        since: "eb7dac5",
+        what: `link ${dev}`,
+        inUse: "containers are still attached",
+        remove: () => kernel.apply([{ do: "link.delete", dev }]),
+      }),
+    ),
+    ...operations.map(
+      (operation): ManagedResource => ({
+        since: operation.do === "route.delete" && operation.route.dev === undefined ? "0.3.0" : "eb7dac5",
+        what: describeOperation(operation).replace(/^delete /, ""),
+        isProtection: isBarrier(operation, operations),
+        remove: () => kernel.apply([operation]),
+      }),
+    ),
+    ...(isolation ? listTable({ config, kernel }, ISOLATION_TABLE, { since: "eb7dac5", isProtection: true }) : []),
+  ];
+}
+
+/**
+ * Returns true if the operation removes an unreachable route, or a rule that leads to one. Without them, overlay
+ * traffic would follow the default route.
+ */
+function isBarrier(operation: Operation, all: readonly Operation[]): boolean {
+  if (operation.do === "route.delete") return operation.route.unreachable === true;
+  if (operation.do !== "rule.delete") return false;
+  const { table } = operation.rule;
+  return all.some((each) => each.do === "route.delete" && each.route.unreachable && each.route.table === table);
+}
+
+/** The records of Podman and nerdctl containers are stale once no container is attached. */
+function listRecordResources(files: Host["files"], directory: string, hasContainers: boolean): ManagedResource[] {
+  if (files.stat(directory) === undefined) return [];
+  const isInUse = hasContainers && files.list(directory).some((name) => name.endsWith(".json"));
+  const remove = () => rmSync(directory, { recursive: true, force: true });
+  return [{ since: "eb7dac5", what: directory, ...(isInUse && { inUse: "containers are still attached" }), remove }];
+}

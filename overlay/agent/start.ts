@@ -1,0 +1,375 @@
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { DirectoryChanges } from "../../agent/directory-changes.ts";
+import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
+import { type ErrorSummary, summarizeError } from "../../agent/health/error-summary.ts";
+import type { FeatureState, OwnOverlayState } from "../../agent/http/state.ts";
+import type { AgentStatus } from "../../agent/status/status-file.ts";
+import { overlayScopeOf } from "../../cluster/networks/scope.ts";
+import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
+import { describeOperation } from "../../kernel/encode.ts";
+import type { Prefix } from "../../lib/address.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { truncateList } from "../../lib/log.ts";
+import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
+import { readAllocated, writeAllocated } from "../allocated-file.ts";
+import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../apply.ts";
+import type { RunningWireguard } from "../encryption/agent/wireguard/feature.ts";
+import type { EncryptedRouting } from "../encryption/routing.ts";
+import type { GuardRequest } from "../guard/request.ts";
+import { newOverlayMetrics, type OverlayMetrics } from "../metric.ts";
+import type { ServiceSets } from "../service-sets.ts";
+import { ContainerMtus } from "./container-mtu.ts";
+import { followContainerServices } from "./container-services.ts";
+
+/**
+ * Minimum time between reconciliation passes. Passes need a rate limit, because links and routes change constantly on a
+ * busy host and a pass with 4,000 peers reads 24,000 objects. The first change after a quiet period is handled
+ * immediately. The agent must repair drift within 5 s, so this gap plus the poll interval must not exceed 5 s.
+ */
+const MIN_GAP_MS = 2000;
+/** Up to this cluster size, a pass is cheap enough to run at once for every change of a peer's subnets. */
+const MAX_URGENT_NODES = 64;
+/** Poll interval for sysctls and files, which produce no netlink notifications. */
+const DRIFT_CHECK_INTERVAL_MS = 2000;
+const FIRST_RETRY_MS = 500;
+/** Must be shorter than the 5 s deadline for repairing drift. */
+const MAX_RETRY_MS = 4000;
+const NO_PASS_YET: LoopStatus = {
+  runs: 0,
+  failures: 0,
+  failuresInARow: 0,
+  lastSuccess: undefined,
+  lastDurationMs: undefined,
+  running: false,
+};
+const NO_PATH_MTUS: ReadonlyMap<string, number> = new Map();
+const MAX_REPAIR_HISTORY = 20;
+const MAX_LISTED_OBJECTS = 20;
+const BLOCKED_ROUTE_IMPACT = "traffic to some containers follows another route and does not arrive";
+
+export interface OverlayOptions
+  extends Pick<
+    FeatureContext,
+    | "config"
+    | "kernel"
+    | "files"
+    | "log"
+    | "clock"
+    | "random"
+    | "retries"
+    | "notifyOverlayApplied"
+    | "notifyStateChanged"
+  > {
+  readonly source: ClusterSource;
+  readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections"> | undefined;
+  readonly serviceSets?: ServiceSets;
+  /** Returns the same object until a request changes. */
+  readonly guards?: () => readonly GuardRequest[];
+  /** Installs the protections that must exist before the pass creates links. */
+  readonly beforePass?: () => void;
+  readonly upstreams?: () => readonly string[];
+}
+
+type OverlayStatus = Pick<
+  AgentStatus,
+  "lastSuccess" | "failure" | "failuresInARow" | "warnings" | "mtu" | "overlays" | "counts" | "repaired" | "upstreams"
+>;
+
+/** Reconciles the kernel and the CNI configuration files with the cluster's overlays. */
+export class RunningOverlay implements RunningFeature {
+  readonly state: Pick<FeatureState, "overlay"> = { overlay: () => this.#buildState() };
+  readonly #dependencies: OverlayOptions;
+  readonly #metrics: OverlayMetrics = newOverlayMetrics();
+  readonly #reconciler: OverlayReconciler;
+  readonly #containerMtus: ContainerMtus;
+  /**
+   * The reconciliation loop. It starts only once the cluster is known, because an earlier, empty pass would delay the
+   * first real pass by {@link MIN_GAP_MS}.
+   */
+  #loop: Loop | undefined;
+  readonly #stopPolling: Cancel;
+  #pathMtus = (): ReadonlyMap<string, number> => NO_PATH_MTUS;
+  #failure: string | undefined;
+  #problem: ErrorSummary | undefined;
+  #report: OverlayReport | undefined;
+  /** The cluster that the last successful pass applied. */
+  #appliedCluster: KnownCluster | undefined;
+  #lastSuccess: string | undefined;
+  #lastSeenCluster: KnownCluster | undefined;
+  #lastSeenRouting: EncryptedRouting | undefined;
+  #lastSeenGuards: readonly GuardRequest[] | undefined;
+  #repaired: AgentStatus["repaired"] = [];
+  readonly #repairedSysctls = new Map<string, string>();
+  #repairs = 0;
+  readonly #cniChanges: DirectoryChanges;
+  #polls = 0;
+  #savedAllocated: readonly Prefix[];
+
+  constructor(dependencies: OverlayOptions) {
+    const { config, kernel, files, clock } = dependencies;
+    this.#dependencies = dependencies;
+    this.#containerMtus = new ContainerMtus(kernel, dependencies.log);
+    const changes = new DirectoryChanges(dependencies, config.cni_dir);
+    this.#cniChanges = changes;
+    this.#savedAllocated = readAllocated(files, config.state_dir);
+    const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir, changes };
+    const services = followContainerServices(config);
+    this.#reconciler = createOverlayReconciler({
+      kernel,
+      files,
+      metrics: this.#metrics,
+      cni,
+      services,
+      narrow: () => this.#pathMtus(),
+      scope: () => overlayScopeOf(config),
+      encryption: () => dependencies.wireguard?.routing(),
+      onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
+      ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
+      guards: () => dependencies.guards?.() ?? [],
+      allocated: this.#savedAllocated,
+      isolation: () => ({
+        rejectsWithIcmp: config.isolation_reject === "icmp",
+        needsDnat: config.isolation_vips === "nftables",
+        recordsBlocked: config.blocked_services === "fail",
+        nameservers: services().nameservers,
+        mesosAgent: services().mesosAgent,
+      }),
+      protectsTable: () => config.protect_tables === "on",
+    });
+    this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
+    this.stateChanged();
+  }
+
+  /**
+   * Sets the source of path MTUs. `read` returns the measured path MTU of each peer for which it is below the link MTU.
+   */
+  usePathMtus(read: () => ReadonlyMap<string, number>): void {
+    this.#pathMtus = read;
+  }
+
+  reload(): void {
+    this.#loop?.request();
+  }
+
+  /** Requests a reconciliation if the cluster has changed. */
+  stateChanged(): void {
+    const known = this.#dependencies.source.current();
+    const previous = this.#lastSeenCluster?.cluster;
+    // Nodes with different tunnel settings cannot reach each other, so all nodes must switch at the same time.
+    const hasTunnelChanged = known?.cluster.port !== previous?.port || known?.cluster.vni !== previous?.vni;
+    const guards = this.#dependencies.guards?.();
+    const haveGuardsChanged = guards !== this.#lastSeenGuards;
+    this.#lastSeenGuards = guards;
+    if (known !== undefined && this.#loop === undefined) this.#loop = this.#startLoop();
+    else if (hasTunnelChanged || haveGuardsChanged || this.#haveNetworksChanged(known)) this.#loop?.requestUrgently();
+    else if (known !== this.#lastSeenCluster) this.#loop?.request();
+    this.#lastSeenCluster = known;
+    this.#followRouting(known?.cluster.nodes.length ?? 0);
+  }
+
+  /** Only the switch of single peers in a large cluster can wait, because their old routes still work. */
+  #followRouting(nodes: number): void {
+    const [next, previous] = [this.#dependencies.wireguard?.routing(), this.#lastSeenRouting];
+    if (next === previous) return;
+    this.#lastSeenRouting = next;
+    const canWait =
+      nodes > MAX_URGENT_NODES && next?.mode === previous?.mode && next?.linkIndex === previous?.linkIndex;
+    if (canWait) this.#loop?.request();
+    else this.#loop?.requestUrgently();
+  }
+
+  /** Returns true if the overlays, subnets or static addresses have changed. Containers may be waiting for them. */
+  #haveNetworksChanged(known: KnownCluster | undefined): boolean {
+    const [next, previous] = [known?.cluster, this.#lastSeenCluster?.cluster];
+    if (next === previous) return false;
+    const { id } = this.#dependencies.source.self;
+    const [after, before] = [next, previous].map((cluster) => [
+      cluster?.overlays,
+      cluster?.staticNodes,
+      cluster?.nodes.flatMap(({ name, subnets }, _, { length }) =>
+        length <= MAX_URGENT_NODES || name === id ? [subnets] : [],
+      ),
+    ]);
+    return !Bun.deepEquals(after, before);
+  }
+
+  async stop(): Promise<void> {
+    this.#stopPolling();
+    this.#cniChanges.close();
+    await this.#loop?.stop();
+    this.#reconciler.releaseTable();
+  }
+
+  status(): OverlayStatus {
+    const { loop, warnings, repaired } = this.#buildState();
+    const { peers, passes, changes, files } = this.#metrics;
+    const mtu = this.#report?.desired.mtu;
+    return {
+      ...(this.#lastSuccess !== undefined && { lastSuccess: this.#lastSuccess }),
+      ...(this.#failure !== undefined && { failure: this.#failure }),
+      failuresInARow: loop.failuresInARow,
+      warnings,
+      ...(mtu && { mtu: { bytes: mtu.mtu, reason: mtu.reason } }),
+      overlays: (this.#dependencies.source.current()?.cluster.overlays ?? []).map(({ name }) => name),
+      counts: { peers, passes, changes: changes + files, repairs: this.#repairs },
+      repaired,
+      upstreams: this.#dependencies.upstreams?.() ?? [],
+    };
+  }
+
+  #buildState(): OwnOverlayState {
+    const loopStatus = this.#loop?.status() ?? NO_PASS_YET;
+    // The status file is written during a successful pass, before the loop has recorded the success. Include that
+    // success here.
+    const lastPassSucceeded = this.#report !== undefined && this.#failure === undefined;
+    const loop = lastPassSucceeded
+      ? { ...loopStatus, failuresInARow: 0, lastSuccess: loopStatus.lastSuccess ?? this.#dependencies.clock.now() }
+      : loopStatus;
+    const { desired, conflicts = [] } = this.#report ?? {};
+    return {
+      attempts: this.#dependencies.source.attempts,
+      hasClosedOverlay: this.#appliedCluster?.cluster.overlays.some(({ closed }) => closed === true) === true,
+      metrics: this.#metrics,
+      loop,
+      repaired: this.#repaired,
+      repairedSysctls: this.#repairedSysctls,
+      warnings: [...(desired?.omitted ?? []), ...conflicts, ...listRouteConflicts(this.#report, false)],
+      ...(this.#problem && { failure: this.#problem }),
+    };
+  }
+
+  #startLoop(): Loop {
+    return startLoop({
+      run: () => this.#reconcile(),
+      clock: this.#dependencies.clock,
+      random: this.#dependencies.random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: this.#dependencies.config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error, retryMs) => this.#handleFailure(error, retryMs),
+    });
+  }
+
+  #reconcile(): void {
+    const { source, kernel, log } = this.#dependencies;
+    const known = source.current();
+    if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
+    const { cluster, isComplete } = known;
+    this.#dependencies.beforePass?.();
+    const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);
+    this.#containerMtus.raise(report.plan.links.length === 0 ? report.links : kernel.links());
+    const objects = describeChanges(report);
+    if (objects.length > 0)
+      log.info("overlay changed", { count: objects.length, objects: truncateList(objects, MAX_LISTED_OBJECTS) });
+    // The desired state is unchanged since the last successful pass, so any change is a drift repair.
+    const isUnchanged = this.#appliedCluster === known && this.#report?.desired === report.desired;
+    if (isUnchanged && objects.length > countRestoredPathMtus(report)) {
+      const repair = { at: this.#now(), objects: truncateList(objects, MAX_LISTED_OBJECTS) };
+      for (const sysctl of report.plan.sysctls) this.#repairedSysctls.set(describeSysctl(sysctl), sysctl.path);
+      this.#repairs += objects.length;
+      this.#repaired = [repair, ...this.#repaired].slice(0, MAX_REPAIR_HISTORY);
+      log.warn("foreign change repaired", { count: objects.length, objects: repair.objects });
+    }
+    const blocking = truncateList(listRouteConflicts(report, true), MAX_LISTED_OBJECTS);
+    this.#dependencies.retries.note("route overlay traffic", blocking.join("; ") || undefined, BLOCKED_ROUTE_IMPACT);
+    if (report.desired.scope.isTunnelOnly) this.#reportDcosModeProblems(known, report);
+    this.#appliedCluster = known;
+    this.#report = report;
+    this.#failure = undefined;
+    this.#problem = undefined;
+    this.#lastSuccess = this.#now();
+    source.recordPass({ cluster, failure: undefined });
+    const { networks, encryption, allocated, claimed } = report.desired;
+    this.#saveAllocated(allocated);
+    this.#dependencies.notifyOverlayApplied({
+      cluster,
+      node: source.self.id,
+      networks,
+      claimed,
+      routes: report.routes,
+      addresses: report.plan.links.length + report.plan.local.length === 0 ? report.addresses : kernel.addresses(),
+      ...(encryption && { encryption }),
+    });
+  }
+
+  #saveAllocated(allocated: readonly Prefix[]): void {
+    if (Bun.deepEquals(allocated, this.#savedAllocated)) return;
+    this.#savedAllocated = allocated;
+    const { config, files, retries } = this.#dependencies;
+    void retries.attempt("record the allocated ranges", () => writeAllocated(files, config.state_dir, allocated));
+  }
+
+  #reportDcosModeProblems({ cluster }: KnownCluster, { misplacedBridges }: OverlayReport): void {
+    const { retries } = this.#dependencies;
+    const isolated = cluster.overlays.flatMap(({ name, isolated }) => (isolated ? name : [])).join(", ");
+    retries.note(
+      "isolate overlays",
+      isolated === "" ? undefined : `the DC/OS mode cannot isolate overlay ${isolated}: remove the isolated key`,
+      "containers on this node can reach the containers of isolated overlays",
+    );
+    retries.note(
+      "route traffic to the bridges of Mesos and Docker",
+      misplacedBridges.join("; ") || undefined,
+      "other nodes cannot reach the containers on these bridges",
+    );
+  }
+
+  #handleFailure(error: unknown, retryMs: number): void {
+    this.#failure = messageOf(error);
+    this.#problem = summarizeError(error);
+    this.#dependencies.log.error("overlay not as it should be", {
+      problem: this.#failure,
+      retryMs: Math.round(retryMs),
+    });
+    this.#dependencies.notifyStateChanged();
+    const cluster = this.#dependencies.source.current()?.cluster;
+    if (cluster !== undefined) this.#dependencies.source.recordPass({ cluster, failure: this.#failure });
+  }
+
+  #pollKernel(): void {
+    const { config, kernel, log } = this.#dependencies;
+    try {
+      const isDriftCheckDue = ++this.#polls * config.kernel_poll_ms >= DRIFT_CHECK_INTERVAL_MS;
+      if (isDriftCheckDue) this.#polls = 0;
+      if (kernel.changed() || (isDriftCheckDue && this.#reconciler.hasDrift())) this.#loop?.request();
+    } catch (error) {
+      // Request a pass, which rereads all kernel state and therefore detects any change whose notification was lost.
+      log.warn("can't ask the kernel for changes", { problem: messageOf(error) });
+      this.#loop?.request();
+    }
+  }
+
+  #now(): string {
+    return new Date(this.#dependencies.clock.now()).toISOString();
+  }
+}
+
+function listRouteConflicts(report: OverlayReport | undefined, blocking: boolean): string[] {
+  return (report?.plan.routeConflicts ?? [])
+    .filter(({ blockedRoute }) => (blockedRoute !== undefined) === blocking)
+    .map(({ message }) => message);
+}
+
+/** The DC/OS daemon drops a route's path MTU whenever it rewrites the route. This is expected, and is not drift. */
+function countRestoredPathMtus({ desired, plan }: OverlayReport): number {
+  if (!desired.scope.isShared) return 0;
+  return plan.peers.filter((step) => step.do === "route.replace" && step.route.mtu !== undefined).length;
+}
+
+function describeSysctl({ path, value }: OverlayReport["plan"]["sysctls"][number]): string {
+  return `sysctl ${path}=${value}`;
+}
+
+/** Returns a short description of each change that a pass made. */
+function describeChanges({ plan, filesWritten, filesRemoved }: OverlayReport): string[] {
+  return [
+    ...(plan.isolation.length > 0 ? ["isolation table"] : []),
+    ...[...plan.links, ...plan.local, ...plan.peers].map(describeOperation),
+    ...plan.sysctls.map(describeSysctl),
+    ...filesWritten.map((path) => `write ${path}`),
+    ...filesRemoved.map((path) => `remove ${path}`),
+  ];
+}

@@ -1,0 +1,59 @@
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import { requireSynced } from "../../../cluster/change-support.ts";
+import { ENCRYPTION_KEY, encryptionKind } from "../../../cluster/definition/kinds/encryption.ts";
+import { NetError } from "../../../lib/error.ts";
+import type { ModeRequest } from "../api/encryption.ts";
+import type { EncryptionProblem } from "../model.ts";
+import type { EncryptionStatus } from "../status.ts";
+import { requireReadyForRequired } from "../status.ts";
+import type { EncryptionContext } from "./context.ts";
+
+/** Explains why this node cannot use encryption in any mode. */
+export function findUnsupportedCluster({ source, config }: EncryptionContext): EncryptionProblem | undefined {
+  if (source.tunnelKeys === undefined) {
+    const remedy = "create the cluster with `dcos-net init --encrypt` and `dcos-net join` instead of a nodes file";
+    return { cause: "the nodes of a static cluster have no identities with which to sign tunnel keys", remedy };
+  }
+  if (!isDcosMode(config)) return undefined;
+  const remedy = "use encryption only in a cluster whose nodes do not run in the DC/OS mode";
+  return { cause: "the DC/OS mode shares the VXLAN tunnel with DC/OS, which cannot encrypt", remedy };
+}
+
+export function requireSupportedCluster(context: EncryptionContext, tried: string): void {
+  const problem = findUnsupportedCluster(context);
+  if (problem !== undefined) throw new NetError("unsupported", { tried, said: problem.cause, remedy: problem.remedy });
+}
+
+/** Throws a NetError unless this node can change the cluster's encryption. */
+export function requireManageable(context: EncryptionContext, tried: string): void {
+  requireSupportedCluster(context, tried);
+  requireSynced(context.source, tried);
+}
+
+/** Stores the cluster-wide mode. A rejected request changes nothing. */
+export async function changeMode(context: EncryptionContext, status: EncryptionStatus, request: ModeRequest) {
+  const { source, log } = context;
+  const { mode, port = status.port } = request;
+  const tried = `set the encryption mode to ${mode}`;
+  requireManageable(context, tried);
+  if (mode !== "off" || port !== status.port) validatePort(context, status, port, tried);
+  if (mode === "required" && status.mode !== "required") requireReadyForRequired(status, tried);
+  source.definition.put(encryptionKind, ENCRYPTION_KEY, { mode, port });
+  if (mode !== status.mode) log.info("encryption mode changed", { mode, port });
+  await source.definition.replicate();
+  const stored = source.definition.get(encryptionKind, ENCRYPTION_KEY);
+  if (stored?.mode === mode && stored.port === port) return;
+  const said = `a concurrent change set the mode to ${stored?.mode}`;
+  throw new NetError("conflict", { tried, said, remedy: "run the command again to replace that mode" });
+}
+
+function validatePort({ config }: EncryptionContext, status: EncryptionStatus, port: number, tried: string): void {
+  if (port !== status.port && status.mode !== "off") {
+    const remedy = "set the mode off first";
+    throw new NetError("conflict", { tried, said: "the port cannot change while encryption is on", remedy });
+  }
+  const key = (["vxlan_port", "gossip_port"] as const).find((each) => config[each] === port);
+  if (key === undefined) return;
+  const remedy = "choose another port with --port";
+  throw new NetError("conflict", { tried, said: `UDP port ${port} is the cluster's ${key}`, remedy });
+}

@@ -1,0 +1,10 @@
+import type { Config } from "../../../agent/config/config.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
+import type { ChangeSource } from "../../../cluster/change-support.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+
+export interface EncryptionContext
+  extends Pick<FeatureContext, "files" | "log" | "clock" | "retries" | "notifyStateChanged"> {
+  readonly config: Pick<Config, "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port">;
+  readonly source: ChangeSource & Pick<ClusterSource, "current" | "tunnelKeys">;
+}

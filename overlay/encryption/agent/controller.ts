@@ -1,0 +1,207 @@
+import type { EncryptionSetting } from "../../../cluster/definition/kinds/encryption.ts";
+import { identityKind } from "../../../cluster/definition/kinds/identity.ts";
+import { PeerKeys, type VerifiedKeys } from "../../../cluster/encryption/peer-keys.ts";
+import { supportsEncryption } from "../../../cluster/encryption/support.ts";
+import type { NodeEncryption } from "../../../facts/kinds/node.ts";
+import { LIMIT } from "../../../facts/limit.ts";
+import type { Snapshot } from "../../../facts/view.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import type { KeyRotation, KeyRotationRequest, ModeRequest } from "../api/encryption.ts";
+import type { EncryptionInput, EncryptionProblem, EncryptionReport } from "../model.ts";
+import type { EncryptionStatus } from "../status.ts";
+import { changeMode, findUnsupportedCluster, requireSupportedCluster } from "./change.ts";
+import type { EncryptionContext } from "./context.ts";
+import { OwnKey } from "./own-key.ts";
+import { ROTATE_KEY, requestRotation, rotateOwnKey } from "./rotation.ts";
+import { buildEncryptionStatus } from "./status.ts";
+
+/** A join, a restart or a change of the mode leaves a peer unencrypted for a few seconds, which is not a finding. */
+const SETTLE_MS = 10_000;
+const NO_KEYS: VerifiedKeys = { accepted: new Map(), refused: new Map() };
+
+export interface ControllerInputs {
+  readonly setting: () => EncryptionSetting;
+  readonly report: () => EncryptionReport | undefined;
+  /** Returns true if the host is returning to a release without encryption. */
+  readonly isRollingBack: () => boolean;
+}
+
+/** Supplies the data path with the mode and the verified keys, and publishes the result in the node fact. */
+export class EncryptionController {
+  readonly #context: EncryptionContext;
+  readonly #inputs: ControllerInputs;
+  /** Both are undefined if this node cannot take part: in a static cluster and in the DC/OS mode. */
+  readonly #ownKey: OwnKey | undefined;
+  readonly #peerKeys: PeerKeys | undefined;
+  readonly #cancels: Cancel[] = [];
+  #keys = NO_KEYS;
+  #input: EncryptionInput | undefined;
+  /** The monotonic time since which each peer has not been encrypted. */
+  #unencryptedSince = new Map<string, number>();
+  #isStopped = false;
+
+  constructor(context: EncryptionContext, inputs: ControllerInputs) {
+    const { source } = context;
+    this.#context = context;
+    this.#inputs = inputs;
+    if (source.tunnelKeys === undefined || findUnsupportedCluster(context) !== undefined) return;
+    const ownKey = new OwnKey(context, source.tunnelKeys.identity, () => this.#updateAndNotify());
+    this.#ownKey = ownKey;
+    this.#peerKeys = new PeerKeys(source.tunnelKeys.identities);
+    this.#cancels.push(
+      source.definition.subscribe(identityKind, () => this.update()),
+      source.rpc.handle(ROTATE_KEY, () => rotateOwnKey(context, ownKey, () => this.describe())),
+    );
+  }
+
+  /** Applies the current mode. Loads or generates this node's key first, if the mode needs one. */
+  async prepare(): Promise<void> {
+    if (this.#inputs.setting().mode !== "off" && !this.#isStopped) await this.#ownKey?.load();
+    this.#updateAndNotify();
+  }
+
+  input(): EncryptionInput | undefined {
+    return this.#input;
+  }
+
+  update(): void {
+    if (this.#refresh()) this.#context.notifyStateChanged();
+  }
+
+  status(): EncryptionStatus | undefined {
+    return this.#isIdle() ? undefined : this.describe();
+  }
+
+  observe(): EncryptionStatus | undefined {
+    const status = this.#inputs.setting().mode === "off" ? undefined : this.describe();
+    const now = this.#context.clock.monotonic();
+    const unencrypted = status?.nodes.filter(({ tunnel }) => tunnel?.reason !== undefined) ?? [];
+    this.#unencryptedSince = new Map(unencrypted.map(({ id }) => [id, this.#unencryptedSince.get(id) ?? now]));
+    const nodes = unencrypted.filter(({ id }) => now - (this.#unencryptedSince.get(id) ?? now) >= SETTLE_MS);
+    return status && { ...status, nodes };
+  }
+
+  describe(): EncryptionStatus {
+    const { setting, report } = this.#inputs;
+    const inputs = { setting: setting(), report: report(), keys: this.#keys, problem: this.#findProblem() };
+    return buildEncryptionStatus(this.#context.source, inputs);
+  }
+
+  /** Like `describe`, but throws a NetError on a node that cannot take part while encryption is off. */
+  inspect(): EncryptionStatus {
+    if (this.#isIdle()) requireSupportedCluster(this.#context, "use tunnel encryption");
+    return this.describe();
+  }
+
+  async setMode(request: ModeRequest): Promise<EncryptionStatus> {
+    await changeMode(this.#context, this.describe(), request);
+    return this.describe();
+  }
+
+  rotate(request: KeyRotationRequest): Promise<KeyRotation> {
+    return requestRotation(this.#context, this.describe(), request);
+  }
+
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    for (const cancel of this.#cancels) cancel();
+    await this.#ownKey?.stop();
+  }
+
+  #isIdle(): boolean {
+    return this.#inputs.setting().mode === "off" && this.#inputs.report() === undefined;
+  }
+
+  /** The node then drains and removes its device as if encryption were off, while the other nodes keep theirs. */
+  #isWithdrawing(): boolean {
+    return this.#inputs.setting().mode === "preferred" && this.#inputs.isRollingBack();
+  }
+
+  #findProblem(): EncryptionProblem | undefined {
+    if (this.#isIdle()) return undefined;
+    return findUnsupportedCluster(this.#context) ?? this.#ownKey?.problem ?? this.#inputs.report()?.problem;
+  }
+
+  #updateAndNotify(): void {
+    this.#refresh();
+    this.#context.notifyStateChanged();
+  }
+
+  /** Returns true if the input has changed. */
+  #refresh(): boolean {
+    const { source } = this.#context;
+    const ownKey = this.#ownKey;
+    const { mode, port } = this.#inputs.setting();
+    if (ownKey === undefined || this.#isStopped || (mode !== "off" && !ownKey.hasTriedLoading)) return false;
+    source.tunnelKeys?.facts.publishEncryption(this.#isIdle() ? undefined : this.#buildFactField(ownKey));
+    const { nodes } = source.facts.view.snapshot();
+    const pins = source.definition.list(identityKind);
+    const rotation = nodes.get(source.self.id)?.fact.body.keys?.rotation.id;
+    this.#keys = this.#isIdle() ? NO_KEYS : this.#verifyKeys(nodes, source.current(), pins, rotation);
+    const isOff = mode === "off" || this.#isWithdrawing();
+    const input = isOff ? undefined : this.#buildInput(mode, port, ownKey.privateKey, this.#keys, nodes);
+    if (input === this.#input || Bun.deepEquals(input, this.#input)) return false;
+    this.#input = input;
+    return true;
+  }
+
+  /** Trust depends on the pins and on the latest secret rotation, so a change of either repeats the verification. */
+  readonly #verifyKeys = memoLast(
+    (
+      nodes: Snapshot["nodes"],
+      known: ReturnType<EncryptionContext["source"]["current"]>,
+      _pins: object,
+      _rotation: string | undefined,
+    ) => this.#peerKeys?.verify(nodes, known?.cluster.nodes.map(({ name }) => name) ?? []) ?? NO_KEYS,
+  );
+
+  readonly #buildInput = memoLast(
+    (
+      mode: "preferred" | "required",
+      port: number,
+      privateKey: Uint8Array | undefined,
+      keys: VerifiedKeys,
+      nodes: Snapshot["nodes"],
+    ) => {
+      const isPeer = ([node]: readonly [string, string]) => node !== this.#context.source.self.id;
+      const peers = [...keys.accepted].filter(isPeer).map(([node, key]) => [node, Uint8Array.fromBase64(key)] as const);
+      const refused = [...keys.refused].filter(isPeer);
+      const revoked = refused.flatMap(([node, why]) => (why === "removed" ? node : []));
+      // A missing pin proves nothing, because this node may not have received the cluster definition yet.
+      const pins = this.#context.source.definition.list(identityKind);
+      const distrusted = refused.flatMap(([node, why]) => (why !== "duplicate" && pins.has(node) ? node : []));
+      return {
+        mode,
+        port,
+        privateKey,
+        peers: new Map(peers),
+        revoked: new Set(revoked),
+        distrusted: new Set(distrusted),
+        withdrawing: new Set(nodes.keys().filter((id) => nodes.get(id)?.fact.body.encryption?.mode === "standby")),
+      };
+    },
+  );
+
+  #buildFactField(ownKey: OwnKey): NodeEncryption {
+    const { source } = this.#context;
+    const { nodes } = source.facts.view.snapshot();
+    const report = this.#inputs.report();
+    const problem = this.#findProblem()?.cause.slice(0, LIMIT.sentence);
+    const unencrypted = [...(report?.peers ?? [])].flatMap(([id, { route, isAnswering }]) => {
+      const node = nodes.get(id);
+      const body = node?.liveness === "alive" ? node.fact.body : undefined;
+      const isExpected = body !== undefined && supportsEncryption(body) && body.encryption?.problem === undefined;
+      return isExpected && this.#keys.refused.get(id) !== "removed" && !(route === "wireguard" && isAnswering)
+        ? id
+        : [];
+    });
+    return {
+      ...ownKey.signed,
+      mode: this.#isWithdrawing() ? "standby" : (report?.mode ?? "off"),
+      ...(report?.implementation && { implementation: report.implementation }),
+      ...(problem && { problem }),
+      ...(unencrypted.length > 0 && { unencrypted: unencrypted.sort().slice(0, LIMIT.unencryptedPeers) }),
+    };
+  }
+}

@@ -1,0 +1,49 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
+import { validateBody } from "../../../agent/http/body.ts";
+import { readQuery } from "../../../agent/http/query.ts";
+import { get, ok, post } from "../../../agent/http/route-builders.ts";
+import { keyRotationRequest, modeRequest } from "../api/encryption.ts";
+import { listPeerStates, summarizeEncryption } from "../status.ts";
+import { ENCRYPTION_METRICS } from "./metrics.ts";
+import { ENCRYPTION_RULES, type EncryptionObservations } from "./rules.ts";
+import { RunningEncryption } from "./start.ts";
+
+const findings: FeatureFindings<EncryptionObservations> = {
+  rules: ENCRYPTION_RULES,
+  observe: (state) => ({ encryption: state.encryption?.observe() }),
+};
+
+/** The control plane of tunnel encryption: the cluster-wide mode, the keys and the state of each peer. */
+export const encryptionFeature: Feature<RunningEncryption> = {
+  name: "encryption",
+  since: "0.3.0",
+  start: (context) => RunningEncryption.start({ ...context, source: context.get(clusterFeature).source }),
+  routes(state) {
+    const encryption = () => {
+      if (state.encryption === undefined) throw new Error("feature encryption has not started");
+      return state.encryption;
+    };
+    return [
+      get("/v1/encryption", async ({ query }) => {
+        readQuery(query, []);
+        return ok(await encryption().describe());
+      }),
+      post("/v1/encryption", async (body) =>
+        encryption().setMode(validateBody(modeRequest, body, "set the encryption mode", '{"mode": "preferred"}')),
+      ),
+      post("/v1/encryption/rotate", async (body) =>
+        encryption().rotate(validateBody(keyRotationRequest, body, "rotate a tunnel key", '{"node": "ID"}')),
+      ),
+    ];
+  },
+  status({ state }) {
+    const status = state.encryption?.status();
+    if (status === undefined) return {};
+    const encryptedPeers = listPeerStates(status).filter((each) => each === "encrypted").length;
+    return { encryption: { summary: summarizeEncryption(status), mode: status.appliedMode, encryptedPeers } };
+  },
+  metrics: ENCRYPTION_METRICS,
+  findings,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+};

@@ -1,0 +1,105 @@
+import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
+import type { Kernel, Link } from "../../../../kernel/kernel.ts";
+import { ManagedTable } from "../../../../kernel/nft/managed-table.ts";
+import { findFilteredLinks, setRangeFilter } from "../../../../kernel/range-filter/range-filter.ts";
+import { equalIp } from "../../../../lib/address.ts";
+import { messageOf } from "../../../../lib/error.ts";
+import type { Log } from "../../../../lib/log.ts";
+import { buildBarrierTable, listPrivateRanges } from "../../barrier-table.ts";
+import { ENCRYPTION_TABLE, type EncryptionProblem } from "../../model.ts";
+import { listUnderlayAddresses } from "../../routing.ts";
+
+/** The kinds of links that lead to a physical network. A hardware link has no kind. */
+const PHYSICAL_KINDS: readonly (string | undefined)[] = [undefined, "bond", "team", "vlan", "macvlan", "ipvlan"];
+
+/**
+ * Keeps unencrypted container traffic off the uplinks while encryption is required. The traffic filters survive a
+ * ruleset flush. New containers wait for the nftables table.
+ */
+export class PlaintextBarrier {
+  problem: EncryptionProblem | undefined;
+  readonly #kernel: Kernel;
+  readonly #log: Log;
+  readonly #usesIpvs: () => boolean;
+  readonly #table: ManagedTable;
+  #isRemoved = false;
+
+  constructor(kernel: Kernel, log: Log, usesIpvs: () => boolean) {
+    this.#usesIpvs = usesIpvs;
+    this.#kernel = kernel;
+    this.#log = log;
+    this.#table = new ManagedTable(kernel.nftables, ENCRYPTION_TABLE);
+  }
+
+  get isRemoved(): boolean {
+    return this.#isRemoved;
+  }
+
+  /** Sets up or repairs the barrier. Call this only after the overlay has added the routes for the cluster. */
+  raise(cluster: Cluster, self: ClusterNode): void {
+    this.#isRemoved = false;
+    this.problem = undefined;
+    let uplinks: Link[] = [];
+    this.#attempt("use Linux 4.5 or later with sch_ingress and cls_bpf, and leave tc filter priority 42 free", () => {
+      uplinks = findUplinks(this.#kernel, self);
+      filterUplinks(this.#kernel, this.#log, cluster, self, uplinks);
+    });
+    this.#attempt("install libnftables and load nf_tables; no container can start until then", () => {
+      const commands = buildBarrierTable(cluster, self, {
+        uplinks: uplinks.map(({ name }) => name),
+        usesIpvs: this.#usesIpvs(),
+      });
+      this.#table.put(commands);
+    });
+  }
+
+  remove(): void {
+    if (this.#isRemoved) return;
+    this.problem = undefined;
+    this.#attempt("check the agent's log; the agent retries automatically", () => {
+      this.#table.put([]);
+      for (const { remove } of listUplinkFilters(this.#kernel)) remove();
+      this.#isRemoved = true;
+    });
+  }
+
+  #attempt(remedy: string, action: () => void): void {
+    try {
+      action();
+    } catch (error) {
+      this.problem = { cause: `the filter for unencrypted packets is not in sync: ${messageOf(error)}`, remedy };
+    }
+  }
+}
+
+/** Makes the uplinks drop every packet from or to an overlay address or a tunnel address. */
+export function filterUplinks(
+  kernel: Kernel,
+  log: Log,
+  cluster: Cluster,
+  self: ClusterNode,
+  uplinks: readonly Link[] = findUplinks(kernel, self),
+): void {
+  const changed = uplinks.filter((link) => setRangeFilter(kernel, link, listPrivateRanges(cluster, self)));
+  if (changed.length > 0) log.info("traffic filter set", { links: changed.map(({ name }) => name) });
+}
+
+/** Lists the traffic filters, including those of former uplinks. */
+export function listUplinkFilters(kernel: Kernel): { readonly what: string; readonly remove: () => void }[] {
+  return findFilteredLinks(kernel, kernel.links()).map((link) => ({
+    what: `traffic filter of ${link.name}`,
+    remove: () => void setRangeFilter(kernel, link, []),
+  }));
+}
+
+/** Returns the links that have one of the node's addresses, and the physical links that have any address. */
+function findUplinks(kernel: Kernel, self: ClusterNode): Link[] {
+  const own = listUnderlayAddresses(self);
+  const addresses = kernel.addresses().filter(({ scope }) => scope === "global");
+  const addressed = new Set(addresses.map(({ dev }) => dev));
+  const holders = addresses.flatMap(({ dev, address }) => (own.some(({ ip }) => equalIp(ip, address.ip)) ? dev : []));
+  return kernel
+    .links()
+    .filter(({ name, loopback }) => !loopback && addressed.has(name))
+    .filter(({ name, kind }) => holders.includes(name) || PHYSICAL_KINDS.includes(kind));
+}

@@ -1,0 +1,367 @@
+import { removeUnused } from "../../../../agent/cleanup/resource.ts";
+import type { AppliedOverlay, FeatureContext } from "../../../../agent/feature.ts";
+import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
+import type { ClusterSource, KnownCluster } from "../../../../cluster/source.ts";
+import type { Wireguard } from "../../../../kernel/wireguard.ts";
+import { UsedDataplanes } from "../../../../l4lb/used-dataplanes.ts";
+import type { Prefix } from "../../../../lib/address.ts";
+import type { Cancel } from "../../../../lib/clock.ts";
+import { messageOf, NetError } from "../../../../lib/error.ts";
+import { every } from "../../../../lib/every.ts";
+import { type Loop, startLoop } from "../../../../lib/loop.ts";
+import { memoLast } from "../../../../lib/memo.ts";
+import type { GuardRequest } from "../../../guard/request.ts";
+import { vtepName } from "../../../tunnel-devices.ts";
+import {
+  ENCRYPTION_TABLE,
+  type EncryptionInput,
+  type EncryptionProblem,
+  type EncryptionReport,
+  type PeerReport,
+  WIREGUARD_DEVICE,
+} from "../../model.ts";
+import { PeerPaths, PROBE_TICK_MS } from "../../paths.ts";
+import type { DesiredPeer } from "../../peers.ts";
+import { type EncryptedRouting, type EncryptionSetup, findEncryptedPeers } from "../../routing.ts";
+import { PlaintextBarrier } from "./barrier.ts";
+import { type Configuration, DeviceConfigurator } from "./configurator.ts";
+import { WireguardDevice } from "./device.ts";
+import { markerPath } from "./marker.ts";
+import { preserveConnections } from "./open-connections.ts";
+import { TunnelProbes } from "./probes.ts";
+import { wireguardResources } from "./resources.ts";
+
+const MIN_GAP_MS = 500;
+const FIRST_RETRY_MS = 500;
+const MAX_RETRY_MS = 4000;
+/** WireGuard sends no notifications, so its configuration is polled. The cost of a poll grows with the peers. */
+const POLL = { minMs: 4000, msPerPeer: 20 } as const;
+const BOOT_GATE: GuardRequest = { networks: "all", table: ENCRYPTION_TABLE };
+const NO_NODES: ReadonlySet<string> = new Set();
+
+export interface TunnelOptions
+  extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "random" | "notifyStateChanged"> {
+  readonly source: Pick<ClusterSource, "current" | "self">;
+  readonly input: () => EncryptionInput | undefined;
+  /** Returns true if plaintext is blocked although the overlay has not completed a pass yet. */
+  readonly hasBootBarrier: () => boolean;
+  readonly requestGuard: (request: GuardRequest | undefined) => void;
+  /** Resolves when the host firewall allows the traffic of the last overlay pass. */
+  readonly whenFirewallOpen: () => Promise<void>;
+  /** Called when encryption is off and every resource has been removed. The tunnel has then stopped. */
+  readonly onRemoved: () => void;
+}
+
+/**
+ * Runs the WireGuard data path. The overlay applies `routing`, so that addresses and routes have a single owner.
+ */
+export class EncryptedTunnel {
+  readonly #options: TunnelOptions;
+  readonly #device: WireguardDevice;
+  readonly #configurator: DeviceConfigurator;
+  readonly #barrier: PlaintextBarrier;
+  readonly #probes: TunnelProbes;
+  readonly #loop: Loop;
+  readonly #stopTicking: Cancel;
+  readonly #indexPeers = memoLast(indexPeers);
+  #paths: PeerPaths;
+  #input: EncryptionInput | undefined;
+  #known: KnownCluster | undefined;
+  #routing: EncryptedRouting;
+  /** The routing of the last successful overlay pass. */
+  #applied: EncryptionSetup | undefined;
+  #appliedCluster: Cluster | undefined;
+  #linkIndex: number | undefined;
+  #implementation: Wireguard["implementation"] | undefined;
+  #configuration: Configuration | undefined;
+  #deviceProblem: EncryptionProblem | undefined;
+  #report: EncryptionReport | undefined;
+  #lastPassAt = 0;
+  #isStopped = false;
+
+  constructor(options: TunnelOptions) {
+    const { config, kernel, files, log, clock, random } = options;
+    this.#options = options;
+    this.#device = new WireguardDevice(kernel, files);
+    this.#configurator = new DeviceConfigurator(this.#device, log);
+    // The record also covers `auto`, and services that remain after a change to another data plane.
+    const usesIpvs = () =>
+      config.l4lb === "ipvs" || new UsedDataplanes(files, config.state_dir).others(undefined).includes("ipvs");
+    this.#barrier = new PlaintextBarrier(kernel, log, usesIpvs);
+    this.#probes = new TunnelProbes(kernel);
+    this.#input = options.input();
+    this.#paths = new PeerPaths(this.#mode);
+    this.#linkIndex = kernel.link(WIREGUARD_DEVICE)?.index;
+    this.#routing = this.#buildRouting();
+    this.#report = this.#buildReport();
+    this.#loop = startLoop({
+      run: () => this.#reconcile(),
+      clock,
+      random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error) => this.#handleFailure(error),
+    });
+    this.#stopTicking = every(clock, PROBE_TICK_MS, () => this.#tick());
+  }
+
+  get routing(): EncryptedRouting {
+    return this.#routing;
+  }
+
+  report(): EncryptionReport | undefined {
+    return this.#report;
+  }
+
+  /** Follows changes of the input and the cluster. Call it first before the overlay's next pass. */
+  /** False once the applied mode is known to need no barrier. */
+  get mayHaveBarrier(): boolean {
+    return !this.#barrier.isRemoved;
+  }
+
+  stateChanged(): void {
+    const [input, known] = [this.#options.input(), this.#options.source.current()];
+    if (input === this.#input && known === this.#known) return;
+    const isFirstCluster = this.#known === undefined;
+    this.#input = input;
+    this.#known = known;
+    this.#paths.setMode(this.#mode);
+    if (isFirstCluster && known !== undefined) {
+      // A restart keeps the routes that earlier probes have chosen.
+      const encrypted = findEncryptedPeers(known.cluster, this.#options.kernel.routes({ dev: WIREGUARD_DEVICE }));
+      this.#paths.setPeers([...encrypted], encrypted);
+    }
+    this.#updateRouting();
+    this.#loop.requestUrgently();
+    this.#options.requestGuard(this.#mode === "required" ? BOOT_GATE : undefined);
+  }
+
+  overlayApplied({ cluster, encryption }: AppliedOverlay): void {
+    if (this.#applied === undefined) this.#loop.requestUrgently();
+    this.#applied = encryption;
+    this.#appliedCluster = cluster;
+    this.#syncBarrier();
+    this.#publish();
+  }
+
+  preserveConnections(destinations: readonly Prefix[]): void {
+    const self = this.#self;
+    if (self !== undefined) preserveConnections(this.#options.kernel, this.#options.log, self, destinations);
+  }
+
+  /** The device stays in place, so that traffic continues. */
+  async stop(): Promise<void> {
+    this.#isStopped = true;
+    this.#stopTicking();
+    this.#probes.close();
+    await this.#loop.stop();
+  }
+
+  get #mode(): EncryptedRouting["mode"] {
+    return this.#input?.mode ?? "off";
+  }
+
+  get #self(): ClusterNode | undefined {
+    return this.#known?.cluster.nodes.find(({ name }) => name === this.#options.source.self.id);
+  }
+
+  async #reconcile(): Promise<void> {
+    this.#lastPassAt = this.#options.clock.monotonic();
+    this.#syncBarrier();
+    if (this.#input === undefined && !this.#isDraining()) return this.#remove();
+    const wireguard = await this.#ensureDevice();
+    // A peer sends through the device as soon as its probe is answered, so the host must be ready before it has peers.
+    // In the `required` mode there is no other tunnel that waiting could protect.
+    if (this.#mode !== "required") {
+      if (this.#applied === undefined && this.#paths.states.size === 0) return;
+      await this.#options.whenFirewallOpen();
+    }
+    const [known, self, input] = [this.#known, this.#self, this.#input];
+    if (known === undefined || self === undefined) return;
+    const isBroken = (node: string) => this.#paths.states.get(node)?.isAnswering === false;
+    this.#configuration = await this.#configurator.configure(wireguard, { ...known, self, input, isBroken });
+    const nodes = this.#configuration.peers.map(({ node }) => node.name);
+    // While the view is incomplete, the device also keeps the peers whose keys are not known yet.
+    this.#paths.setPeers(known.isComplete ? nodes : [...new Set([...nodes, ...this.#paths.states.keys()])], NO_NODES);
+    this.#deviceProblem = undefined;
+    this.#publish();
+  }
+
+  /** Returns true if the device must remain although encryption is off. */
+  #isDraining(): boolean {
+    if (this.#options.kernel.link(WIREGUARD_DEVICE) === undefined) return false;
+    const hasRoutes = this.#applied?.mode !== "off" || this.#applied.peers.size > 0;
+    return this.#configuration === undefined || hasRoutes || this.#paths.isInUse;
+  }
+
+  async #ensureDevice(): Promise<Wireguard> {
+    const { config, files, log } = this.#options;
+    let wireguard = this.#device.open();
+    if (wireguard === undefined) {
+      this.#forgetDevice();
+      files.write(markerPath(config.run_dir), "");
+      wireguard = await this.#device.create();
+      log.info("WireGuard device created", { implementation: wireguard.implementation });
+    }
+    const link = this.#device.findLink();
+    if (link?.up === false) this.#device.bringUp();
+    if (link?.index !== this.#linkIndex) this.#forgetDevice();
+    this.#linkIndex = link?.index;
+    this.#implementation = wireguard.implementation;
+    this.#publish();
+    return wireguard;
+  }
+
+  #forgetDevice(): void {
+    this.#linkIndex = undefined;
+    this.#implementation = undefined;
+    this.#configuration = undefined;
+    this.#paths = new PeerPaths(this.#mode);
+    this.#publish();
+  }
+
+  async #remove(): Promise<void> {
+    await removeUnused(wireguardResources(this.#options), this.#options.log);
+    this.#forgetDevice();
+    if (this.#input !== undefined || this.#isStopped) return;
+    // The loop stops after this pass, so waiting for it here would never end.
+    void this.stop();
+    this.#options.onRemoved();
+    this.#options.notifyStateChanged();
+  }
+
+  /** The barrier follows the applied mode, because its table tells new containers that the routes are in place. */
+  #syncBarrier(): void {
+    const cluster = this.#appliedCluster;
+    const self = cluster?.nodes.find(({ name }) => name === this.#options.source.self.id);
+    if (cluster === undefined || self === undefined) return;
+    if (this.#applied?.mode === "required") this.#barrier.raise(cluster, self);
+    else this.#barrier.remove();
+  }
+
+  #tick(): void {
+    const { kernel, clock } = this.#options;
+    try {
+      const link = kernel.link(WIREGUARD_DEVICE);
+      const pollMs = Math.max(POLL.minMs, this.#paths.states.size * POLL.msPerPeer);
+      // A change causes handshakes, which the report should show soon.
+      const isPollDue = this.#configuration?.hasChanged === true || clock.monotonic() - this.#lastPassAt >= pollMs;
+      const isDrained = this.#input === undefined && !this.#paths.isInUse;
+      if (link?.index !== this.#linkIndex || link?.up !== true || isPollDue || isDrained) this.#loop.request();
+      const self = this.#self;
+      if (self === undefined || this.#configuration === undefined) return;
+      this.#probes.attach("wireguard", link, self.vtep.ip.ip);
+      this.#probes.attach("vxlan", this.#known && kernel.link(vtepName(this.#known.cluster.vni)), self.vtep.ip.ip);
+      this.#probe(this.#configuration.peers);
+      this.#publish();
+    } catch (error) {
+      this.#handleFailure(error);
+    }
+  }
+
+  #probe(peers: readonly DesiredPeer[]): void {
+    const { addresses, nodes } = this.#indexPeers(peers);
+    this.#paths.setWithdrawing(this.#input?.withdrawing ?? NO_NODES);
+    for (const { from, sentThrough, returnRoute } of this.#probes.receive()) {
+      this.#paths.recordAnswer(nodes.get(from.value) ?? "", sentThrough, returnRoute);
+    }
+    for (const { node, through } of this.#paths.takeProbes()) {
+      const address = addresses.get(node);
+      if (address !== undefined) this.#probes.send(through, address);
+    }
+  }
+
+  #handleFailure(error: unknown): void {
+    const { tried, said, remedy } =
+      error instanceof NetError ? error : { tried: "", said: undefined, remedy: undefined };
+    const cause = said === undefined ? messageOf(error) : `cannot ${tried}: ${said}`;
+    if (cause !== this.#deviceProblem?.cause)
+      this.#options.log.error("WireGuard reconciliation failed", { problem: cause });
+    this.#deviceProblem = { cause, remedy: remedy ?? "check the agent's log; the agent retries automatically" };
+    this.#publish();
+  }
+
+  #buildRouting(): EncryptedRouting {
+    const peers = new Set([...this.#paths.states].flatMap(([node, { isEncrypted }]) => (isEncrypted ? node : [])));
+    return {
+      mode: this.#mode,
+      port: this.#input?.port ?? this.#configuration?.port,
+      linkIndex: this.#linkIndex,
+      peers: this.#mode === "required" ? NO_NODES : peers,
+      revoked: this.#input?.revoked ?? NO_NODES,
+    };
+  }
+
+  /** Returns true if the routing has changed. */
+  #updateRouting(): boolean {
+    const routing = this.#buildRouting();
+    if (Bun.deepEquals(routing, this.#routing)) return false;
+    this.#routing = routing;
+    return true;
+  }
+
+  /** Updates the routing and the report, and notifies the other features if either has changed. */
+  #publish(): void {
+    const previous = this.#report;
+    this.#report = this.#buildReport();
+    const hasNewRouting = this.#updateRouting();
+    if (!this.#isStopped && (hasNewRouting || !isSameReport(previous, this.#report)))
+      this.#options.notifyStateChanged();
+  }
+
+  #buildReport(): EncryptionReport | undefined {
+    const applied = this.#applied;
+    const problem = this.#deviceProblem ?? this.#barrier.problem;
+    const mode = applied?.mode ?? (this.#options.hasBootBarrier() ? "required" : undefined);
+    if (mode === undefined && problem === undefined) return undefined;
+    const { keys } = this.#indexPeers(this.#configuration?.peers ?? NO_PEERS);
+    const describePeer = (node: string): PeerReport => {
+      const [path, key] = [this.#paths.states.get(node), keys.get(node)];
+      return {
+        route: applied === undefined && mode === "required" ? "none" : findRoute(applied, node, key !== undefined),
+        isAnswering: path?.isAnswering === true,
+        returnRoute: path?.returnRoute,
+        lastHandshake: key === undefined ? undefined : this.#configuration?.handshakes.get(key),
+      };
+    };
+    const others = (this.#known?.cluster.nodes ?? []).filter(({ name }) => name !== this.#options.source.self.id);
+    return {
+      mode: mode ?? "off",
+      implementation: this.#implementation,
+      problem,
+      peers: new Map(others.map(({ name }) => [name, describePeer(name)])),
+    };
+  }
+}
+
+const NO_PEERS: readonly DesiredPeer[] = [];
+
+function indexPeers(peers: readonly DesiredPeer[]) {
+  return {
+    addresses: new Map(peers.map(({ node }) => [node.name, node.vtep.ip.ip])),
+    nodes: new Map(peers.map(({ node }) => [node.vtep.ip.ip.value, node.name])),
+    keys: new Map(peers.map(({ node, publicKey }) => [node.name, publicKey])),
+  };
+}
+
+function findRoute(applied: EncryptionSetup | undefined, node: string, isPeer: boolean): PeerReport["route"] {
+  if (applied?.revoked.has(node)) return "none";
+  if (applied?.mode === "required") return applied.hasDevice && isPeer ? "wireguard" : "none";
+  return applied?.peers.has(node) ? "wireguard" : "vxlan";
+}
+
+/** Ignores handshake times, which change every two minutes for each peer. */
+function isSameReport(a: EncryptionReport | undefined, b: EncryptionReport | undefined): boolean {
+  if (a === undefined || b === undefined) return a === b;
+  const isSamePeer = ([node, peer]: [string, PeerReport]) => {
+    const other = b.peers.get(node);
+    return (
+      peer.route === other?.route && peer.isAnswering === other.isAnswering && peer.returnRoute === other.returnRoute
+    );
+  };
+  const isSameDevice =
+    a.mode === b.mode && a.implementation === b.implementation && a.problem?.cause === b.problem?.cause;
+  return isSameDevice && a.peers.size === b.peers.size && a.peers.entries().every(isSamePeer);
+}

@@ -1,0 +1,60 @@
+import { counter, gauge, labelled, type Metric, type MetricSources } from "../../../agent/http/metric.ts";
+import {
+  createTotals,
+  FLOW_CACHE_STATES,
+  type FlowCacheTotals,
+  REJECTION_REASONS,
+  RELEASE_REASONS,
+} from "../report.ts";
+import { FLOW_CACHE } from "./state.ts";
+
+export const FLOW_CACHE_METRICS: readonly Metric[] = [
+  labelled("gauge", "dcos_net_flow_cache_state", "state", "1 for the flow cache's state, otherwise 0.", ({ state }) => {
+    const current = FLOW_CACHE.read(state)?.report().state ?? "off";
+    return FLOW_CACHE_STATES.map((each) => [each, each === current ? 1 : 0]);
+  }),
+  gauge(
+    "dcos_net_flow_cache_connections",
+    "Number of connections in the flow cache.",
+    ({ state }) => FLOW_CACHE.read(state)?.report().connections ?? 0,
+  ),
+  counter(
+    "dcos_net_flow_cache_admissions_total",
+    "Number of connections added to the flow cache.",
+    total(({ admissions }) => admissions),
+  ),
+  labelled(
+    "counter",
+    "dcos_net_flow_cache_rejections_total",
+    "reason",
+    "Number of times that a busy connection was not added to the flow cache.",
+    ({ state }) =>
+      REJECTION_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.rejections.get(reason) ?? 0]),
+  ),
+  labelled(
+    "counter",
+    "dcos_net_flow_cache_releases_total",
+    "reason",
+    "Number of connections removed from the flow cache.",
+    ({ state }) => RELEASE_REASONS.map((reason) => [reason, FLOW_CACHE.read(state)?.totals.releases.get(reason) ?? 0]),
+  ),
+  counter(
+    "dcos_net_flow_cache_packets_total",
+    "Number of packets that the flow cache forwarded.",
+    total(({ traffic }) => traffic.sentPackets + traffic.receivedPackets),
+  ),
+  counter(
+    "dcos_net_flow_cache_bytes_total",
+    "Number of bytes that the flow cache forwarded.",
+    total(({ traffic }) => traffic.sentBytes + traffic.receivedBytes),
+  ),
+  counter(
+    "dcos_net_flow_cache_revocations_total",
+    "Number of changes of rules or routes after which the kernel had to accept each cached connection again.",
+    total(({ revocations }) => revocations),
+  ),
+];
+
+function total(read: (totals: FlowCacheTotals) => number) {
+  return ({ state }: MetricSources): number => read(FLOW_CACHE.read(state)?.totals ?? createTotals());
+}

@@ -1,0 +1,115 @@
+import type { Host } from "../../../agent/cleanup/host.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { trafficFeature } from "../../../diagnosis/traffic/agent/feature.ts";
+import type { Edge } from "../../../diagnosis/traffic/edge.ts";
+import { onForwardingChange } from "../../../kernel/changes.ts";
+import { openConntrackEntries } from "../../../kernel/conntrack-entry.ts";
+import { hasTcx } from "../../../kernel/tcx.ts";
+import { hasXfrmPolicies } from "../../../kernel/xfrm-policy.ts";
+import { formatIp, type Ip } from "../../../lib/address.ts";
+import { type Clock, systemClock } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import type { Log } from "../../../lib/log.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import { runSliced } from "../../../lib/time-slice.ts";
+import { vtepName } from "../../tunnel-devices.ts";
+import { FlowCache, type Target } from "../cache.ts";
+import type { Connection } from "../kernel/datapath.ts";
+import { createFlowKernel } from "../kernel/linux.ts";
+import { detachAll, releaseLeftovers } from "../leftovers.ts";
+import { LinuxPaths } from "../paths.ts";
+import { createTotals } from "../report.ts";
+import { Tracking, type TrackingOptions } from "../tracking.ts";
+import { WatchFile } from "../watch-file.ts";
+import { markerPath, watchFilePath } from "./marker.ts";
+import { indexPeers } from "./peers.ts";
+import { FLOW_CACHE } from "./state.ts";
+
+const TCP = 6;
+const NEEDS_QDISC = "attaching would briefly drop packets on this kernel; to accept that, set flow_cache_qdisc to on";
+
+/** Connects the cache to the kernel, the overlay and the traffic counters. */
+export async function startFlowCache(context: FeatureContext): Promise<RunningFeature> {
+  const totals = createTotals();
+  let overlay: AppliedOverlay | undefined;
+  const { kernel, files, clock, log } = context;
+  const { addBytes } = context.get(trafficFeature);
+  const peersOf = memoLast(indexPeers);
+  const findPeer = (address: Ip) => {
+    const cluster = overlay?.cluster;
+    return cluster && peersOf(cluster)(address);
+  };
+  const edges = new WeakMap<Connection, Edge>();
+  const cache = new FlowCache({
+    kernel: createFlowKernel(kernel),
+    tracking: createTracking(context, clock, log, new WatchFile(files, watchFilePath(context))),
+    paths: new LinuxPaths({ kernel, clock, findPeer }),
+    clock,
+    log,
+    totals,
+    findTarget: () => findTarget(context, overlay),
+    hasIpsec: () => kernel.enter(hasXfrmPolicies),
+    countBytes: (connection, sent, received) => addBytes(edges.getOrInsertComputed(connection, toEdge), sent, received),
+    setInstalled(isInstalled) {
+      if (isInstalled) files.write(markerPath(context), "");
+      else files.remove(markerPath(context));
+    },
+    onStateChange: context.notifyStateChanged,
+  });
+  // Policies, isolation, encryption and virtual IPs all take effect through such changes, and report success later.
+  const unsubscribe = onForwardingChange(() => cache.revoke());
+  await cache.reconcile();
+  return {
+    state: FLOW_CACHE.provide({ report: () => cache.report(), totals }),
+    reload: () => void cache.reload(),
+    overlayApplied(applied) {
+      overlay = applied;
+      void cache.reconcile();
+    },
+    stop: (reason) => cache.stop(reason === "leave").finally(unsubscribe),
+  };
+}
+
+export function hasFilters({ kernel }: Host): boolean {
+  return createFlowKernel(kernel).findLinks().length > 0;
+}
+
+/** Detaches the programs of a stopped agent, and releases its connections if it was killed. */
+export async function removeFilters(host: Host, log: Log): Promise<void> {
+  const kernel = createFlowKernel(host.kernel);
+  // No later run continues the checks.
+  const tracking = createTracking(host, systemClock, log, { *load() {}, *save() {} });
+  await runSliced(releaseLeftovers(kernel, tracking), systemClock).finally(() => tracking.stop());
+  await runSliced(detachAll(kernel), systemClock);
+}
+
+function createTracking({ kernel }: Host, clock: Clock, log: Log, file: TrackingOptions["file"]): Tracking {
+  return new Tracking({
+    entries: openConntrackEntries((action) => kernel.enter(action)),
+    sysctl: (path) => kernel.sysctl(path),
+    file,
+    clock,
+    onError: (error) =>
+      log.warn("cannot check the connections that left the flow cache", { problem: messageOf(error) }),
+  });
+}
+
+function findTarget({ config, kernel }: Host, overlay: AppliedOverlay | undefined): Target {
+  if (config.flow_cache === "off") return "off";
+  if (overlay === undefined) return "waiting";
+  if (overlay.encryption !== undefined) return { suspended: "tunnel encryption is enabled" };
+  const link = kernel.link(vtepName(overlay.cluster.vni));
+  if (link?.vxlan === undefined) return { suspended: "the node has no VXLAN link" };
+  if (config.flow_cache_qdisc === "off" && !hasTcx(kernel, link)) return { suspended: NEEDS_QDISC };
+  return link.vxlan.local?.family === 6 ? { suspended: "the tunnel runs over IPv6" } : { tunnel: link.index };
+}
+
+function toEdge({ original, reply }: Connection): Edge {
+  return {
+    protocol: original.protocol === TCP ? "tcp" : "udp",
+    client: formatIp(original.source),
+    destination: formatIp(original.destination),
+    port: original.destinationPort,
+    backend: formatIp(reply.source),
+  };
+}

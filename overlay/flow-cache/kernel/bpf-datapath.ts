@@ -1,0 +1,218 @@
+import { BpfMap } from "../../../kernel/bpf/map.ts";
+import { closeProgram, loadProgram, programInfo } from "../../../kernel/bpf/program.ts";
+import { RingReader } from "../../../kernel/bpf/ring.ts";
+import type { Direction } from "../../../kernel/clsact.ts";
+import type { Kernel, Link } from "../../../kernel/kernel.ts";
+import { NetError } from "../../../lib/error.ts";
+import { readKernelClockNs, STOPPED, type Terms, toNanoseconds, writeTerms } from "./control.ts";
+import {
+  type Connection,
+  type Datapath,
+  type FlowEntry,
+  type FlowEvent,
+  invertTuple,
+  LEASE_MS,
+  type LinkRole,
+} from "./datapath.ts";
+import { decodeEntry, decodeEvent, encodeEntry, encodeKey, type LeaseClock } from "./entries.ts";
+import {
+  attachFilters,
+  detachFilters,
+  hasFilters,
+  hasForeignTrafficControl,
+  type LinkPrograms,
+  type LoadedProgram,
+} from "./filters.ts";
+import { ENTRY, FAMILIES, MAPS, type MapDescriptors, type MapName } from "./layout.ts";
+import { assembleLearn } from "./learn.ts";
+import { assembleTake } from "./take.ts";
+import { assembleWatch } from "./watch.ts";
+
+/** Only tests and the trial set these options. */
+export interface DatapathOptions {
+  readonly leaseMs?: number;
+  /** Replaces the time within which a flow must send enough packets to be reported. */
+  readonly watchWindowNs?: bigint;
+  /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
+  readonly gsoDecapFlag?: bigint;
+}
+
+const PROGRAMS = {
+  dcos_fc_watch: (maps, { watchWindowNs }) => assembleWatch(maps, watchWindowNs),
+  dcos_fc_take: (maps) => assembleTake(maps, "container"),
+  dcos_fc_learn: (maps) => assembleLearn(maps, "plain"),
+  dcos_fc_take_w: (maps, { gsoDecapFlag }) => assembleTake(maps, "uplink", gsoDecapFlag),
+  dcos_fc_learn_w: (maps) => assembleLearn(maps, "wire"),
+  dcos_fc_take_t: (maps) => assembleTake(maps, "tunnel"),
+} as const satisfies Record<string, (maps: MapDescriptors, options: DatapathOptions) => Uint8Array>;
+
+type ProgramName = keyof typeof PROGRAMS;
+
+const ROLES: Readonly<Record<LinkRole, Readonly<Record<Direction, ProgramName>>>> = {
+  tunnel: { ingress: "dcos_fc_take_t", egress: "dcos_fc_watch" },
+  container: { ingress: "dcos_fc_take", egress: "dcos_fc_learn" },
+  uplink: { ingress: "dcos_fc_take_w", egress: "dcos_fc_learn_w" },
+};
+
+/** The flow cache in a real kernel. Each map and program is created when it is first needed. */
+export class BpfDatapath implements Datapath {
+  readonly #kernel: Kernel;
+  readonly #maps = new Map<MapName, BpfMap>();
+  readonly #programs = new Map<ProgramName, LoadedProgram>();
+  readonly #events: RingReader;
+  readonly #options: DatapathOptions;
+  readonly #tunnels = new Map<number, Link>();
+  /** Tunnels get their take program only with the first uplink, because it needs the flow maps. */
+  #hasUplink = false;
+  #terms: Terms;
+  #isClosed = false;
+
+  constructor(kernel: Kernel, options: DatapathOptions = {}) {
+    this.#options = options;
+    this.#kernel = kernel;
+    this.#terms = { deadlineNs: 0n, leaseNs: toNanoseconds(options.leaseMs ?? LEASE_MS), generation: 1 };
+    try {
+      this.programsFor("tunnel");
+      this.#setTerms({});
+      this.#events = new RingReader(this.#map("events"));
+    } catch (error) {
+      this.#closeDescriptors();
+      throw error;
+    }
+  }
+
+  /** Loads the programs for a role, unless they are loaded already. */
+  programsFor(role: LinkRole): LinkPrograms {
+    const egress = this.#program(ROLES[role].egress);
+    return role === "tunnel" && !this.#hasUplink ? { egress } : { egress, ingress: this.#program(ROLES[role].ingress) };
+  }
+
+  attach(index: number, role: LinkRole): boolean {
+    const link = this.#kernel.linkAt(index);
+    if (link === undefined) {
+      const tried = `attach the flow cache to link ${index}`;
+      throw new NetError("not-found", { tried, said: "the link does not exist", errno: "ENODEV" });
+    }
+    if (role === "tunnel" && !this.#canBypass(link)) return false;
+    if (role === "uplink" && !this.#hasUplink) {
+      this.#hasUplink = true;
+      for (const tunnel of this.#tunnels.values()) attachFilters(this.#kernel, tunnel, this.programsFor("tunnel"));
+    }
+    const isAttached = attachFilters(this.#kernel, link, this.programsFor(role));
+    if (isAttached && role === "tunnel") this.#tunnels.set(index, link);
+    return isAttached;
+  }
+
+  isAttached(index: number, role: LinkRole): boolean {
+    if (!hasFilters(this.#kernel, index, this.programsFor(role))) return false;
+    const tunnel = role === "tunnel" ? this.#kernel.linkAt(index) : undefined;
+    return tunnel === undefined || this.#canBypass(tunnel);
+  }
+
+  detach(index: number): void {
+    this.#tunnels.delete(index);
+    detachFilters(this.#kernel, index);
+  }
+
+  insert(id: number, { original, reply }: Connection): void {
+    const flows = this.#map(`flows${original.source.family}`);
+    const [originalKey, replyKey] = [encodeKey(original), encodeKey(reply)];
+    flows.set(originalKey, encodeEntry(id, false, originalKey, invertTuple(reply)));
+    try {
+      flows.set(replyKey, encodeEntry(id, true, replyKey, invertTuple(original)));
+    } catch (error) {
+      flows.delete(originalKey);
+      throw error;
+    }
+  }
+
+  delete(connection: Connection): FlowEntry[] {
+    const { original, reply } = connection;
+    const entries = this.lookup(connection);
+    for (const tuple of [original, reply]) this.#maps.get(`flows${tuple.source.family}`)?.delete(encodeKey(tuple));
+    return entries;
+  }
+
+  lookup({ original, reply }: Connection): FlowEntry[] {
+    const clock = this.#readClock();
+    return [original, reply].flatMap((tuple) => {
+      const entry = this.#maps.get(`flows${tuple.source.family}`)?.get(encodeKey(tuple));
+      return entry === undefined ? [] : decodeEntry(entry, clock);
+    });
+  }
+
+  entries(): FlowEntry[] {
+    const clock = this.#readClock();
+    return FAMILIES.flatMap((family) => {
+      const flows = this.#maps.get(`flows${family}`);
+      if (flows === undefined) return [];
+      const { values, count } = flows.dump();
+      return Array.from({ length: count }, (_, index) => decodeEntry(values.subarray(index * ENTRY.bytes), clock));
+    });
+  }
+
+  waitForEvents(): Promise<void> {
+    return this.#events.wait();
+  }
+
+  takeEvents(max: number): FlowEvent[] {
+    return this.#events.take(max, decodeEvent);
+  }
+
+  revoke(): void {
+    this.#setTerms({ generation: (this.#terms.generation % 0xffff_ffff) + 1 });
+  }
+
+  renew(ms: number): void {
+    this.#setTerms({ deadlineNs: readKernelClockNs() + toNanoseconds(ms) });
+  }
+
+  close(): void {
+    if (this.#isClosed) return;
+    try {
+      this.#setTerms(STOPPED);
+    } finally {
+      this.#events.close();
+      this.#closeDescriptors();
+    }
+  }
+
+  /** Peers drop VXLAN over IPv6 without an outer UDP checksum, which the take program cannot produce. */
+  #canBypass(tunnel: Link): boolean {
+    return tunnel.vxlan?.local?.family !== 6 && !hasForeignTrafficControl(this.#kernel, tunnel);
+  }
+
+  #readClock(): LeaseClock {
+    return { generation: this.#terms.generation, nowNs: readKernelClockNs() };
+  }
+
+  #setTerms(changes: Partial<Terms>): void {
+    this.#terms = { ...this.#terms, ...changes };
+    writeTerms(this.#map("control"), this.#terms);
+  }
+
+  #map(name: MapName): BpfMap {
+    if (this.#isClosed) throw new Error("the flow cache is closed");
+    const map = this.#maps.get(name) ?? BpfMap.create(MAPS[name]);
+    this.#maps.set(name, map);
+    return map;
+  }
+
+  #program(name: ProgramName): LoadedProgram {
+    const loaded = this.#programs.get(name);
+    if (loaded !== undefined) return loaded;
+    const instructions = PROGRAMS[name]((map) => this.#map(map).descriptor, this.#options);
+    const descriptor = loadProgram({ name, hook: "traffic", instructions });
+    const program = { name, descriptor, id: programInfo(descriptor).id };
+    this.#programs.set(name, program);
+    return program;
+  }
+
+  #closeDescriptors(): void {
+    this.#isClosed = true;
+    for (const { descriptor } of this.#programs.values()) closeProgram(descriptor);
+    for (const map of this.#maps.values()) map.close();
+    this.#programs.clear();
+    this.#maps.clear();
+  }
+}

@@ -1,0 +1,91 @@
+import type { Field } from "../../../kernel/bpf/struct.ts";
+import { type Family, ipBytes, ipFromBytes } from "../../../lib/address.ts";
+import { equalBytes } from "../../../lib/bytes.ts";
+import type { EndReason, FlowEntry, FlowEvent, Tuple } from "./datapath.ts";
+import { defineEvent, defineKey, END, ENTRY, EVENT_ENDED } from "./layout.ts";
+
+const KEY = { 4: defineKey(4), 6: defineKey(6) } as const;
+const EVENT = defineEvent();
+const END_REASONS = new Map(Object.entries(END).map(([reason, code]) => [code as number, reason as EndReason]));
+
+const viewOf = (bytes: Uint8Array) => new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+const bytesOf = (bytes: Uint8Array, { offset, bytes: length }: Field) => bytes.subarray(offset, offset + length);
+
+export function encodeKey({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Uint8Array {
+  const layout = KEY[source.family];
+  const key = new Uint8Array(layout.bytes);
+  const view = viewOf(key);
+  key.set(ipBytes(source));
+  key.set(ipBytes(destination), layout.addresses.bytes / 2);
+  view.setUint16(layout.ports.offset, sourcePort);
+  view.setUint16(layout.ports.offset + 2, destinationPort);
+  view.setUint32(layout.protocol.offset, protocol, true);
+  return key;
+}
+
+export function decodeKey(family: Family, key: Uint8Array): Tuple {
+  const { addresses, ports, protocol } = KEY[family];
+  const view = viewOf(key);
+  return {
+    protocol: view.getUint32(protocol.offset, true),
+    source: ipFromBytes(key.subarray(0, addresses.bytes / 2)),
+    destination: ipFromBytes(key.subarray(addresses.bytes / 2, addresses.bytes)),
+    sourcePort: view.getUint16(ports.offset),
+    destinationPort: view.getUint16(ports.offset + 2),
+  };
+}
+
+/** Encodes an entry without a lease, for packets that arrive with `key` and must leave with the tuple `leaving`. */
+export function encodeEntry(id: number, isReply: boolean, key: Uint8Array, leaving: Tuple): Uint8Array {
+  const { addresses, ports } = KEY[leaving.source.family];
+  const translated = encodeKey(leaving);
+  const entry = new Uint8Array(ENTRY.bytes);
+  const view = viewOf(entry);
+  const deltaOf = (field: Field) => computeChecksumDelta(bytesOf(key, field), bytesOf(translated, field));
+  view.setUint32(ENTRY.id.offset, id, true);
+  view.setUint16(ENTRY.isReply.offset, Number(isReply), true);
+  view.setUint16(ENTRY.isTranslated.offset, Number(!equalBytes(key, translated)), true);
+  view.setUint32(ENTRY.addressDelta.offset, deltaOf(addresses), true);
+  view.setUint32(ENTRY.portDelta.offset, deltaOf(ports), true);
+  entry.set(translated, ENTRY.translated.offset);
+  return entry;
+}
+
+/** One's complement sums are sums modulo 0xffff. The words are in host byte order, as in the programs. */
+function computeChecksumDelta(before: Uint8Array, after: Uint8Array): number {
+  const sum = (bytes: Uint8Array) => bytes.reduce((total, byte, index) => total + (byte << (8 * (index % 2))), 0);
+  return (sum(after) + 0xffff - (sum(before) % 0xffff)) % 0xffff;
+}
+
+/** The current generation and time, which decide whether a lease is valid. */
+export interface LeaseClock {
+  readonly generation: number;
+  readonly nowNs: bigint;
+}
+
+export function decodeEntry(entry: Uint8Array, { generation, nowNs }: LeaseClock): FlowEntry {
+  const view = viewOf(entry);
+  const ended = END_REASONS.get(view.getUint16(ENTRY.ended.offset, true));
+  const isCurrent = view.getUint32(ENTRY.generation.offset, true) === generation;
+  return {
+    id: view.getUint32(ENTRY.id.offset, true),
+    isReply: view.getUint16(ENTRY.isReply.offset, true) !== 0,
+    packets: Number(view.getBigUint64(ENTRY.packets.offset, true)),
+    bytes: Number(view.getBigUint64(ENTRY.byteCount.offset, true)),
+    isLeased: ended === undefined && isCurrent && view.getBigUint64(ENTRY.until.offset, true) > nowNs,
+    ended,
+  };
+}
+
+export function decodeLeavingTuple(family: Family, entry: Uint8Array): Tuple {
+  return decodeKey(family, bytesOf(entry, ENTRY.translated));
+}
+
+export function decodeEvent(record: Uint8Array): FlowEvent {
+  const view = viewOf(record);
+  const read = ({ offset }: Field) => view.getUint32(offset, true);
+  const [kind, subject, detail] = [read(EVENT.kind), read(EVENT.subject), read(EVENT.detail)];
+  if (kind === EVENT_ENDED) return { kind: "ended", id: subject, reason: END_REASONS.get(detail) ?? "closing" };
+  const tuple = decodeKey(kind === 4 ? 4 : 6, record.subarray(EVENT.bytes));
+  return { kind: "candidate", tuple, tunnel: subject, from: detail };
+}

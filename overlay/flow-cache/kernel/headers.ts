@@ -1,0 +1,61 @@
+import { defineStruct, type Field, slice, span } from "../../../kernel/bpf/struct.ts";
+import type { Family } from "../../../lib/address.ts";
+
+/** Returns a 16-bit value as a little-endian load reads it from a packet. */
+export function toNetwork16(value: number): number {
+  return ((value & 0xff) << 8) | (value >> 8);
+}
+
+export const ETHER_TYPE = { 4: toNetwork16(0x0800), 6: toNetwork16(0x86dd) } as const;
+export const PROTOCOL = { tcp: 6, udp: 17 } as const;
+export const TCP_FLAG = { fin: 0x01, syn: 0x02, rst: 0x04, ack: 0x10 } as const;
+export const ECN = { mask: 3, notCapable: 0, capable0: 2, congested: 3 } as const;
+export const DSCP_MASK = 0xfc;
+/** Version 4 and a header of five words, which means no options. */
+export const PLAIN_IPV4 = 0x45;
+/** The More Fragments flag and the fragment offset. */
+export const FRAGMENT_MASK = toNetwork16(0x3fff);
+/** The first word of a VXLAN header that has a VNI and no extension (RFC 7348 section 5). */
+export const PLAIN_VXLAN = 0x08;
+
+const end = ({ offset, bytes }: Field): number => offset + bytes;
+
+const defineEthernet = (offset: number) => defineStruct({ macs: 12, type: 2 }, offset);
+const defineUdp = (offset: number) => defineStruct({ ports: 4, length: 2, checksum: 2 }, offset);
+const defineIpv4 = (offset: number) =>
+  defineStruct(
+    { version: 1, tos: 1, length: 2, id: 2, fragment: 2, ttl: 1, protocol: 1, checksum: 2, addresses: 8 },
+    offset,
+  );
+/** The traffic class straddles the first two bytes, and `id` is the low part of the flow label. */
+const defineIpv6 = (offset: number) =>
+  defineStruct({ version: 1, tos: 1, id: 2, length: 2, protocol: 1, ttl: 1, addresses: 32 }, offset);
+const defineTcp = (offset: number) =>
+  defineStruct(
+    { ports: 4, sequence: 4, acknowledgment: 4, dataOffset: 1, flags: 1, window: 2, checksum: 2, urgent: 2 },
+    offset,
+  );
+
+/** The headers of a frame that starts at `offset` in the packet. */
+export function defineFrame(family: Family, offset: number) {
+  const ethernet = defineEthernet(offset);
+  const ip = family === 4 ? defineIpv4(end(ethernet)) : defineIpv6(end(ethernet));
+  /** Meaningful only for IPv4. */
+  const ipv4 = defineIpv4(end(ethernet));
+  return { family, ethernet, ip, ipv4, udp: defineUdp(end(ip)), tcp: defineTcp(end(ip)) };
+}
+
+export type Frame = ReturnType<typeof defineFrame>;
+
+/** The outer headers of a VXLAN packet. */
+export const OUTER = defineFrame(4, 0);
+export const OUTER_PORT = slice(OUTER.udp.ports, 2, 2);
+export const VXLAN = defineStruct({ flags: 4, vni: 4 }, end(OUTER.udp));
+export const ENCAPSULATION = span(OUTER.ethernet, VXLAN);
+
+/** A program sees plain frames on a veth or VXLAN link, and encapsulated frames on the uplink. */
+export type Side = "plain" | "wire";
+
+export function frameOffset(side: Side): number {
+  return side === "wire" ? ENCAPSULATION.bytes : 0;
+}

@@ -1,0 +1,156 @@
+import type { Register } from "../../../kernel/bpf/assembler.ts";
+import { defineStruct, type Field, type Operand, StructAssembler, split } from "../../../kernel/bpf/struct.ts";
+import type { Family } from "../../../lib/address.ts";
+import {
+  defineDeparture,
+  defineEvent,
+  defineKey,
+  END,
+  ENTRY,
+  EVENT_ENDED,
+  MAX_KEY_BYTES,
+  type MapDescriptors,
+  type MapName,
+  NOTE,
+  NOTES,
+} from "./layout.ts";
+
+/** Registers that survive helper calls. Any building block may overwrite r0 to r5 unless it says otherwise. */
+export const R = { skb: "r6", packet: "r7", entry: "r8", note: "r9", stack: "r10" } as const;
+
+const word = (offset: number): Operand => [R.skb, { offset, bytes: 4 }];
+
+/** Fields of struct __sk_buff (linux/bpf.h). Older kernels accept only a register as the source of a store. */
+export const SKB = {
+  length: word(0),
+  mark: word(8),
+  protocol: word(16),
+  hasVlan: word(20),
+  priority: word(32),
+  ingressLink: word(36),
+  link: word(40),
+  tcIndex: word(44),
+  data: word(76),
+  dataEnd: word(80),
+  gsoSegments: word(164),
+  gsoSize: word(176),
+} as const;
+
+const LOCAL_SIZES = {
+  /** An event directly precedes the key, so that a candidate needs no copy. */
+  event: defineEvent().bytes,
+  key: MAX_KEY_BYTES,
+  departure: defineDeparture(0).bytes,
+  now: 8,
+  /** The length of the IP packet. */
+  length: 4,
+  /** The length of the largest IP packet after segmentation. */
+  segment: 4,
+  /** The FIN, SYN, RST and ACK flags. A UDP datagram counts as an ACK. */
+  flags: 4,
+  trafficClass: 4,
+  dscpAndTtl: 4,
+  /** The key for an array lookup. */
+  index: 4,
+  outerId: 8,
+};
+
+/** The stack frame of all programs. */
+export const LOCAL = defineStruct(LOCAL_SIZES, -defineStruct(LOCAL_SIZES).bytes);
+export const LOCAL_EVENT = defineEvent(LOCAL.event.offset);
+export const LOCAL_DEPARTURE = defineDeparture(LOCAL.departure.offset);
+export const localKey = (family: Family) => defineKey(family, LOCAL.key.offset);
+
+export const inPacket = (field: Field): Operand => [R.packet, field];
+export const inEntry = (field: Field): Operand => [R.entry, field];
+export const inNote = (field: Field): Operand => [R.note, field];
+export const onStack = (field: Field): Operand => [R.stack, field];
+
+/** The label at which a program leaves the packet to the next filter and the kernel. */
+export const PASS = "pass";
+const TC_ACT_UNSPEC = -1;
+
+/** A tc program under construction, with the building blocks that all flow cache programs share. */
+export class Program extends StructAssembler {
+  readonly #maps: MapDescriptors;
+
+  private constructor(maps: MapDescriptors) {
+    super();
+    this.#maps = maps;
+  }
+
+  /** Returns the bytecode of a program that runs `body` and then passes the packet on. */
+  static assemble(maps: MapDescriptors, body: (program: Program) => void): Uint8Array {
+    const program = new Program(maps).move(R.skb, "r1");
+    body(program);
+    return program.label(PASS).move("r0", TC_ACT_UNSPEC).exit().finish();
+  }
+
+  /** Jumps unless the field has this value. Overwrites only r0. */
+  require(operand: Operand, value: number, otherwise = PASS): this {
+    return this.get("r0", operand).jumpIf("r0", "!=", value, otherwise);
+  }
+
+  /** Jumps unless the linear data includes `field`. The verifier demands this check. Overwrites only r0 and r1. */
+  requireData({ offset, bytes }: Field, otherwise = PASS): this {
+    this.address("r0", inPacket({ offset: offset + bytes, bytes: 0 }));
+    return this.get("r1", SKB.dataEnd).jumpIf("r0", ">", "r1", otherwise);
+  }
+
+  /** Loads the packet pointer. Helpers that can move the data invalidate it. */
+  loadPacket(field: Field, otherwise = PASS): this {
+    return this.get(R.packet, SKB.data).requireData(field, otherwise);
+  }
+
+  /** Loads the address of the control block. */
+  loadControl(dst: Register): this {
+    return this.mapValue(dst, this.#maps("control"));
+  }
+
+  /** Loads a pointer to the element with this key, or passes the packet on. */
+  lookUp(dst: Register, map: MapName, key: Operand): this {
+    this.address("r2", key).map("r1", this.#maps(map)).call("map_lookup_elem");
+    return this.jumpIf("r0", "==", 0, PASS).move(dst, "r0");
+  }
+
+  /** Loads a pointer to this CPU's note for a token, whichever packet it describes. */
+  selectNote(token: Register): this {
+    this.move("r0", token).compute("and", "r0", NOTES - 1);
+    return this.put(onStack(LOCAL.index), "r0").lookUp(R.note, "notes", onStack(LOCAL.index));
+  }
+
+  /** Like {@link selectNote}, but passes the packet on if the note has been reused. `token` must survive calls. */
+  findNote(token: Register): this {
+    return this.selectNote(token).get("r0", inNote(NOTE.token)).jumpIf("r0", "!=", token, PASS);
+  }
+
+  /** Sends the event on the stack, followed by `keyBytes` of the key, to the agent. */
+  sendEvent(keyBytes = 0): this {
+    this.put(onStack(LOCAL_EVENT.unused), 0);
+    this.map("r1", this.#maps("events")).address("r2", onStack(LOCAL_EVENT));
+    return this.move("r3", LOCAL_EVENT.bytes + keyBytes)
+      .move("r4", 0)
+      .call("ringbuf_output");
+  }
+
+  /** Stops caching the entry and reports that. */
+  endEntry(reason: keyof typeof END): this {
+    this.put(inEntry(ENTRY.ended), END[reason]);
+    this.put(onStack(LOCAL_EVENT.kind), EVENT_ENDED).put(onStack(LOCAL_EVENT.detail), END[reason]);
+    return this.copy(onStack(LOCAL_EVENT.subject), inEntry(ENTRY.id)).sendEvent();
+  }
+
+  /** Adds the words of a field, which starts at an even offset of the packet, to `sum`. Overwrites only r0. */
+  addWords(sum: Register, field: Field): this {
+    for (const piece of split(field, 4)) this.get("r0", inPacket(piece)).compute("add", sum, "r0");
+    return this;
+  }
+
+  /** Reduces a sum of less than 48 bits to its 16-bit one's complement sum (RFC 1071). Overwrites only r0. */
+  fold(sum: Register): this {
+    for (let round = 0; round < 4; round++) {
+      this.move("r0", sum).compute("rsh", "r0", 16).compute("and", sum, 0xffff).compute("add", sum, "r0");
+    }
+    return this;
+  }
+}

@@ -1,0 +1,163 @@
+import { slice } from "../../../kernel/bpf/struct.ts";
+import type { Family } from "../../../lib/address.ts";
+import {
+  DSCP_MASK,
+  defineFrame,
+  ECN,
+  ENCAPSULATION,
+  ETHER_TYPE,
+  type Frame,
+  frameOffset,
+  OUTER,
+  PROTOCOL,
+  type Side,
+} from "./headers.ts";
+import { defineKey, ENTRY } from "./layout.ts";
+import { inEntry, inPacket, LOCAL, LOCAL_DEPARTURE, localKey, onStack, type Program, R, SKB } from "./program.ts";
+
+/** The mode and flags of bpf_skb_adjust_room (linux/bpf.h). */
+const BPF_ADJ_ROOM_MAC = 1;
+const ROOM = {
+  fixedGso: 1n << 0n,
+  encapIpv4: 1n << 1n,
+  encapUdp: 1n << 4n,
+  keepChecksum: 1n << 5n,
+  encapEthernet: (1n << 6n) | (BigInt(OUTER.ethernet.bytes) << 56n),
+  decapToIpv6: 1n << 8n,
+  decapUdp: 1n << 10n,
+} as const;
+const BPF_CSUM_LEVEL_DEC = 2;
+/** Flags of bpf_l4_csum_replace. The second keeps a UDP checksum of zero, and never produces one. */
+const BPF_F_PSEUDO_HDR = 1 << 4;
+const BPF_F_MARK_MANGLED_0 = 1 << 5;
+const TC_ACT_SHOT = 2;
+const MAX_IP_LENGTH = 0xffff;
+
+/** Leaves 0 in r0 on success. On failure, the packet is unchanged. */
+function adjustRoom(p: Program, bytes: number, flags: bigint): void {
+  p.move("r1", R.skb).move("r2", bytes).move("r3", BPF_ADJ_ROOM_MAC).constant("r4", flags).call("skb_adjust_room");
+}
+
+/** Makes room for the outer headers, and tells the offloads about them. */
+export function addRoom(p: Program, otherwise: string): void {
+  p.get("r0", onStack(LOCAL.length)).jumpIf("r0", ">", MAX_IP_LENGTH - ENCAPSULATION.bytes, otherwise);
+  // Each segment gets its own identification, and the helper resets the segment count.
+  p.get("r1", SKB.gsoSegments);
+  p.block((done) => p.jumpIf("r1", "!=", 0, done).move("r1", 1));
+  p.get("r0", inEntry(ENTRY.nextOuterId)).put(onStack(LOCAL.outerId), "r0");
+  p.compute("add", "r0", "r1").put(inEntry(ENTRY.nextOuterId), "r0");
+  adjustRoom(p, ENCAPSULATION.bytes, ROOM.fixedGso | ROOM.encapIpv4 | ROOM.encapUdp | ROOM.encapEthernet);
+  p.jumpIf("r0", "!=", 0, otherwise);
+}
+
+/**
+ * Removes the outer headers. Kernels without `gsoFlag` cannot clear the tunnel state of a GSO packet, which would break
+ * its segmentation if the container forwards it. Before Linux 6.3, they cannot change the protocol to IPv6 either.
+ */
+export function decapsulate(p: Program, family: Family, otherwise: string, gsoFlag: bigint = ROOM.decapUdp): void {
+  const flags = ROOM.fixedGso | ROOM.keepChecksum | (family === 6 ? ROOM.decapToIpv6 : 0n);
+  p.block((done) => {
+    adjustRoom(p, -ENCAPSULATION.bytes, flags | gsoFlag);
+    p.jumpIf("r0", "==", 0, done).require(SKB.gsoSize, 0, otherwise);
+    adjustRoom(p, -ENCAPSULATION.bytes, flags);
+    p.jumpIf("r0", "!=", 0, otherwise);
+  });
+  // The device's verdict on the outer checksum must not count for the inner one.
+  p.move("r1", R.skb).move("r2", BPF_CSUM_LEVEL_DEC).call("csum_level");
+}
+
+/** Applies NAT and the TTL step, and writes the headers for `departure`, for which the packet has been resized. */
+export function rewritePacket(p: Program, departure: Side, family: Family): void {
+  const frame = defineFrame(family, frameOffset(departure));
+  p.block((done) => {
+    p.require(inEntry(ENTRY.isTranslated), 1, done);
+    translate(p, frame);
+  });
+  if (family === 6) updateReceiveChecksum(p);
+  reloadPacket(p, frame);
+  p.get("r0", inPacket(frame.ip.ttl)).compute("sub", "r0", 1).put(inPacket(frame.ip.ttl), "r0");
+  if (family === 4) {
+    // The TTL is the first byte of its word.
+    p.get("r2", inPacket(frame.ipv4.checksum))
+      .compute("xor", "r2", 0xffff)
+      .compute("add", "r2", 0xffff - 1);
+    p.get("r0", inEntry(ENTRY.addressDelta)).compute("add", "r2", "r0");
+    p.fold("r2").compute("xor", "r2", 0xffff).put(inPacket(frame.ipv4.checksum), "r2");
+  }
+  if (departure === "plain") {
+    p.copy(inPacket(frame.ethernet.macs), onStack(slice(LOCAL_DEPARTURE.headers, 0, frame.ethernet.macs.bytes)), 8);
+    p.put(inPacket(frame.ethernet.type), ETHER_TYPE[family]);
+  } else {
+    p.copy(inPacket(slice(OUTER.ethernet, 0, frame.ip.offset)), onStack(LOCAL_DEPARTURE.headers), 8);
+    completeEncapsulation(p);
+  }
+}
+
+/** The headers were linear before, so the check is only for the verifier. A half-rewritten packet must not continue. */
+function reloadPacket(p: Program, { udp }: Frame): void {
+  p.block((loaded) => {
+    p.block((missing) => p.loadPacket(udp, missing).jump(loaded));
+    p.move("r0", TC_ACT_SHOT).exit();
+  });
+}
+
+/** Only the helper knows whether the transport checksum is finished or left to the device (CHECKSUM_PARTIAL). */
+function translate(p: Program, frame: Frame): void {
+  const { family, ip, tcp, udp } = frame;
+  const updateChecksum = (offset: number, flags: number): void => {
+    for (const [delta, scope] of [
+      [ENTRY.addressDelta, BPF_F_PSEUDO_HDR],
+      [ENTRY.portDelta, 0],
+    ] as const) {
+      p.move("r1", R.skb).move("r2", offset).move("r3", 0).get("r4", inEntry(delta));
+      p.move("r5", flags | scope).call("l4_csum_replace");
+    }
+  };
+  p.block((done) => {
+    p.block((notTcp) => {
+      p.require(onStack(localKey(family).protocol), PROTOCOL.tcp, notTcp);
+      updateChecksum(tcp.checksum.offset, 0);
+      p.jump(done);
+    });
+    updateChecksum(udp.checksum.offset, BPF_F_MARK_MANGLED_0);
+  });
+  const translated = defineKey(family, ENTRY.translated.offset);
+  reloadPacket(p, frame);
+  p.copy(inPacket(ip.addresses), inEntry(translated.addresses), 8).copy(inPacket(udp.ports), inEntry(translated.ports));
+}
+
+/**
+ * Keeps the device's sum of the whole packet (CHECKSUM_COMPLETE) correct. In IPv4, the header checksum cancels the
+ * changes of the addresses and the TTL. IPv6 has none.
+ */
+function updateReceiveChecksum(p: Program): void {
+  // The hop limit is the second byte of its word.
+  p.get("r2", inEntry(ENTRY.addressDelta)).compute("add", "r2", 0xffff - 0x100);
+  p.move("r1", R.skb).call("csum_update");
+}
+
+/** Sets the fields of the outer headers that differ between packets. */
+function completeEncapsulation(p: Program): void {
+  const { ipv4, udp } = OUTER;
+  // As in the kernel, the outer header copies the ECN field, except for a congestion mark.
+  p.get("r2", onStack(LOCAL.trafficClass)).compute("and", "r2", ECN.mask);
+  p.block((done) => p.jumpIf("r2", "!=", ECN.congested, done).move("r2", ECN.capable0));
+  p.get("r0", inPacket(ipv4.tos)).compute("and", "r0", DSCP_MASK).compute("or", "r0", "r2");
+  p.put(inPacket(ipv4.tos), "r0");
+  for (const header of [ipv4, udp]) {
+    p.get("r0", SKB.length).compute("sub", "r0", header.offset).swap16("r0").put(inPacket(header.length), "r0");
+  }
+  p.get("r0", onStack(LOCAL.outerId)).swap16("r0").put(inPacket(ipv4.id), "r0");
+  // eBPF cannot request an outer UDP checksum for each segment. Over IPv4, none is needed (RFC 7348 section 5).
+  p.put(inPacket(udp.checksum), 0).put(inPacket(ipv4.checksum), 0);
+  p.move("r2", 0).addWords("r2", ipv4).fold("r2").compute("xor", "r2", 0xffff).put(inPacket(ipv4.checksum), "r2");
+}
+
+/** Counts the packet and sends it to the egress of its link, where qdiscs, filters and captures still see it. */
+export function redirect(p: Program): void {
+  p.move("r0", 1).atomicAdd(R.entry, ENTRY.packets.offset, "r0");
+  p.get("r0", onStack(LOCAL.length)).atomicAdd(R.entry, ENTRY.byteCount.offset, "r0");
+  // A token that came with the packet must not pass for netfilter's verdict.
+  p.move("r0", 0).put(SKB.tcIndex, "r0").copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
+  p.get("r1", onStack(LOCAL_DEPARTURE.link)).move("r2", 0).call("redirect").exit();
+}

@@ -1,0 +1,25 @@
+import { listTable } from "../../../agent/cleanup/feature-tables.ts";
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
+import { TUNNEL_TABLE } from "../tunnel-filter.ts";
+import { TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
+import { RunningGuard } from "./start.ts";
+
+const FINDINGS: FeatureFindings<TunnelFilterObservations> = {
+  rules: TUNNEL_FILTER_RULES,
+  observe: (state) => ({ droppedTunnelSources: state.droppedTunnelSources?.() }),
+};
+
+/**
+ * Makes source addresses trustworthy: binds containers' addresses to their bridge ports, and accepts VXLAN only from
+ * members. To make a request before the overlay's first pass, start between this feature and the overlay.
+ */
+export const guardFeature: Feature<RunningGuard> = {
+  name: "guard",
+  since: "0.3.0",
+  start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
+  tables: [TUNNEL_TABLE],
+  resources: async (host) => listTable(host, TUNNEL_TABLE, { since: "0.3.0", isProtection: true }),
+  findings: FINDINGS,
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+};

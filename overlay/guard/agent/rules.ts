@@ -1,0 +1,24 @@
+import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+import { truncateList } from "../../../lib/log.ts";
+
+const MAX_LISTED = 5;
+
+export interface TunnelFilterObservations {
+  /** The addresses whose VXLAN packets were dropped in the last two minutes. */
+  readonly droppedTunnelSources?: readonly string[] | undefined;
+}
+
+export const TUNNEL_FILTER_RULES: readonly DiagnosisRule<TunnelFilterObservations>[] = [
+  {
+    kind: "tunnel-source-dropped",
+    severity: "notice",
+    *find({ droppedTunnelSources: sources = [] }) {
+      if (sources.length === 0) return;
+      yield {
+        object: "VXLAN filter",
+        cause: `this node recently dropped VXLAN packets from addresses of no known member: ${truncateList(sources, MAX_LISTED).join(", ")}`,
+        remedy: "if a member sends from such an address, add the address to the setting vxlan_extra_sources",
+      };
+    },
+  },
+];

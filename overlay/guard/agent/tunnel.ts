@@ -1,0 +1,190 @@
+import type { FeatureContext } from "../../../agent/feature.ts";
+import { overlayScopeOf } from "../../../cluster/networks/scope.ts";
+import { isGuestBridge, usableAddresses } from "../../../cluster/own-address.ts";
+import type { ClusterSource, KnownCluster } from "../../../cluster/source.ts";
+import { LIMIT } from "../../../facts/limit.ts";
+import type { Snapshot } from "../../../facts/view.ts";
+import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
+import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
+import { formatIp, ipFromBytes, parseIp } from "../../../lib/address.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { type Loop, startLoop } from "../../../lib/loop.ts";
+import { parseNetworkPool } from "../../agent/settings.ts";
+import { computeGuards, type GuardRequest } from "../request.ts";
+import { buildTunnelFilter, chooseTunnelSources, DROPPED_SETS, TUNNEL_TABLE } from "../tunnel-filter.ts";
+
+const OPERATION = "accept VXLAN from members only";
+/** Shares the wake-up of the agent's other polls. */
+const POLL_INTERVAL_MS = 2000;
+/** Drops usually begin with a change of the filter. After this many polls without drops, only one in so many reads. */
+const POLLS_PER_QUIET_READ = 5;
+/** Each change rebuilds the table, which takes about 10 µs per member. */
+const MIN_GAP_MS = 200;
+const FIRST_RETRY_MS = 1000;
+const MAX_RETRY_MS = 30_000;
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "random" | "retries"> & {
+  readonly source: ClusterSource;
+};
+
+/** Keeps the VXLAN filter in sync with the cluster's members, and announces this node's own source addresses. */
+export class TunnelGuard {
+  /** The addresses whose packets the filter has recently dropped. */
+  droppedSources: readonly string[] = [];
+  readonly #dependencies: Dependencies;
+  readonly #requests: () => readonly GuardRequest[];
+  readonly #table: ManagedTable;
+  readonly #loop: Loop;
+  readonly #cancellations: readonly Cancel[];
+  #hasFilter = false;
+  #hasTenants = false;
+  /** The number of polls since the filter changed or had dropped sources. */
+  #quietPolls = 0;
+  #seen: readonly [KnownCluster | undefined, readonly GuardRequest[]] | undefined;
+  #seenAddresses: string | undefined;
+
+  constructor(dependencies: Dependencies, requests: () => readonly GuardRequest[]) {
+    const { config, kernel, clock, random, source } = dependencies;
+    this.#dependencies = dependencies;
+    this.#requests = requests;
+    // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
+    const protects = () => this.#hasTenants && config.protect_tables === "on";
+    this.#table = new ManagedTable(kernel.nftables, TUNNEL_TABLE, { protects });
+    this.announceSources(kernel.addresses());
+    this.#loop = startLoop({
+      run: () => this.#reconcile(),
+      clock,
+      random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error) => this.#report(messageOf(error)),
+    });
+    this.#cancellations = [
+      every(clock, POLL_INTERVAL_MS, () => this.#poll()),
+      source.facts.view.subscribe(({ nodes: { added, changed, removed } }) => {
+        const hasMoved = ({ before, after }: (typeof changed)[number]) =>
+          !Bun.deepEquals(before.fact.body.tunnelSources, after.fact.body.tunnelSources);
+        if (added.length + removed.length > 0 || changed.some(hasMoved)) this.request();
+      }),
+    ];
+  }
+
+  request(): void {
+    this.#loop.request();
+  }
+
+  followChanges(): void {
+    const [known, requests] = [this.#dependencies.source.current(), this.#requests()];
+    if (this.#seen?.[0] === known && this.#seen?.[1] === requests) return;
+    this.request();
+    this.#seen = [known, requests];
+  }
+
+  /** Does not wait for the loop, whose next pass can come after the tunnel or an isolated network exists. */
+  installIfMissing(): void {
+    if (this.#hasFilter || this.#loop.status().failuresInARow > 0) return;
+    try {
+      this.#reconcile();
+    } catch {
+      // The pass reports the error.
+      this.request();
+    }
+  }
+
+  /** Publishes every address that the kernel can choose as the source of this node's tunnel packets. */
+  announceSources(all: readonly LinkAddress[]): void {
+    const { kernel, source } = this.#dependencies;
+    const addresses = all.filter(({ scope }) => scope === "global");
+    const key = addresses.map(({ dev, address, tentative }) => `${dev} ${address.ip.value} ${tentative}`).join();
+    if (key === this.#seenAddresses) return;
+    this.#seenAddresses = key;
+    // A host that gets its routes from a routing daemon often has its address on the loopback interface.
+    const candidates = [...usableAddresses(kernel), ...addresses.filter(({ dev }) => dev === "lo")];
+    const { family } = parseIp(source.self.addresses[0] ?? "0.0.0.0");
+    const usable = candidates.filter(({ dev, address }) => address.ip.family === family && !isGuestBridge(kernel, dev));
+    const sources = [...new Set(usable.map(({ address }) => formatIp(address.ip)))].sort();
+    source.publishTunnelSources(sources.length > LIMIT.addresses ? undefined : sources);
+  }
+
+  /**
+   * Removes the filter unless a tenant or the operator requires it. After a rollback, an earlier release would not
+   * update the filter, and would cut off every node that joins later.
+   */
+  async stop(): Promise<void> {
+    for (const cancel of this.#cancellations) cancel();
+    await this.#loop.stop();
+    if (!this.#hasFilter) return;
+    if (this.#isRequired()) this.#table.release();
+    else this.#table.remove();
+  }
+
+  #reconcile(): void {
+    const { config, retries, source } = this.#dependencies;
+    const known = source.current();
+    if (known === undefined) return;
+    const { cluster, isComplete } = known;
+    const guards = [...computeGuards(cluster.overlays, this.#requests()).values()];
+    this.#hasTenants = guards.some(({ bindAddresses }) => bindAddresses);
+    const sources = chooseTunnelSources({
+      cluster,
+      mode: config.vxlan_filter,
+      extraSources: parseNetworkPool(config.vxlan_extra_sources) ?? [],
+      announced: listAnnouncedSources(source.facts.view.snapshot()),
+      isComplete: isComplete && !overlayScopeOf(config).isShared,
+      hasTenants: this.#hasTenants,
+    });
+    this.#apply(sources === undefined ? [] : buildTunnelFilter({ port: cluster.port, vni: cluster.vni, sources }));
+    retries.note(OPERATION, undefined);
+  }
+
+  #isRequired(): boolean {
+    return this.#hasTenants || this.#dependencies.config.vxlan_filter === "on";
+  }
+
+  /** A host without nftables is healthy as long as neither a tenant nor the operator requires the filter. */
+  #report(problem: string): void {
+    const { retries, log } = this.#dependencies;
+    const isRequired = this.#isRequired();
+    retries.note(OPERATION, isRequired ? problem : undefined, "hosts outside the cluster can send into its overlays");
+    if (!isRequired && this.#loop.status().failuresInARow === 1) log.warn("VXLAN filter unavailable", { problem });
+  }
+
+  #apply(commands: readonly string[]): void {
+    const { log } = this.#dependencies;
+    const outcome = this.#table.put(commands);
+    this.#hasFilter = commands.length > 0;
+    if (outcome === "removed") log.info("VXLAN filter removed");
+    if (outcome === "repaired") log.warn("VXLAN filter restored");
+    if (outcome === "unchanged" && this.#hasFilter) return;
+    this.droppedSources = [];
+    this.#quietPolls = 0;
+  }
+
+  #poll(): void {
+    try {
+      if (this.#table.hasDrift()) this.request();
+      if (!this.#hasFilter) return;
+      this.#quietPolls += 1;
+      if (this.#quietPolls > POLLS_PER_QUIET_READ && this.#quietPolls % POLLS_PER_QUIET_READ !== 0) return;
+      this.droppedSources = readDroppedSources(this.#dependencies.kernel);
+      if (this.droppedSources.length > 0) this.#quietPolls = 0;
+    } catch {
+      // The pass reports the error.
+      this.request();
+    }
+  }
+}
+
+function listAnnouncedSources({ nodes }: Snapshot) {
+  return new Map([...nodes].map(([id, { fact }]) => [id, fact.body.tunnelSources?.map(parseIp)]));
+}
+
+/** A raw read needs one request for each set, and a text read needs two. */
+function readDroppedSources({ nftables }: Kernel): string[] {
+  const elements = Object.values(DROPPED_SETS).flatMap((set) => nftables.rawElements("inet", TUNNEL_TABLE, set) ?? []);
+  return elements.map(({ key }) => formatIp(ipFromBytes(Uint8Array.fromHex(key)))).sort();
+}

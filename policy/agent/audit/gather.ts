@@ -1,0 +1,110 @@
+import * as v from "valibot";
+import { defineMethod, type Rpc } from "../../../cluster/rpc/rpc.ts";
+import type { Clock } from "../../../lib/clock.ts";
+import { compareText } from "../../../lib/compare-text.ts";
+import { messageOf, NetError } from "../../../lib/error.ts";
+import { forEachSliced } from "../../../lib/time-slice.ts";
+import type { NodeEnforcement } from "../../api/policies.ts";
+import type { AuditCoverage, IncompleteNode } from "../../api/policy-audit.ts";
+import { addDenials, type Denial, type DenialFilter, denialKey, matchesFilter } from "../../denials/denial.ts";
+import type { DenialLog } from "../../denials/log.ts";
+import { packDenials, unpackDenials } from "../../denials/packed.ts";
+
+const MAX_RESPONSE_BYTES = 3 * 1024 * 1024;
+const CONCURRENCY = 16;
+/** No further node is queried after this time, so that the last response still precedes the API's timeout. */
+const GATHER_LIMIT_MS = 12_000;
+export const MAX_GATHERED = 50_000;
+const MAX_NODES_PER_DENIAL = 5;
+
+const text = v.optional(v.pipe(v.string(), v.maxLength(2000)));
+
+export const LIST_DENIALS = defineMethod({
+  name: "policy.denials",
+  request: v.object({
+    outcome: v.optional(v.picklist(["refused", "audited"])),
+    policy: text,
+    task: text,
+    port: text,
+    maxAgeMs: v.optional(v.number()),
+  }) as v.GenericSchema<unknown, DenialFilter>,
+  // `unpackDenials` validates `packed` in time slices.
+  response: v.object({ hasTable: v.boolean(), hasOverflowed: v.boolean(), packed: v.unknown() }),
+  timeoutMs: 5000,
+});
+
+export async function answerDenials(log: DenialLog, hasTable: boolean, filter: DenialFilter, now: number) {
+  const matching = log.list().filter((denial) => matchesFilter(denial, filter, now));
+  const packed = await packDenials(matching, MAX_RESPONSE_BYTES);
+  const hasLostTraffic = Object.entries(log.overflowedAt).some(
+    ([outcome, at]) => (filter.outcome ?? outcome) === outcome && now - at <= (filter.maxAgeMs ?? now),
+  );
+  return { hasTable, hasOverflowed: hasLostTraffic || packed.denials.length < matching.length, packed };
+}
+
+export interface GatheredDenial {
+  readonly denial: Denial;
+  /** Node names. */
+  readonly nodes: readonly string[];
+}
+
+export interface Gathered extends AuditCoverage {
+  /** Latest first. */
+  readonly entries: readonly GatheredDenial[];
+}
+
+type Gap = Pick<IncompleteNode, "state" | "cause">;
+
+/** Queries all nodes and adds up their denials. A node that fails does not fail the query. */
+export async function gatherDenials(
+  { rpc, clock }: { readonly rpc: Pick<Rpc, "call">; readonly clock: Pick<Clock, "monotonic"> },
+  nodes: readonly NodeEnforcement[],
+  filter: DenialFilter,
+): Promise<Gathered> {
+  const deadline = clock.monotonic() + GATHER_LIMIT_MS;
+  const merged = new Map<string, GatheredDenial>();
+  const incomplete: IncompleteNode[] = [];
+  let responded = 0;
+
+  const query = async ({ id, name, state, problem }: NodeEnforcement): Promise<Gap | undefined> => {
+    const cause = problem?.cause ?? "";
+    if (state === "older-release" || state === "dcos-mode") return { state: "not-enforcing", cause };
+    if (state === "unreachable") return { state: "no-response", cause: "the node is unreachable" };
+    if (clock.monotonic() > deadline) return { state: "no-response", cause: "other nodes used up the time limit" };
+    const { hasTable, hasOverflowed, packed } = await rpc.call(id, LIST_DENIALS, filter);
+    let isCut = false;
+    await forEachSliced(unpackDenials(packed), (denial) => {
+      const key = denialKey(denial);
+      const known = merged.get(key);
+      isCut ||= known === undefined && merged.size >= MAX_GATHERED;
+      if (known === undefined && isCut) return;
+      const names = [...(known?.nodes ?? []), name].sort().slice(0, MAX_NODES_PER_DENIAL);
+      merged.set(key, { denial: addDenials(known?.denial, denial), nodes: names });
+    });
+    responded++;
+    if (state === "failed" || !hasTable)
+      return { state: "not-enforcing", cause: cause || "the node has no policy rules" };
+    if (isCut) return { state: "overflowed", cause: `the cluster has more than ${MAX_GATHERED} entries; use a filter` };
+    return hasOverflowed ? { state: "overflowed", cause: "the node has lost some of its records" } : undefined;
+  };
+
+  const queue = nodes.values();
+  const work = async (): Promise<void> => {
+    for (const node of queue) {
+      const gap = await query(node).catch(describeFailure);
+      if (gap !== undefined) incomplete.push({ id: node.id, name: node.name, ...gap });
+    }
+  };
+  await Promise.all(Array.from({ length: CONCURRENCY }, work));
+  return {
+    responded,
+    incomplete: incomplete.sort((a, b) => compareText(a.name, b.name)),
+    entries: [...merged.values()].sort((a, b) => b.denial.lastSeen - a.denial.lastSeen),
+  };
+}
+
+function describeFailure(error: unknown): Gap {
+  if (!(error instanceof NetError)) return { state: "no-response", cause: messageOf(error) };
+  if (error.code === "unsupported") return { state: "not-enforcing", cause: "the node has not received any policy" };
+  return { state: "no-response", cause: error.said ?? error.message };
+}

@@ -1,0 +1,127 @@
+import type { FeatureContext } from "../../../agent/feature.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import { readTimedSet } from "../../../kernel/nft/timed-set.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf, NetError } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import type { AuditObservation } from "../../api/policy-audit.ts";
+import { DenialLog } from "../../denials/log.ts";
+import { PartyResolver } from "../../denials/parties.ts";
+import type { Policy } from "../../model.ts";
+import { formatWorkload } from "../../selector.ts";
+import { POLICY_TABLE } from "../../table/objects.ts";
+import { createLocator } from "../locator.ts";
+import type { WorkloadLease } from "../workloads.ts";
+import { DenialCollector } from "./collector.ts";
+import { ExecutorDenials } from "./executor-denials.ts";
+import { denialLogPath, readDenialLog, type SavedLog, writeDenialLog } from "./saved-log.ts";
+
+const COLLECT_INTERVAL_MS = 15_000;
+/** After a crash, the kernel's counters still cover this time. A power loss discards it. */
+const SAVE_INTERVAL_MS = 300_000;
+/** The number of policy versions among which the cause of a denial is looked up. */
+const RECENT_VERSIONS = 4;
+
+/** Records this node's denials while policies exist. */
+export class DenialRecorder {
+  readonly #context: FeatureContext;
+  readonly #source: ClusterSource;
+  readonly #lease: WorkloadLease;
+  readonly #executors: ExecutorDenials;
+  readonly #cancels: Cancel[];
+  readonly #loading: Promise<{ readonly log: DenialLog; readonly collector: DenialCollector }>;
+  #collector: DenialCollector | undefined;
+  #recent: readonly (readonly Policy[])[] = [];
+  #savedVersion = 0;
+  #saving: Promise<void> = Promise.resolve();
+  #lastProblem: string | undefined;
+
+  constructor(context: FeatureContext, source: ClusterSource, lease: WorkloadLease) {
+    const { clock } = context;
+    this.#context = context;
+    this.#source = source;
+    this.#lease = lease;
+    this.#executors = new ExecutorDenials(context.config, source.self.id);
+    const parties = new PartyResolver({ index: lease.index, ...createLocator(source, context.config) });
+    this.#loading = this.#restore().then(({ log, collectedAt }) => {
+      this.#collector = new DenialCollector({
+        log,
+        restoredUntil: collectedAt,
+        readSet: (name) => readTimedSet("inet", POLICY_TABLE, name),
+        parties,
+        recentPolicies: () => this.#recent,
+        onRefused: (denial) => {
+          this.#executors.note(denial);
+          context.state.serviceMap?.recordDenial(denial);
+        },
+        clock,
+      });
+      return { log, collector: this.#collector };
+    });
+    this.#cancels = [
+      lease.index.subscribe((delta) => parties.remember(delta, clock.now())),
+      every(clock, COLLECT_INTERVAL_MS, () => void this.#collectQuietly()),
+      every(clock, SAVE_INTERVAL_MS, () => void this.#save()),
+    ];
+  }
+
+  setPolicies(policies: readonly Policy[]): void {
+    if (policies !== this.#recent[0]) this.#recent = [policies, ...this.#recent].slice(0, RECENT_VERSIONS);
+  }
+
+  /** Returns the log with all traffic so far. `hasTable` is false if the kernel has no policy rules. */
+  async read(): Promise<{ readonly log: DenialLog; readonly hasTable: boolean }> {
+    const { log, collector } = await this.#loading;
+    // Until then, the traffic of known tasks would be recorded with bare addresses.
+    if (this.#lease.index.isComplete) return { log, hasTable: await collector.collect() };
+    throw new NetError("unavailable", { tried: "read the denials", said: "the agent is still loading the tasks" });
+  }
+
+  observe(): AuditObservation | undefined {
+    const local = this.#lease.index.onNode(this.#source.self.id);
+    const truncated = [...new Set(local.filter(({ omittedLabels }) => omittedLabels > 0).map(formatWorkload))].sort();
+    const deniedExecutors = this.#executors.list(this.#recent[0] ?? [], this.#context.clock.now());
+    return this.#collector && { ...this.#collector.observe(), truncated, deniedExecutors };
+  }
+
+  /** With `keepsLog`, the next start continues the log. Otherwise the caller removes the file afterwards. */
+  async stop(keepsLog: boolean): Promise<void> {
+    for (const cancel of this.#cancels) cancel();
+    if (keepsLog) await this.#collectQuietly();
+    this.#lease.release();
+    await (keepsLog ? this.#save() : this.#saving);
+  }
+
+  async #collectQuietly(): Promise<void> {
+    if (!this.#lease.index.isComplete) return;
+    const problem = await this.read().then(() => undefined, messageOf);
+    if (problem !== undefined && problem !== this.#lastProblem) this.#context.log.warn("denials not read", { problem });
+    this.#lastProblem = problem;
+  }
+
+  async #restore(): Promise<SavedLog> {
+    const { files, config, clock, log } = this.#context;
+    try {
+      return await readDenialLog(files, denialLogPath(config.state_dir));
+    } catch (error) {
+      log.warn("saved denials discarded", { problem: messageOf(error) });
+      const empty = new DenialLog();
+      for (const outcome of ["refused", "audited"] as const) empty.noteOverflow(outcome, clock.now());
+      return { log: empty, collectedAt: 0 };
+    }
+  }
+
+  #save(): Promise<void> {
+    const { files, config } = this.#context;
+    this.#saving = this.#saving
+      .then(async () => {
+        const { log, collector } = await this.#loading;
+        const { version, collectedAt } = collector;
+        if (version === this.#savedVersion) return;
+        await writeDenialLog(files, denialLogPath(config.state_dir), { log, collectedAt });
+        this.#savedVersion = version;
+      })
+      .catch((error) => this.#context.log.warn("denials not saved", { problem: messageOf(error) }));
+    return this.#saving;
+  }
+}

@@ -1,0 +1,82 @@
+import type { FeatureContext } from "../../agent/feature.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { runSliced } from "../../lib/time-slice.ts";
+import type { Policy } from "../model.ts";
+import { adoptBridgedConnections } from "../open-connections.ts";
+import { couldSelectOn } from "../selector.ts";
+import { StaleFlows } from "../stale-flows.ts";
+import type { Site } from "../table/site.ts";
+import type { WorkloadDelta } from "../workload-holders.ts";
+
+/** Each deletion reads all tracked connections, and in a large cluster tasks end constantly. */
+const DELETION_GAP_MS = 5000;
+const IDLE_MS = 3_600_000;
+/** By this time, the overlay's next pass has enabled bridge netfilter. */
+const SECOND_ADOPTION_MS = 3000;
+
+/** Keeps conntrack consistent with the containers, because the rules judge each packet by its tracked connection. */
+export class ConnectionTracker {
+  readonly #context: FeatureContext;
+  readonly #self: string;
+  readonly #staleFlows: StaleFlows;
+  readonly #deletions: Loop;
+  #last: { readonly site: Site; readonly policies: readonly Policy[]; readonly bridges: Set<string> } | undefined;
+  #cancelAdoption: Cancel | undefined;
+
+  constructor(context: FeatureContext, self: string) {
+    const { kernel, clock, random, retries } = context;
+    const operation = "delete the flows of ended tasks";
+    this.#context = context;
+    this.#self = self;
+    this.#staleFlows = new StaleFlows(kernel.conntrack);
+    this.#deletions = startLoop({
+      run: () => this.#staleFlows.delete().then(() => retries.note(operation, undefined)),
+      clock,
+      random,
+      minGapMs: DELETION_GAP_MS,
+      maxGapMs: IDLE_MS,
+      firstRetryMs: DELETION_GAP_MS,
+      maxRetryMs: DELETION_GAP_MS,
+      onFailure: (error) => retries.note(operation, messageOf(error)),
+    });
+  }
+
+  /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
+  noteChange(delta: WorkloadDelta): void {
+    const nodes = this.#staleFlows.note(delta);
+    if (nodes.includes(this.#self)) this.#deletions.requestUrgently();
+    else if (nodes.length > 0) this.#deletions.request();
+  }
+
+  /** Adopts the open connections on the bridges that come under policy. `areTracked` is true after a restart. */
+  async adopt(site: Site, policies: readonly Policy[], areTracked: boolean): Promise<void> {
+    const last = this.#last;
+    if (last?.site === site && last.policies === policies) return;
+    const networks = site.networks.filter(({ name }) => policies.some(({ tasks }) => couldSelectOn(tasks, name)));
+    const bridges = new Set(networks.flatMap((network) => network.bridges));
+    this.#last = { site, policies, bridges };
+    const added = [...bridges].filter((bridge) => last?.bridges.has(bridge) !== true);
+    if (areTracked || added.length === 0) return;
+    await this.#adoptOn(added);
+    // Connections can be opened between the first adoption and the start of tracking.
+    this.#cancelAdoption?.();
+    this.#cancelAdoption = this.#context.clock.schedule(SECOND_ADOPTION_MS, () => void this.#adoptOn(added));
+  }
+
+  async stop(): Promise<void> {
+    this.#cancelAdoption?.();
+    await this.#deletions.stop();
+  }
+
+  /** A failure must not delay enforcement. Without adoption, a connection can stall until its client sends. */
+  async #adoptOn(bridges: readonly string[]): Promise<void> {
+    const { kernel, clock, log } = this.#context;
+    try {
+      await runSliced(adoptBridgedConnections(kernel, bridges), clock);
+    } catch (error) {
+      log.warn("cannot track the connections that are older than the network policies", { problem: messageOf(error) });
+    }
+  }
+}

@@ -1,0 +1,243 @@
+import { hasTable } from "../../agent/cleanup/feature-tables.ts";
+import { clusterFeature } from "../../agent/cluster/feature.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import { snapshotPath } from "../../cluster/state-paths.ts";
+import { MAX_WAIT_MS } from "../../cluster/view-readiness.ts";
+import type { Enforcement } from "../../facts/kinds/node.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { truncateList } from "../../lib/log.ts";
+import { type Loop, startLoop } from "../../lib/loop.ts";
+import { overlayFeature } from "../../overlay/agent/feature.ts";
+import { guardFeature } from "../../overlay/guard/agent/feature.ts";
+import { BRIDGE_NETFILTER_SYSCTL } from "../../overlay/guard/agent/ports.ts";
+import { PolicyTable } from "../apply.ts";
+import type { Policy, PolicySet, Workload } from "../model.ts";
+import { POLICY_TABLE } from "../table/objects.ts";
+import { ConnectionTracker } from "./connections.ts";
+import { listGuardRequests } from "./guards.ts";
+import type { PolicySource } from "./source.ts";
+import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
+import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
+
+/** Batches a burst of task changes. The first change after a quiet period is applied immediately. */
+const MIN_GAP_MS = 20;
+const FIRST_RETRY_MS = 200;
+const MAX_RETRY_MS = 4000;
+const MAX_LISTED_TASKS = 3;
+const NO_BRIDGE_NETFILTER = {
+  cause: "the kernel module br_netfilter is not loaded, so policies do not apply between containers on one bridge",
+  remedy: "run `modprobe br_netfilter` on the node, and list the module in /etc/modules-load.d",
+};
+/** Stands for the policies of an inherited table until they are known again. */
+const ANY_POLICY: Policy = { name: "", mode: "enforce", tasks: {}, tests: [] };
+const OPERATION = "enforce the network policies";
+
+export interface ReconcilerOptions {
+  readonly context: FeatureContext;
+  readonly policies: PolicySource;
+  readonly workloads: SharedWorkloads;
+  readonly report: (enforcement: Enforcement) => void;
+  /** Called after the table was removed together with the last policy. */
+  readonly onRemoved: () => void;
+}
+
+/** Keeps the policy table in sync with the policies, the workloads and the cluster. */
+export class PolicyReconciler {
+  readonly #options: ReconcilerOptions;
+  readonly #source: ClusterSource;
+  readonly #table: PolicyTable;
+  readonly #lease: WorkloadLease;
+  readonly #connections: ConnectionTracker;
+  readonly #loop: Loop;
+  readonly #cancels: Cancel[];
+  readonly #startedAt: number;
+  readonly #hasSavedView: boolean;
+  /** True if the policies were known when the agent started, so that containers may already depend on them. */
+  readonly #isAgentStarting: boolean;
+  /** True while the kernel has the table of the agent's previous run. */
+  #isInherited: boolean;
+  #isWaiting = true;
+  /** The policies for which the guards were last requested. */
+  #guarded: readonly Policy[] | undefined;
+  /** True until the overlay's next pass has applied the requested guards. */
+  #areGuardsPending = false;
+  #cluster: Cluster | undefined;
+  /** The live settings on which the topology depends. */
+  #settings: string | undefined;
+  #topology: Topology | undefined;
+  /** Undefined after a change of the workloads. */
+  #workloads: readonly Workload[] | undefined;
+  #enforcement: Enforcement = { revision: "" };
+
+  constructor(options: ReconcilerOptions) {
+    const { context, policies, workloads } = options;
+    const { clock, config, kernel, files, random } = context;
+    this.#options = options;
+    this.#source = context.get(clusterFeature).source;
+    this.#startedAt = clock.monotonic();
+    this.#hasSavedView = files.stat(snapshotPath(config.state_dir)) !== undefined;
+    this.#isAgentStarting = context.find(overlayFeature) === undefined;
+    this.#isInherited = hasTable(context, POLICY_TABLE);
+    this.#table = new PolicyTable({
+      nftables: kernel.nftables,
+      clock,
+      isProtectionEnabled: () => config.protect_tables === "on",
+    });
+    this.#connections = new ConnectionTracker(context, this.#source.self.id);
+    this.#lease = workloads.acquire();
+    this.#loop = startLoop({
+      run: () => this.#reconcile(policies.current()),
+      clock,
+      random,
+      minGapMs: MIN_GAP_MS,
+      maxGapMs: config.resync_ms,
+      firstRetryMs: FIRST_RETRY_MS,
+      maxRetryMs: MAX_RETRY_MS,
+      onFailure: (error) => this.#reportFailure(error),
+    });
+    const unsubscribe = this.#lease.index.subscribe((delta) => {
+      this.#workloads = undefined;
+      this.#connections.noteChange(delta);
+      this.request();
+    });
+    this.#cancels = [unsubscribe, every(clock, config.kernel_poll_ms, () => this.#poll())];
+    // The overlay's first pass would otherwise remove the guards of the previous run.
+    if (this.#isAgentStarting) this.#requestGuards(policies.current().policies);
+  }
+
+  request(): void {
+    this.#loop.request();
+  }
+
+  overlayApplied(): void {
+    this.#areGuardsPending = false;
+    this.request();
+  }
+
+  followCluster(): void {
+    if (this.#source.current()?.cluster !== this.#cluster) this.request();
+  }
+
+  /** Leaves the table in the kernel. */
+  async stop(): Promise<void> {
+    for (const cancel of this.#cancels) cancel();
+    await Promise.all([this.#loop.stop(), this.#connections.stop()]);
+    this.#table.close();
+    this.#lease.release();
+  }
+
+  #poll(): void {
+    try {
+      const hasIpvsChanged = detectIpvs(this.#options.context.kernel) !== this.#topology?.site.hasIpvs;
+      if (this.#isWaiting || hasIpvsChanged || this.#table.hasDrift()) this.request();
+    } catch {
+      // The pass reports the error.
+      this.request();
+    }
+  }
+
+  async #reconcile({ revision, policies }: PolicySet): Promise<void> {
+    const { context, onRemoved } = this.#options;
+    if (policies.length === 0 && this.#options.policies.isComplete()) {
+      this.#requestGuards(policies);
+      this.#table.remove();
+      context.log.info("network policy rules removed");
+      context.retries.note(OPERATION, undefined);
+      this.#report({ revision });
+      onRemoved();
+      return;
+    }
+    const topology = this.#readTopology();
+    this.#isWaiting = topology === undefined || policies.length === 0 || !this.#canReplaceTable();
+    if (topology === undefined || this.#isWaiting) return this.#reportWaiting();
+    await this.#connections.adopt(topology.site, policies, this.#isInherited);
+    this.#workloads ??= [...this.#lease.index.all()];
+    const input = { policies, workloads: this.#workloads, nodes: topology.nodes };
+    const { isRepair } = await this.#table.apply(topology.site, input);
+    this.#isInherited = false;
+    this.#requestGuards(policies);
+    if (isRepair) context.log.warn("foreign change repaired", { count: 1, objects: [`table inet ${POLICY_TABLE}`] });
+    context.retries.note(OPERATION, undefined);
+    if (this.#areGuardsPending) return;
+    if (revision !== this.#enforcement.revision) context.log.info("network policies applied", { revision });
+    const hasBridgeNetfilter = context.kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) !== undefined;
+    const problem = hasBridgeNetfilter ? describeUnenforced(this.#table.listUnenforced()) : NO_BRIDGE_NETFILTER;
+    this.#report({ revision, ...(problem && { problem }) });
+  }
+
+  #requestGuards(policies: readonly Policy[]): void {
+    const isUnknown = policies.length === 0 && !this.#options.policies.isComplete();
+    if (policies === this.#guarded) return;
+    this.#guarded = isUnknown ? undefined : policies;
+    const guard = this.#options.context.get(guardFeature);
+    const before = guard.requests();
+    for (const [owner, request] of Object.entries(listGuardRequests(isUnknown ? [ANY_POLICY] : policies)))
+      guard.request(owner, request);
+    this.#areGuardsPending ||= guard.requests() !== before;
+  }
+
+  #readTopology(): Topology | undefined {
+    const cluster = this.#source.current()?.cluster;
+    const { config, kernel } = this.#options.context;
+    const hasIpvs = detectIpvs(kernel);
+    const settings = `${config.direct_routing} ${config.mesos_agent_access}`;
+    const isCurrent = cluster === this.#cluster && settings === this.#settings;
+    if (cluster !== undefined && (!isCurrent || hasIpvs !== this.#topology?.site.hasIpvs)) {
+      this.#settings = settings;
+      this.#topology = describeTopology(cluster, this.#source.self.id, config, this.#topology, hasIpvs);
+    }
+    this.#cluster = cluster;
+    return this.#topology;
+  }
+
+  /** A table that is computed from an incomplete view refuses allowed connections, or lacks a policy. */
+  #canReplaceTable(): boolean {
+    const { context, policies } = this.#options;
+    // After a reboot or a flush, any table is better than none, and containers cannot start without one.
+    this.#isInherited &&= hasTable(context, POLICY_TABLE);
+    const isKnown = policies.isComplete() && this.#source.current()?.isComplete === true;
+    if (!this.#isInherited)
+      return this.#isAgentStarting || this.#lease.index.isComplete || this.#isOverdue || !this.#isWaiting;
+    // If a local task source stays down, the saved view still has the tasks on which the inherited table is based.
+    return isKnown && (this.#lease.index.isComplete || (this.#isOverdue && this.#hasSavedView));
+  }
+
+  get #isOverdue(): boolean {
+    return this.#options.context.clock.monotonic() - this.#startedAt >= MAX_WAIT_MS;
+  }
+
+  #reportWaiting(): void {
+    if (!this.#isOverdue) return;
+    const problem = {
+      cause: "the agent does not know all policies, nodes and tasks yet, so it leaves the policy rules unchanged",
+      remedy: "run `dcos-net status` on the node, and check its task sources and its connection to the masters",
+    };
+    this.#report({ revision: this.#enforcement.revision, problem });
+  }
+
+  #reportFailure(error: unknown): void {
+    const cause = messageOf(error);
+    this.#options.context.retries.note(OPERATION, cause, "changes of policies and tasks do not take effect");
+    const remedy = "check that the node's kernel supports nftables with connection tracking and NAT";
+    this.#report({ revision: this.#enforcement.revision, problem: { cause, remedy } });
+  }
+
+  #report(enforcement: Enforcement): void {
+    if (Bun.deepEquals(enforcement, this.#enforcement)) return;
+    this.#enforcement = enforcement;
+    this.#options.report(enforcement);
+  }
+}
+
+function describeUnenforced(workloads: readonly Workload[]): Enforcement["problem"] {
+  if (workloads.length === 0) return undefined;
+  const names = truncateList(workloads.map(({ name, id }) => name ?? id).sort(), MAX_LISTED_TASKS).join(", ");
+  return {
+    cause: `policies are enforced only on overlays, and these selected tasks are on another network: ${names}`,
+    remedy: "move the tasks to an overlay, or add `network` to the selectors of the policies",
+  };
+}

@@ -1,0 +1,53 @@
+import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+import { truncateList } from "../../../lib/log.ts";
+
+const MAX_SHOWN = 5;
+
+export interface PolicyObservations {
+  readonly policy?: PolicyObservation | undefined;
+}
+
+export interface PolicyObservation {
+  /** The number of policies in each mode. */
+  readonly policies: { readonly enforce: number; readonly audit: number };
+  readonly nodes: readonly ObservedEnforcement[];
+}
+
+export interface ObservedEnforcement {
+  readonly name: string;
+  readonly state: string;
+  readonly problem?: { readonly cause: string; readonly remedy: string };
+  /** Set if the node fell behind so recently that the change may still be in transit. */
+  readonly isRecent?: boolean;
+}
+
+export const POLICY_RULES: readonly DiagnosisRule<PolicyObservations>[] = [
+  reportNodes("policy-failed", ["failed"]),
+  reportNodes("policy-behind", ["behind"]),
+  reportNodes("policy-unsupported", ["older-release", "dcos-mode"]),
+];
+
+/** Returns a rule that yields one finding for all nodes that have the same problem. */
+function reportNodes(kind: string, states: readonly string[]): DiagnosisRule<PolicyObservations> {
+  return {
+    kind,
+    severity: "degraded",
+    *find({ policy }) {
+      const affected = policy?.nodes.filter(({ state, isRecent }) => states.includes(state) && !isRecent) ?? [];
+      const groups = [...Map.groupBy(affected, ({ problem }) => problem?.cause).values()];
+      for (const nodes of groups.slice(0, MAX_SHOWN)) {
+        const problem = nodes[0]?.problem;
+        if (problem === undefined) continue;
+        const names = truncateList(
+          nodes.map(({ name }) => name),
+          MAX_SHOWN,
+        );
+        yield {
+          object: `network policy on ${nodes.length === 1 ? "node" : "nodes"} ${names.join(", ")}`,
+          cause: `not enforced: ${problem.cause}`,
+          remedy: problem.remedy,
+        };
+      }
+    },
+  };
+}

@@ -1,0 +1,199 @@
+import type { Config } from "../../agent/config/config.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
+import type { ClusterSource } from "../../cluster/source.ts";
+import type { Enforcement } from "../../facts/kinds/node.ts";
+import { LIMIT } from "../../facts/limit.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import { memoLast } from "../../lib/memo.ts";
+import { forEachSliced } from "../../lib/time-slice.ts";
+import type {
+  EnforcementBody,
+  PolicyChangeBody,
+  PolicyListBody,
+  PolicyOperations,
+  PolicyRequest,
+  PolicyReview,
+} from "../api/policies.ts";
+import type { CheckBody, CheckQuery } from "../api/policy-check.ts";
+import { toDocument } from "../format.ts";
+import type { Policy, PolicySet } from "../model.ts";
+import { selects } from "../selector.ts";
+import { PolicyAudit } from "./audit/audit.ts";
+import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
+import { checkConnection } from "./check.ts";
+import { listEnforcement } from "./enforcement.ts";
+import { startEnforcer } from "./enforcer.ts";
+import { PolicyStore } from "./policy-store.ts";
+import type { PolicyObservation } from "./rules/policy.ts";
+import type { PolicySource } from "./source.ts";
+import { describeTopology } from "./table-input.ts";
+import { SharedWorkloads } from "./workloads.ts";
+
+/** A node is reported once it has been behind for this long. A change or an agent restart takes less time. */
+const BEHIND_GRACE_MS = 20_000;
+
+/** Supplies the stored policies to the enforcer, publishes the enforcer's state, and serves the commands. */
+export class RunningPolicies implements RunningFeature, PolicySource, PolicyOperations {
+  readonly workloads: SharedWorkloads;
+  readonly audit: PolicyAudit;
+  readonly #context: FeatureContext;
+  readonly #source: ClusterSource;
+  readonly #store: PolicyStore;
+  readonly #changeContext: ChangeContext;
+  readonly #listeners = new Set<() => void>();
+  readonly #listEnforcement = memoLast(listEnforcement);
+  readonly #cancelSyncWatch: Cancel;
+  /** Started with the first stored policy. It keeps running after the last policy is removed, to remove the rules. */
+  #enforcer: RunningFeature | undefined;
+  #enforcement: Enforcement = { revision: "" };
+  /** The monotonic time at which each node fell behind. */
+  #behindSince = new Map<string, number>();
+
+  constructor(context: FeatureContext, source: ClusterSource) {
+    const { config, clock, log } = context;
+    this.#context = context;
+    this.#source = source;
+    this.#store = new PolicyStore(source.definition, () => clock.now());
+    this.workloads = new SharedWorkloads(context, source);
+    this.audit = new PolicyAudit(context, source, this);
+    this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };
+    this.#cancelSyncWatch = source.definition.onSyncState(() => this.#notifyListeners());
+  }
+
+  /** Call this at start-up if policy records exist, and after each change to them. */
+  update(): void {
+    if (!isDcosMode(this.#context.config)) this.#enforcer ??= this.#startEnforcer();
+    this.#notifyListeners();
+    this.#publish();
+  }
+
+  current(): PolicySet {
+    return this.#store.current();
+  }
+
+  isComplete(): boolean {
+    const { syncState, storage } = this.#source.definition;
+    return (syncState !== "pending" || storage.hasSynced) && storage.unrecoveredFile() === undefined;
+  }
+
+  subscribe(listener: () => void): () => void {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  async list(): Promise<PolicyListBody> {
+    const enforcement = this.enforcement();
+    const stored = this.#requirePolicies();
+    const workloads = stored.length === 0 ? [] : await this.workloads.use((index) => [...index.all()]);
+    const policies: PolicyListBody["policies"][number][] = [];
+    await forEachSliced(stored, (policy) => {
+      const selected = workloads.filter((workload) => selects(policy.tasks, workload)).length;
+      policies.push({ document: toDocument(policy), selected });
+    });
+    return { ...enforcement, policies };
+  }
+
+  enforcement(): EnforcementBody {
+    const { revision } = this.current();
+    return { revision, nodes: this.#listEnforcement(this.#source.facts.view.snapshot().nodes, revision) };
+  }
+
+  change(request: PolicyRequest): Promise<PolicyChangeBody> {
+    return changePolicies(this.#changeContext, request);
+  }
+
+  async check(query: CheckQuery): Promise<CheckBody> {
+    const policies = this.#requirePolicies();
+    const cluster = this.#source.current()?.cluster;
+    if (cluster === undefined) throw notSyncedError();
+    const { state, config } = this.#context;
+    const topology = describeTopology(cluster, this.#source.self.id, config, undefined);
+    const { nodes } = this.enforcement();
+    return this.workloads.use((index) => checkConnection({ state, index, cluster, topology, policies, nodes }, query));
+  }
+
+  async review(): Promise<PolicyReview> {
+    const policies = this.#requirePolicies();
+    return reviewPolicies(this.#changeContext, policies, policies);
+  }
+
+  observe(): PolicyObservation | undefined {
+    const { revision, nodes: all } = this.enforcement();
+    // Without policies, only a node that still has rules is a problem.
+    const nodes = revision === "" ? all.filter(({ state }) => state === "failed" || state === "behind") : all;
+    const now = this.#context.clock.monotonic();
+    const behind = nodes.filter(({ state }) => state === "behind");
+    this.#behindSince = new Map(behind.map(({ id }) => [id, this.#behindSince.get(id) ?? now]));
+    if (nodes.length === 0) return undefined;
+    const { policies } = this.current();
+    const audit = policies.filter(({ mode }) => mode === "audit").length;
+    return {
+      policies: { enforce: policies.length - audit, audit },
+      nodes: nodes.map((node) => {
+        const since = this.#behindSince.get(node.id);
+        return since !== undefined && now - since < BEHIND_GRACE_MS ? { ...node, isRecent: true } : node;
+      }),
+    };
+  }
+
+  usesTable(name: string): boolean {
+    return this.#enforcer?.usesTable?.(name) === true;
+  }
+
+  reload(config: Config): void {
+    this.#enforcer?.reload?.(config);
+  }
+
+  overlayApplied(overlay: AppliedOverlay): void {
+    this.#enforcer?.overlayApplied?.(overlay);
+  }
+
+  stateChanged(): void {
+    this.workloads.refreshOverlays();
+    this.#enforcer?.stateChanged?.();
+  }
+
+  async stop(reason: StopReason): Promise<void> {
+    this.#cancelSyncWatch();
+    this.workloads.stop();
+    await this.audit.stop();
+    await this.#enforcer?.stop?.(reason);
+  }
+
+  #startEnforcer(): RunningFeature {
+    return startEnforcer(this.#context, this, this.workloads, (enforcement) => this.#report(enforcement));
+  }
+
+  /** Before its first sync, a node must not report that the cluster has no policies. */
+  #requirePolicies(): readonly Policy[] {
+    const { syncState, storage } = this.#source.definition;
+    if (syncState === "pending" && !storage.hasSynced) throw notSyncedError();
+    return this.current().policies;
+  }
+
+  #report(enforcement: Enforcement): void {
+    this.#enforcement = enforcement;
+    this.#publish();
+  }
+
+  #notifyListeners(): void {
+    for (const listener of this.#listeners) listener();
+  }
+
+  #publish(): void {
+    const { revision } = this.#enforcement;
+    const [unreadable] = this.#store.problems();
+    const remedy = "upgrade the node to the newest release in the cluster, or apply the policy again";
+    const problem = this.#enforcement.problem ?? (unreadable === undefined ? undefined : { cause: unreadable, remedy });
+    const limit = (text: string): string => text.slice(0, LIMIT.text);
+    const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
+    this.#source.publishEnforcement(revision === "" && problem === undefined ? undefined : { revision, ...published });
+  }
+}
+
+function notSyncedError(): NetError {
+  const said = "this node has not completed its initial sync with the cluster";
+  return new NetError("unavailable", { tried: "read the policies", said, remedy: "try again in a few seconds" });
+}

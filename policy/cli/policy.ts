@@ -1,0 +1,63 @@
+import type { Command } from "commander";
+import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
+import type { App } from "../../agent/cli/app.ts";
+import { integerInRange } from "../../agent/cli/checked.ts";
+import type { TestOptions } from "./read.ts";
+import type { WriteOptions } from "./write.ts";
+
+const PATH_HELP = "YAML or JSON files, directories of such files, or - for standard input";
+const DEFAULT_WAIT_SECONDS = 15;
+
+// The agent shares this command tree, so the implementation is loaded on demand.
+const loadRead = () => import("./read.ts");
+const loadWrite = () => import("./write.ts");
+
+export function addPolicy(program: Command, app: App): Command {
+  const policy = program.command("policy").description("control which tasks can connect to each other");
+  withWriteOptions(policy.command("apply"))
+    .description("create or replace policies in one change; exits 1 if a test fails or a node cannot apply the change")
+    .argument("<path...>", PATH_HELP)
+    .option("--prune", "also remove all other policies")
+    .action(async (paths: string[], options: WriteOptions) => {
+      const sources = (await import("./files.ts")).readPolicyFiles(paths, app.out.note);
+      await (await loadWrite()).writePolicies(app, options, sources, []);
+    });
+  withApi(policy.command("ls"))
+    .description("list the policies, and the nodes that do not enforce them")
+    .action(async (options: ApiOptions) => (await loadRead()).listPolicies(app, options));
+  withApi(policy.command("show"))
+    .description("print policies in a form that `policy apply` accepts")
+    .argument("[name...]", "policies to print (default: all)")
+    .action(async (names: string[], options: ApiOptions) => (await loadRead()).showPolicies(app, options, names));
+  withWriteOptions(policy.command("rm"))
+    .description("remove policies in one change; exits 1 if a test of a remaining policy fails")
+    .argument("<name...>", "policies to remove")
+    .action(async (names: string[], options: WriteOptions) =>
+      (await loadWrite()).writePolicies(app, options, new Map(), names),
+    );
+  withApi(policy.command("test"))
+    .description("run the tests of the cluster's policies, with the given files applied; exits 1 if a test fails")
+    .argument("[path...]", PATH_HELP)
+    .option("--offline", "test only the files, without an agent")
+    .action(async (paths: string[], options: TestOptions) => (await loadRead()).testPolicies(app, options, paths));
+  withApi(policy.command("check"))
+    .description("show whether a connection is allowed, and the deciding rule; exits 1 if it is refused")
+    .argument("<from>", "task (NAME, NAME.FRAMEWORK or ID), container, node or address")
+    .argument("<to>", "task, container, node, address or virtual IP")
+    .argument("<port>", "such as 80, udp/53, tcp/NAME or icmp")
+    .action(async (from: string, to: string, port: string, options: ApiOptions) =>
+      (await import("./check.ts")).checkConnection(app, options, { from, to, port }),
+    );
+  return policy;
+}
+
+function withWriteOptions(command: Command): Command {
+  return withApi(command)
+    .option("--dry-run", "show the changes and run the tests, but change nothing")
+    .option(
+      "--wait <seconds>",
+      "time to wait for the nodes; 0 does not wait",
+      integerInRange(0, 3600),
+      DEFAULT_WAIT_SECONDS,
+    );
+}

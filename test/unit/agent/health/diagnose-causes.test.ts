@@ -1,0 +1,121 @@
+import { expect } from "chai";
+import { diagnose } from "../../../../agent/health/diagnose.ts";
+import { buildHealthBody } from "../../../../agent/http/health.ts";
+import { formatStatus } from "../../../../bin/commands/status.ts";
+import { toReport } from "../../../../diagnosis/rules/remote.ts";
+import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../../support/diagnosis-examples.ts";
+import { RULES } from "../../../support/features.ts";
+
+const find = (...seen: readonly (object | undefined)[]) =>
+  diagnose(Object.assign({ self: "n1-0001" }, HEALTHY_NODE, ...seen), () => SEEN_AT, RULES);
+const kindsOf = (...seen: readonly (object | undefined)[]) => find(...seen).map(({ kind }) => kind);
+const example = (kind: string) => EXAMPLES[kind]?.[0];
+
+/** Returns the observation that other nodes have if n2 publishes these findings. */
+function relayFrom(release: "this" | "older", seen: object | undefined) {
+  const remoteFindings = find(seen).map((finding) => {
+    const { object, cause, remedy } = finding;
+    const report = release === "this" ? { ...toReport(finding), object: "a", cause: "b" } : { object, cause, remedy };
+    return { node: "n2-84c6", name: "n2", ...report, since: SEEN_AT };
+  });
+  return { remoteFindings };
+}
+
+describe("a finding", () => {
+  for (const release of ["this", "older"] as const) {
+    const relay = (seen: object | undefined) => relayFrom(release, seen);
+
+    it(`from a node of ${release} release hides a silent tunnel only if it is a rule that drops tunnel packets`, () => {
+      const silent = example("tunnel-silent");
+      for (const kind of ["not-listening", "disk", "address-twice", "changed-by-others"])
+        expect(kindsOf(silent, relay(example(kind))), kind).to.deep.equal(["tunnel-silent", "elsewhere"]);
+      for (const dropped of EXAMPLES["dropped"] ?? []) {
+        const isCause = dropped.droppers?.[0]?.traffic === "tunnel";
+        const [first] = find(silent, relay(dropped));
+        expect(first).to.include({ kind: isCause ? "elsewhere" : "tunnel-silent", severity: "failing" });
+      }
+    });
+
+    it(`from a node of ${release} release keeps its area and its task`, () => {
+      const subjects = [{ type: "task", id: "web.1" }];
+      expect(find(relay(example("not-listening")))[0]).to.deep.include({ area: "application", subjects });
+      expect(find(relay(example("disk")))[0]).to.deep.include({
+        area: "network",
+        subjects: [{ type: "node", id: "n2-84c6" }],
+      });
+    });
+  }
+
+  it("about dropped gossip does not hide a silent tunnel", () => {
+    const gossip = EXAMPLES["dropped"]?.find(({ droppers }) => droppers?.[0]?.traffic === "gossip");
+    const paths = example("tunnel-silent")?.paths?.map((path) => ({ ...path, node: "n3-0003" }));
+    expect(kindsOf(gossip, { paths })).to.have.members(["dropped", "tunnel-silent"]);
+  });
+
+  it("about a dead link hides a missing address, but no other cluster problem", () => {
+    const cluster = { ...HEALTHY_NODE.cluster, problem: "the nodes file is invalid" };
+    expect(kindsOf(example("link-dead"), { cluster })).to.have.members(["link-dead", "cluster-problem"]);
+    const addressless = { cluster: { ...cluster, isAddressProblem: true } };
+    expect(kindsOf(example("link-dead"), addressless)).to.deep.equal(["link-dead"]);
+    expect(kindsOf(addressless)).to.deep.equal(["cluster-problem"]);
+  });
+
+  it("about a full disk hides a missing heartbeat, but not a stopped agent", () => {
+    const agent = { ...HEALTHY_NODE.agent, silentMs: 60_000 };
+    expect(kindsOf(example("disk"), { agent })).to.deep.equal(["disk"]);
+    expect(kindsOf(example("disk"), { agent: { ...agent, state: "T" } })).to.have.members(["disk", "agent-hung"]);
+  });
+
+  it("about a node's address on this host hides the symptoms for that node", () => {
+    expect(kindsOf(example("node-address-local"), example("node-missing"))).to.deep.equal(["node-address-local"]);
+  });
+
+  it("about a host that filters pings does not call the host or its virtual IPs dead", () => {
+    const node = { node: "n2-84c6", name: "n2", address: "192.168.7.12", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
+    const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
+    const findings = find({
+      missing: [{ ...node, answersPings: false, port: "ECONNREFUSED" }],
+      vips: { labels: [], idle: [idle] },
+    });
+    expect(findings.map(({ severity, area }) => `${severity} ${area}`)).to.deep.equal(
+      Array(2).fill("degraded network"),
+    );
+    expect(findings[0]?.cause).to.match(/^the host is up/);
+  });
+
+  it("about a host that is not probed fails its virtual IPs, and does not promise a probe", () => {
+    const node = { node: "n2-84c6", name: "n2", address: "fd00::2", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
+    const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
+    const findings = find({ missing: [{ ...node, isUnprobed: true }], vips: { labels: [], idle: [idle] } });
+    expect(findings.map(({ kind, severity }) => `${kind} ${severity}`)).to.have.members([
+      "vip-idle failing",
+      "node-missing degraded",
+    ]);
+    expect(findings.find(({ kind }) => kind === "node-missing")?.remedy).to.match(/^check that the host is running/);
+  });
+
+  it("about an application leaves the node healthy, and is listed separately", () => {
+    const findings = find(example("vip-idle"));
+    expect(buildHealthBody({ findings: () => findings })).to.deep.equal({
+      healthy: true,
+      problems: [],
+      applicationProblems: ["web.marathon:80: both tasks are unhealthy"],
+      warnings: [],
+    });
+    expect(formatStatus({ healthy: false, findings, agent: undefined }, SEEN_AT)[0]).to.equal(
+      "NOT HEALTHY: the network works, but an application is failing",
+    );
+    expect(formatStatus({ healthy: true, findings, agent: undefined }, SEEN_AT).slice(0, 3)).to.deep.equal([
+      "healthy",
+      "applications: 1 problem, FAILING: connections to web.marathon:80 are refused or time out",
+      "  ! web.marathon:80: both tasks are unhealthy",
+    ]);
+  });
+
+  it("about an application does not replace the network's verdict", () => {
+    const findings = find(example("vip-idle"), example("tunnel-silent"));
+    expect(buildHealthBody({ findings: () => findings }).healthy).to.equal(false);
+    const [verdict] = formatStatus({ healthy: false, findings, agent: undefined }, SEEN_AT);
+    expect(verdict).to.equal("NOT HEALTHY: local containers cannot reach containers on n2");
+  });
+});

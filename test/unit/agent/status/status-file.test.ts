@@ -1,0 +1,177 @@
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir, uptime } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import type { Finding } from "../../../../agent/health/finding.ts";
+import { identifyProcess, type ProcessId } from "../../../../agent/host/process.ts";
+import {
+  type AgentStatus,
+  assessHealth,
+  readStatus,
+  statusPath,
+  writeStatus,
+} from "../../../../agent/status/status-file.ts";
+import { formatStatus } from "../../../../bin/commands/status.ts";
+import { linuxFiles } from "../../../../kernel/file.ts";
+import { VERSION } from "../../../../lib/version.ts";
+
+function running(): ProcessId {
+  const own = identifyProcess(process.pid);
+  if (own === undefined) throw new Error("this process runs");
+  return own;
+}
+
+function status(changes: Partial<AgentStatus>): AgentStatus {
+  return {
+    version: 2,
+    process: running(),
+    node: "a",
+    origin: "/nodes.json",
+    startedAt: "2026-01-01T00:00:00.000Z",
+    writtenAt: "2026-01-01T00:00:00.000Z",
+    lastSuccess: "2026-01-01T00:00:00.000Z",
+    failuresInARow: 0,
+    warnings: [],
+    overlays: ["dcos"],
+    counts: { peers: 2, passes: 1, changes: 3, repairs: 0 },
+    repaired: [],
+    ...changes,
+  };
+}
+
+describe("the agent status", () => {
+  let directory: string;
+  before(() => {
+    directory = mkdtempSync(join(tmpdir(), "dcos-net-status-"));
+  });
+  after(() => rmSync(directory, { recursive: true }));
+
+  it("blames invalid settings for an agent that is not running, and reports whether DNS is down", () => {
+    const exited = status({ process: { ...running(), pid: 2 ** 30 } });
+    const invalidSettings = ['unknown setting "foo"'];
+    for (const agent of [exited, undefined]) {
+      const { findings } = assessHealth(agent, directory, Date.now(), { invalidSettings, dnsNeedsAgent: true });
+      expect(findings.map(({ kind }) => kind)).to.deep.equal([agent ? "agent-ended" : "agent-absent"]);
+      expect(findings[0]?.cause).to.include('"foo"');
+      expect(findings[0]?.remedy).to.include("correct the settings");
+    }
+    const impact = (dnsNeedsAgent: boolean) =>
+      assessHealth(exited, directory, 0, { dnsNeedsAgent }).findings[0]?.impact;
+    expect(impact(true)).to.include("cannot resolve names");
+    expect(impact(false)).to.not.include("cannot resolve names");
+  });
+
+  it("round-trips, and is undefined for a missing, truncated or incompatible file", () => {
+    expect(readStatus(linuxFiles, directory)).to.equal(undefined);
+    const written = status({ uptime: 7 });
+    writeStatus(linuxFiles, directory, written);
+    expect(readStatus(linuxFiles, directory)).to.deep.equal({ ...written, release: VERSION });
+    writeFileSync(statusPath(directory), '{"version": 1, "proc');
+    expect(readStatus(linuxFiles, directory)).to.equal(undefined);
+    writeFileSync(statusPath(directory), '{"version": 1}');
+    expect(readStatus(linuxFiles, directory)).to.equal(undefined);
+  });
+
+  const now = Date.parse("2026-01-01T00:00:01.000Z");
+  const judge = (changes: Partial<AgentStatus>, at = now) => assessHealth(status(changes), "/run", at);
+
+  it("is healthy if the agent is running and its last pass succeeded, even with warnings", () => {
+    expect(judge({})).to.deep.equal({ healthy: true, isReady: true, news: [], findings: [] });
+    expect(judge({ warnings: ["IPv6 left out"] })).to.deep.include({ healthy: true, news: ["overlay: IPv6 left out"] });
+  });
+
+  it("is unhealthy if the agent has exited, is failing or rejected its nodes file", () => {
+    // A different start time means that the PID was reused.
+    const ended = { pid: running().pid, start: "1" };
+    const failing = { failure: "no room", failuresInARow: 3, clusterProblem: "not JSON", warnings: ["minor"] };
+    const { healthy, isReady, news } = judge({ process: ended, ...failing });
+    expect([healthy, isReady]).to.deep.equal([false, false]);
+    expect(news[0]).to.include("has exited");
+    expect(news.slice(1)).to.deep.equal([
+      "cluster: not JSON",
+      "overlay: reconciliation failed 3 times in a row: no room",
+      "overlay: minor",
+    ]);
+  });
+
+  it("measures its age by uptime, so a clock change does not look like a hang", () => {
+    const day = 86_400_000;
+    expect(judge({ uptime: uptime() }, now + day).news).to.deep.equal([]);
+    expect(judge({ uptime: uptime() - 60 }, now - day).findings[0]?.kind).to.equal("agent-hung");
+  });
+
+  it("reports a hung agent if the file is stale", () => {
+    const { healthy, findings } = judge({}, now + 60_000);
+    expect(healthy).to.equal(false);
+    expect(findings[0]).to.include({
+      kind: "agent-hung",
+      remedy: `kill the process so that systemd restarts it: \`kill -KILL ${process.pid}\``,
+    });
+  });
+
+  it("includes the agent's findings, and stays ready if they do not affect membership", () => {
+    const finding = {
+      kind: "upstreams-dead",
+      severity: "failing" as const,
+      area: "network" as const,
+      subjects: [],
+      object: "DNS upstreams",
+      cause: "none answers",
+      remedy: "name another",
+      since: "2026-01-01T00:00:00.000Z",
+      impact: "names of others don't resolve",
+    };
+    const health = judge({ findings: [finding], warnings: ["told as a finding"] });
+    expect(health).to.deep.include({ healthy: false, isReady: true, news: ["DNS upstreams: none answers"] });
+    const lines = formatStatus({ ...health, agent: undefined }, now + 59_000);
+    expect(lines).to.deep.equal([
+      "NOT HEALTHY: names of others don't resolve",
+      "  ! DNS upstreams: none answers (for 60 s)",
+      "      name another",
+    ]);
+  });
+
+  it("is printed as degraded in the first line, unless all findings are notices", () => {
+    const finding = {
+      kind: "k",
+      object: "o",
+      cause: "c",
+      remedy: "r",
+      since: "2026-01-01T00:00:00.000Z",
+      area: "network",
+      subjects: [],
+    } as const;
+    const firstLine = (severity: "degraded" | "notice") =>
+      formatStatus({ healthy: true, findings: [{ ...finding, severity }], agent: undefined }, now)[0];
+    expect(firstLine("degraded")).to.equal("healthy, but DEGRADED: 1 problem to fix");
+    expect(firstLine("notice")).to.equal("healthy");
+  });
+
+  it("claims no verified path once the agent has exited", () => {
+    const now = Date.parse("2026-01-01T00:01:00.000Z");
+    const since = new Date(now).toISOString();
+    const agent = status({ canary: { checks: [{ kind: "dns", state: "verified", verifiedAt: since }] } });
+    const ended: Finding = {
+      kind: "agent-ended",
+      severity: "failing",
+      area: "network",
+      subjects: [],
+      object: "agent",
+      cause: "exited",
+      remedy: "",
+      since,
+    };
+    const canaryLines = (findings: readonly Finding[]) =>
+      formatStatus({ healthy: false, findings, agent }, now).filter((line) => /^(?:verified|not checked)/.test(line));
+    expect(canaryLines([])).to.deep.equal(["verified        DNS, by traffic in the last 1 s"]);
+    expect(canaryLines([ended])).to.deep.equal(["not checked     all paths: the agent is not working"]);
+  });
+
+  it("is printed with findings first and recent repairs last", () => {
+    const agent = status({ repaired: [{ at: "2026-01-01T00:00:30.000Z", objects: ["add link vtep1024"] }] });
+    const lines = formatStatus({ healthy: true, findings: [], agent }, Date.parse("2026-01-01T00:01:00.000Z"));
+    expect(lines[0]).to.equal("healthy");
+    expect(lines.at(-1)).to.equal("repaired        30 s ago: add link vtep1024");
+    expect(lines.join("\n")).to.include("2 peers, overlays dcos, from /nodes.json");
+  });
+});

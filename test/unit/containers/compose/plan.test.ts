@@ -1,0 +1,145 @@
+import { expect } from "chai";
+import { overlayNameProblem } from "../../../../cluster/networks/subnet.ts";
+import { parseModel } from "../../../../containers/compose/model.ts";
+import { findPlacementLimits } from "../../../../containers/compose/placement.ts";
+import { type Plan, type PlanInput, planNetworks, toClusterName } from "../../../../containers/compose/plan.ts";
+
+/** Plans a project whose only service is on the network `net`. */
+function plan(net: object, more: Partial<PlanInput> = {}, endpoint: object | null = null): Plan {
+  const model = parseModel(JSON.stringify({ services: { db: { networks: { net: endpoint } } }, networks: { net } }));
+  return planNetworks({ model, project: "shop", existing: [], local: [], autoSubnet: false, ...more });
+}
+
+describe("planNetworks", () => {
+  it("selects the networks that services use, including the implicit default network", () => {
+    const model = parseModel(`
+      services: {web: {}, db: {networks: {back: null, named: null}}, tool: {network_mode: none}}
+      networks: {back: {internal: true}, named: {name: lan, driver: overlay, enable_ipv6: true}, unused: {}}`);
+    const { networks, warnings } = planNetworks({ model, project: "shop", existing: [], local: [], autoSubnet: false });
+    expect(networks.map(({ name, project, internal, ipv6 }) => [name, project, internal, ipv6])).to.deep.equal([
+      ["shop_back", "shop", true, false],
+      ["shop_default", "shop", false, false],
+      ["lan", "shop", false, true],
+    ]);
+    expect(warnings).to.deep.equal([]);
+  });
+
+  const SUBNET = { ipam: { config: [{ subnet: "172.20.0.0/24" }] } };
+  for (const [net, message] of [
+    [{ ...SUBNET, enable_ipv6: true }, "IPv6 must be disabled"],
+    [{ ipam: { config: [{ subnet: "10.1.0.0/24" }, { subnet: "10.2.0.0/24" }] } }, "exactly one IPv4 subnet"],
+    [{ ipam: { driver: "infoblox" } }, "IPAM driver infoblox"],
+    [{ ipam: { options: { a: "b" } } }, "IPAM options"],
+    [{ enable_ipv4: false }, "IPv4"],
+    [{ driver_opts: { encrypted: "" } }, "option encrypted"],
+    [{ driver_opts: { "com.docker.network.bridge.name": "br0" } }, "name=br0"],
+    [{ driver_opts: { "com.docker.network.bridge.enable_icc": "false" } }, "enable_icc=false"],
+  ] as const) {
+    it(`rejects ${JSON.stringify(net)} unless the network stays local`, () => {
+      expect(() => plan(net)).to.throw(message);
+      expect(plan(net, { local: ["net"] }).networks).to.deep.equal([]);
+    });
+  }
+
+  it("keeps the file's subnet, and reserves its static and auxiliary addresses", () => {
+    const config = [{ subnet: "172.20.0.0/24", ip_range: "172.20.0.128/25", aux_addresses: { nas: "172.20.0.10" } }];
+    expect(plan({ ipam: { config } }, {}, { ipv4_address: "172.20.0.2" }).networks[0]?.addressing).to.deep.equal({
+      subnet: "172.20.0.0/24",
+      gateway: "172.20.0.1",
+      dynamic: "172.20.0.128/25",
+      static: ["172.20.0.2", "172.20.0.10"],
+    });
+    expect(() => plan({}, {}, { ipv4_address: "172.20.0.2" })).to.throw("the network has no subnet");
+    expect(() => plan(SUBNET, {}, { ipv6_address: "fd00::2" })).to.throw("only IPv4 addresses can be static");
+  });
+
+  it("drops a static address only from a network that the project owns", () => {
+    const listFor = (project: string) =>
+      plan(SUBNET, { existing: [{ name: "shop_net", project, static: ["172.20.0.9"] }] }).networks[0]?.addressing
+        ?.static;
+    expect([listFor("shop"), listFor("blog")]).to.deep.equal([[], ["172.20.0.9"]]);
+  });
+
+  it("rejects a subnet of another cluster network, even if the network stays local", () => {
+    const existing = [{ name: "dns_lan", project: "dns", subnet: "172.20.0.0/16" }];
+    const message = /overlaps cluster network dns_lan; .*compose remove --project-name dns/;
+    expect(() => plan(SUBNET, { existing })).to.throw(message);
+    expect(() => plan(SUBNET, { existing, local: ["net"] })).to.throw(message);
+    expect(plan(SUBNET, { existing, autoSubnet: true }).networks).to.have.length(1);
+    const own = [{ name: "shop_net", project: "shop", subnet: "172.20.0.0/24", gateway: "172.20.0.1" }];
+    expect(plan(SUBNET, { existing: own }).networks).to.have.length(1);
+    expect(() => plan(SUBNET, { existing: own, local: ["net"] })).to.throw("overlaps cluster network shop_net");
+  });
+
+  it("replaces a subnet on request, but never a static address", () => {
+    expect(plan(SUBNET, { autoSubnet: true }).networks).to.have.length(1);
+    expect(() => plan(SUBNET, { autoSubnet: true }, { ipv4_address: "172.20.0.2" })).to.throw(
+      "service db has the static address 172.20.0.2",
+    );
+  });
+
+  it("rejects an unknown local network", () => {
+    expect(() => plan({}, { local: ["nat"] })).to.throw("specify one of: net");
+  });
+
+  const PROXY = { name: "proxy", external: true };
+  for (const [net, existing, warning] of [
+    [{ driver: "macvlan", ...SUBNET }, [], /macvlan driver/],
+    [{ driver: "dcos" }, [], /already configures/],
+    [PROXY, [], /dcos-net network create proxy/],
+    [PROXY, [{ name: "proxy" }], /^$/],
+    [PROXY, [{ name: "proxy", project: "traefik" }], /--opt network=proxy proxy$/],
+  ] as const) {
+    it(`leaves ${JSON.stringify(net)} unchanged beside ${JSON.stringify(existing)}`, () => {
+      const { networks, warnings } = plan(net, { existing });
+      expect(networks).to.deep.equal([]);
+      expect(warnings.join()).to.match(warning);
+    });
+  }
+
+  it("shares another project's network, but never takes over a network without a project", () => {
+    const shared = plan({ name: "proxy" }, { existing: [{ name: "proxy", project: "traefik" }] });
+    expect(shared.networks[0]?.project).to.equal("traefik");
+    expect(shared.warnings.join()).to.include("shared with project traefik");
+    expect(() => plan({ name: "dcos" }, { existing: [{ name: "dcos" }] })).to.throw("declare it as external");
+  });
+
+  it("reports a network that the project no longer uses", () => {
+    expect(plan({}, { existing: [{ name: "shop_old", project: "shop" }] }).warnings.join()).to.include("rm shop_old");
+  });
+
+  it("derives distinct valid names from invalid names", () => {
+    const names = [`${"a".repeat(63)}_x`, `${"a".repeat(63)}_y`, "default", "_x", "a b", "a/b", "网络"].map(
+      toClusterName,
+    );
+    expect(names.filter((name) => overlayNameProblem(name) !== undefined)).to.deep.equal([]);
+    expect(new Set(names).size).to.equal(names.length);
+  });
+});
+
+describe("findPlacementLimits", () => {
+  it("reports the settings that tie services to one host", () => {
+    const model = parseModel(`
+      services:
+        vpn: {network_mode: host, volumes: ["data:/d:rw", "/etc/localtime:/l:rw", "/srv/a:/a:ro", "nfs:/n"]}
+        app: {network_mode: "service:vpn", volumes_from: ["service:vpn:rw", "container:old"]}
+        job:
+          pid: "container:other"
+          volumes:
+            - {type: volume, source: data, read_only: true}
+            - {type: bind, source: /etc/localtime}
+            - {type: bind, source: /srv/a, read_only: true}
+            - {type: volume, source: nfs}
+            - {type: bind, source: /var/run/docker.sock}
+      volumes: {data: {}, nfs: {driver_opts: {o: "addr=192.0.2.1"}}}`);
+    expect(findPlacementLimits(model)).to.deep.equal([
+      "service vpn joins no project network and has no short name, because it uses network_mode host",
+      "service app must run on the same host as service vpn, because it uses network_mode",
+      "service app must run on the same host as service vpn, because it uses volumes_from",
+      "service app must run on the same host as container old, because it uses volumes_from",
+      "service job must run on the same host as container other, because it uses pid",
+      "service job mounts the Docker socket, which shows only the containers on the service's host",
+      "services vpn, job share volume data only if they run on the same host",
+    ]);
+  });
+});

@@ -1,0 +1,25 @@
+import { expect } from "chai";
+import { diagnose } from "../../../../../agent/health/diagnose.ts";
+import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../../../support/diagnosis-examples.ts";
+import { RULES } from "../../../../support/features.ts";
+
+function diagnoseSilentTunnel(encryption: object) {
+  return diagnose({ ...HEALTHY_NODE, ...EXAMPLES["tunnel-silent"]?.[0], encryption }, () => SEEN_AT, RULES);
+}
+
+describe("the findings about a silent tunnel with encryption", () => {
+  const problem = { cause: "wireguard-go is not installed", remedy: "install wireguard-go" };
+
+  it("name only the missing WireGuard under `required`", () => {
+    const findings = diagnoseSilentTunnel({ mode: "required", nodes: [], problem });
+    expect(findings.map(({ kind }) => kind)).to.deep.equal(["encryption-unavailable"]);
+  });
+
+  it("still name the VXLAN port under `preferred`", () => {
+    expect(diagnoseSilentTunnel({ mode: "preferred", nodes: [], problem })[0]?.remedy).to.include("VXLAN port");
+  });
+
+  it("name the WireGuard port under `required` if no other cause is known", () => {
+    expect(diagnoseSilentTunnel({ mode: "required", nodes: [] })[0]?.remedy).to.include("WireGuard port");
+  });
+});

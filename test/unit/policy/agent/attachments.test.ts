@@ -1,0 +1,187 @@
+import { expect } from "chai";
+import { LocalFacts } from "../../../../cluster/local-facts.ts";
+import { containerToEndpoint } from "../../../../facts/sources/docker-endpoint.ts";
+import type { MesosContainer } from "../../../../facts/sources/mesos-containers.ts";
+import { keyOfTask } from "../../../../facts/task.ts";
+import type { NodeState } from "../../../../gossip/state.ts";
+import { parsePrefix } from "../../../../lib/address.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
+import { Attachments, GRACE_MS, type LocalContainer, RUNTIME_GRACE_MS } from "../../../../policy/agent/attachments.ts";
+import { WorkloadIndex } from "../../../../policy/workloads.ts";
+import { sampleTask } from "../../../support/facts.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
+
+const log = createJsonLog("test", "warn", () => new Date(), expect.fail);
+const ADDRESS = "9.0.1.6";
+const PLAIN: LocalContainer = { id: "job-7", runtime: "cni", addresses: [ADDRESS] };
+const MESOS: LocalContainer = { ...PLAIN, id: "7fa15b5f-6066-4fcd-9600-8fdd2a434f71" };
+
+interface Setup {
+  readonly containers?: LocalContainer[];
+  readonly previousState?: NodeState;
+  readonly listMesosContainers?: () => Promise<MesosContainer[]>;
+}
+
+async function start({ containers = [], previousState, listMesosContainers }: Setup = {}) {
+  const clock = fakeClock();
+  const facts = new LocalFacts({ id: "a", clock, log, previousState });
+  const overlays = [{ name: "dcos", prefix: parsePrefix("9.0.0.0/8") }];
+  const index = new WorkloadIndex({ self: "a", view: facts.view, clock, overlays });
+  const attachments = new Attachments({
+    facts,
+    index,
+    listContainers: () => containers,
+    listMesosContainers,
+    hasDockerSource: true,
+    clock,
+    random: () => 0.5,
+    log,
+    onPass: () => {},
+  });
+  await clock.advance(1);
+  const attach = (container: LocalContainer, waitMs: number): Promise<void> => {
+    containers.push(container);
+    attachments.request();
+    return clock.advance(waitMs);
+  };
+  return { clock, facts, index, attachments, containers, attach };
+}
+
+function createMesosEndpoint(fields = {}) {
+  const inspection = {
+    Id: "cd".repeat(32),
+    Name: `/mesos-${MESOS.id}`,
+    Config: {},
+    ...fields,
+    State: { Status: "running" },
+    NetworkSettings: { Networks: { dcos: { IPAddress: ADDRESS } } },
+  };
+  const overlays = { find: () => ({ name: "dcos", closed: false }) };
+  return containerToEndpoint(inspection as never, overlays, true) ?? expect.fail();
+}
+
+describe("identities of containers that no task source reports", () => {
+  it("identifies the containers that already run in the first pass", async () => {
+    const { index } = await start({ containers: [PLAIN] });
+    expect(index.at(ADDRESS)).to.include({ kind: "attachment", framework: "cni", name: "job-7", network: "dcos" });
+  });
+
+  it("identifies a new container after the grace period, and withdraws the identity with the lease", async () => {
+    const { index, clock, attach, containers, attachments } = await start();
+    await attach(PLAIN, GRACE_MS - 1);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+    await clock.advance(1500);
+    expect(index.at(ADDRESS)?.name).to.equal("job-7");
+    containers.pop();
+    attachments.request();
+    await clock.advance(200);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+  });
+
+  it("gives way to a task that arrives later", async () => {
+    const { index, clock, facts } = await start({ containers: [PLAIN] });
+    facts.publisher.publish("task", sampleTask());
+    expect(index.at(ADDRESS)?.kind).to.equal("task");
+    await clock.advance(200);
+    expect(facts.view.snapshot().attachments.size).to.equal(0);
+  });
+
+  it("gives a Docker container the identity of its Mesos task, and no other, until the address is released", async () => {
+    const { index, clock, facts, attach, containers, attachments } = await start();
+    facts.publisher.publish("endpoint", createMesosEndpoint());
+    await attach({ id: "ab".repeat(32), runtime: "docker", addresses: [ADDRESS] }, 5000);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+    const task = sampleTask({ at: 1, identity: { groups: ["prod"] } });
+    facts.publisher.publish("task", task);
+    await clock.advance(200);
+    facts.publisher.remove({ kind: "task", key: keyOfTask(task) });
+    facts.publisher.flush();
+    for (const waitMs of [200, 2 * RUNTIME_GRACE_MS]) {
+      await clock.advance(waitMs);
+      expect(index.at(ADDRESS)).to.deep.include({ framework: "marathon", name: "app", groups: ["prod"] });
+    }
+    containers.pop();
+    attachments.request();
+    await clock.advance(200);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+  });
+
+  it("identifies the Docker container of a custom executor at once", async () => {
+    const { index, facts } = await start();
+    facts.publisher.publish("endpoint", createMesosEndpoint({ isMesosExecutor: true }));
+    expect(index.at(ADDRESS)).to.include({ framework: "docker", name: `mesos-${MESOS.id}` });
+  });
+
+  it("does not pass the identity of a Mesos task to the next container at its address", async () => {
+    const { index, clock, facts, attach, containers } = await start();
+    const task = sampleTask({ at: 1 });
+    facts.publisher.publish("task", task);
+    await attach(MESOS, 200);
+    containers.pop();
+    await attach(PLAIN, 200);
+    facts.publisher.remove({ kind: "task", key: keyOfTask(task) });
+    facts.publisher.flush();
+    await clock.advance(2 * GRACE_MS);
+    expect(index.at(ADDRESS)).to.include({ framework: "cni", name: "job-7" });
+  });
+
+  it("waits longer for a container that Docker should report", async () => {
+    const { index, clock, attach } = await start();
+    await attach({ id: "ab".repeat(32), runtime: "docker", addresses: [ADDRESS] }, RUNTIME_GRACE_MS - 1);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+    await clock.advance(1500);
+    expect(index.at(ADDRESS)).to.include({ framework: "docker", name: "abababababab" });
+  });
+
+  it("takes a starting task's identity from the Mesos agent, with one query", async () => {
+    let queries = 0;
+    const known = { id: MESOS.id, framework: "marathon", name: "db", identity: { groups: ["prod"] } };
+    const listMesosContainers = async () => {
+      queries++;
+      return [known];
+    };
+    const { index, clock, attach } = await start({ listMesosContainers });
+    await attach(MESOS, 200);
+    expect(index.at(ADDRESS)).to.deep.include({ framework: "marathon", name: "db", groups: ["prod"] });
+    await clock.advance(2 * RUNTIME_GRACE_MS);
+    expect([queries, index.at(ADDRESS)?.name]).to.deep.equal([1, "db"]);
+  });
+
+  it("uses the default identity while the Mesos agent is down, and corrects it afterwards", async () => {
+    let isUp = false;
+    const listMesosContainers = async () => {
+      if (!isUp) throw new Error("connection refused");
+      return [{ id: MESOS.id, framework: "marathon", name: "db" }];
+    };
+    const { index, clock, attach } = await start({ listMesosContainers });
+    await attach(MESOS, RUNTIME_GRACE_MS - 1);
+    expect(index.at(ADDRESS)).to.equal(undefined);
+    await clock.advance(1500);
+    expect(index.at(ADDRESS)?.framework).to.equal("cni");
+    isUp = true;
+    await clock.advance(2 * RUNTIME_GRACE_MS);
+    expect(index.at(ADDRESS)?.framework).to.equal("marathon");
+  });
+
+  it("keeps identities across a restart, except for containers that ended in between", async () => {
+    const ended = { ...PLAIN, id: "ended", addresses: ["9.0.1.7"] };
+    const first = await start({ containers: [PLAIN, ended] });
+    first.attachments.stop(false);
+    const restored = new LocalFacts({
+      id: "a",
+      clock: first.clock,
+      log,
+      previousState: first.facts.state(),
+    });
+    restored.withdrawStale(["task", "endpoint"]);
+    expect(restored.view.snapshot().attachments.size).to.equal(2);
+    const { index } = await start({ containers: [PLAIN], previousState: restored.state() });
+    expect([...index.all()].map(({ name }) => name)).to.deep.equal(["job-7"]);
+  });
+
+  it("withdraws all identities when the last policy is deleted", async () => {
+    const { facts, attachments } = await start({ containers: [PLAIN] });
+    attachments.stop(true);
+    expect(facts.state().logs[0]?.entries.filter(({ value }) => value !== undefined)).to.deep.equal([]);
+  });
+});

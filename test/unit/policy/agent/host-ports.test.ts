@@ -1,0 +1,135 @@
+import { expect } from "chai";
+import { LocalFacts } from "../../../../cluster/local-facts.ts";
+import { LIMIT } from "../../../../facts/limit.ts";
+import {
+  buildHostPortEntries,
+  DEFAULT_NAT_OPTIONS,
+  HOST_PORTS,
+  type PortMapping,
+} from "../../../../firewall/portmap-rules.ts";
+import { FirewallRecords } from "../../../../firewall/records.ts";
+import type { NodeState } from "../../../../gossip/state.ts";
+import { parseIp, parsePrefix } from "../../../../lib/address.ts";
+import { createJsonLog } from "../../../../lib/log.ts";
+import { HostPortPublisher } from "../../../../policy/agent/host-ports.ts";
+import { WorkloadIndex } from "../../../../policy/workloads.ts";
+import { FakeDisk } from "../../../fake-kernel/files.ts";
+import { openFake } from "../../../fake-kernel/kernel.ts";
+import { sampleTask } from "../../../support/facts.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
+
+const ADDRESS = "9.0.1.6";
+const ADDRESS6 = "fd01:b::6";
+const OWNER = "dcos web eth0";
+const WEB = { protocol: "tcp", host: 8090, container: 80 } as const;
+
+function tcp(hostPort: number, containerPort: number, hostIp?: string): PortMapping {
+  return { protocol: "tcp", hostPort, containerPort, ...(hostIp !== undefined && { hostIp: parseIp(hostIp) }) };
+}
+
+function start(previousState?: NodeState) {
+  const clock = fakeClock();
+  const warnings: string[] = [];
+  const log = createJsonLog(
+    "test",
+    "warn",
+    () => new Date(),
+    (line) => void warnings.push(line),
+  );
+  const facts = new LocalFacts({ id: "a", clock, log, previousState });
+  const overlays = ["9.0.0.0/8", "fd01:b::/64"].map((range) => ({ name: "dcos", prefix: parsePrefix(range) }));
+  const index = new WorkloadIndex({ self: "b", view: facts.view, clock, overlays });
+  const records = new FirewallRecords(openFake(), new FakeDisk().files());
+  const publisher = new HostPortPublisher({
+    facts,
+    records,
+    listNodeAddresses: () => ["192.0.2.1"],
+    isOverlayAddress: (address) => index.overlayOf(address) !== undefined,
+    log,
+  });
+  const forward = (mappings: readonly PortMapping[], prefixes = [`${ADDRESS}/25`, `${ADDRESS6}/80`]): void => {
+    const owner = { network: "dcos", containerId: "web", ifname: "eth0" };
+    const request = { owner, addresses: prefixes.map(parsePrefix), mappings, ...DEFAULT_NAT_OPTIONS };
+    for (const entry of buildHostPortEntries(request)) records.write(entry.table, OWNER, entry);
+    publisher.update();
+  };
+  const addContainer = (): void => {
+    const networks = [{ overlay: "dcos", network: "dcos", addresses: [ADDRESS, ADDRESS6], aliases: [] }];
+    facts.publisher.publish("endpoint", { id: "web", name: "web", networks });
+  };
+  const countFacts = () => facts.view.snapshot().hostPorts.size;
+  const ports = () => index.at(ADDRESS)?.ports;
+  return { facts, records, publisher, warnings, forward, addContainer, countFacts, ports };
+}
+
+describe("the host ports of workloads", () => {
+  it("follow the firewall records of a container that is not a task", () => {
+    const { addContainer, forward, ports, records, publisher, countFacts } = start();
+    addContainer();
+    forward([tcp(8090, 80)]);
+    expect([ports(), countFacts()]).to.deep.equal([[WEB], 2]);
+    forward([tcp(8090, 80), { ...tcp(8090, 53), protocol: "udp" }]);
+    expect(ports()).to.deep.equal([WEB, { protocol: "udp", host: 8090, container: 53 }]);
+    for (const table of Object.values(HOST_PORTS)) records.remove(table, OWNER);
+    publisher.update();
+    expect([ports(), countFacts()]).to.deep.equal([[], 0]);
+  });
+
+  it("reach an attachment that is identified later", () => {
+    const { facts, forward, ports } = start();
+    forward([tcp(8090, 80)]);
+    facts.publisher.publish("attachment", { id: "web", framework: "cni", name: "web", addresses: [ADDRESS] });
+    expect(ports()).to.deep.equal([WEB]);
+  });
+
+  it("complete a task's declared ports without changing the task", () => {
+    const { facts, forward, ports } = start();
+    const http = { protocol: "tcp", container: 80, name: "http", vips: [] } as const;
+    const admin = { protocol: "tcp", host: 9001, container: 81, vips: [] } as const;
+    facts.publisher.publish("task", { ...sampleTask(), ports: [http, admin] });
+    forward([tcp(8090, 80), tcp(8095, 80), tcp(9001, 81)]);
+    expect(ports()).to.deep.equal([admin, { ...http, host: 8090 }, { ...http, host: 8095 }]);
+    expect([...facts.view.snapshot().tasks.values()][0]?.body.ports).to.deep.equal([http, admin]);
+  });
+
+  it("omit ports that other nodes cannot reach, and containers outside the overlays", () => {
+    const { addContainer, forward, ports, countFacts } = start();
+    forward([tcp(8090, 80)], ["10.88.0.2/16"]);
+    expect(countFacts()).to.equal(0);
+    addContainer();
+    forward([tcp(22, 22, "127.0.0.1"), tcp(23, 23, "198.51.100.1"), tcp(8090, 80, "192.0.2.1")]);
+    expect(ports()).to.deep.equal([WEB]);
+  });
+
+  it("include a large range, and are reported once if there are too many ranges", () => {
+    const { addContainer, forward, ports, warnings, publisher } = start();
+    addContainer();
+    forward(Array.from({ length: 2000 }, (_, n) => tcp(30_000 + n, 20_000 + n)));
+    expect(ports()).to.have.length(2000).and.deep.include({ protocol: "tcp", host: 31_999, container: 21_999 });
+    expect(warnings).to.deep.equal([]);
+    forward(Array.from({ length: LIMIT.hostPortRanges + 1 }, (_, n) => tcp(30_000 + 2 * n, 20_000)));
+    publisher.update();
+    expect(ports()).to.have.length(LIMIT.hostPortRanges);
+    expect(warnings.map((line) => line.includes("too many host port ranges"))).to.deep.equal([true, true]);
+  });
+
+  it("are rejected if a range is impossible", () => {
+    const { facts } = start();
+    const all = { protocol: "tcp", host: 1, container: 1, count: 65_535 } as const;
+    for (const ranges of [[{ ...all, host: 2 }], [all, all, all, all]])
+      expect(() => facts.publisher.publish("host-ports", { address: ADDRESS, ranges })).to.throw("ranges");
+  });
+
+  it("stay during a restart, and end with their container or the last policy", () => {
+    const first = start();
+    first.forward([tcp(8090, 80)]);
+    first.publisher.stop(false);
+    const second = start(first.facts.state());
+    expect(second.countFacts()).to.equal(2);
+    second.forward([tcp(8090, 80)], [`${ADDRESS}/25`]);
+    expect(second.countFacts()).to.equal(1);
+    second.publisher.stop(true);
+    second.publisher.update();
+    expect(second.countFacts()).to.equal(0);
+  });
+});

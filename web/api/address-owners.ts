@@ -1,0 +1,107 @@
+import type { ApiState } from "../../agent/http/state.ts";
+import type { OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
+import type { TaskFact } from "../../facts/fact.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { contains, equalIp, formatIp, halves, type Ip, offsetIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { buildLink } from "./link.ts";
+import { listOverlays } from "./overlays.ts";
+import type { SearchResult } from "./shape.ts";
+import { getTaskIndex } from "./task-index.ts";
+import { findTaskNode } from "./task-node.ts";
+import type { ListedVip } from "./vip-list.ts";
+import { linkVip } from "./vips.ts";
+
+export interface AddressQuery {
+  readonly ip: Ip;
+  readonly port?: number;
+}
+
+/** Parses `IP`, `IP:PORT` or `[IP]:PORT`. */
+export function parseAddressQuery(text: string): AddressQuery | undefined {
+  const bare = tryParseIp(text.replace(/^\[(.*)\]$/, "$1"));
+  if (bare !== undefined) return { ip: bare };
+  if (!/:\d{1,5}$/.test(text)) return undefined;
+  const { host, port } = parseEndpoint(text);
+  const ip = tryParseIp(host);
+  return ip && { ip, port };
+}
+
+/** Lists the objects that have or had an address, most specific first. */
+export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], query: AddressQuery): SearchResult[] {
+  const snapshot = state.facts();
+  const address = formatIp(query.ip);
+  const results = getTaskIndex(state).sorted.flatMap(
+    ({ fact }) => matchTask(fact, address, query.port, snapshot) ?? [],
+  );
+  const served = vips.filter(({ rows }) => rows.some(({ service }) => equalIp(service.ip, query.ip)));
+  const onPort = served.filter(({ rows }) => rows[0]?.service.port === query.port);
+  for (const vip of onPort.length > 0 ? onPort : served)
+    results.push({ kind: "vip", name: vip.name, text: `${address}, ${vip.state}`, link: linkVip(vip) });
+  results.push(...matchNodes(address, snapshot));
+  const listening = state.dns()?.report().listening ?? [];
+  if (listening.some((endpoint) => parseEndpoint(endpoint).host === address))
+    results.push({ kind: "dns", name: address, text: "this node's DNS server", link: "names" });
+  for (const { key, name, addresses, where, at } of state.history().endedTasks())
+    if (addresses.includes(address))
+      results.push({ kind: "ended", name, text: `had ${address} on ${where}`, link: buildLink("tasks", key), at });
+  return [...results, ...matchOverlays(query.ip, snapshot)];
+}
+
+function matchTask(
+  fact: TaskFact,
+  address: string,
+  port: number | undefined,
+  { nodes }: Snapshot,
+): SearchResult | undefined {
+  const { name, addresses, agent, ports, mode } = fact.body;
+  const isOnNode = port !== undefined && agent.addresses.includes(address);
+  const hasHostPort = isOnNode && ports.some((each) => (mode === "host" ? each.container : each.host) === port);
+  if (!hasHostPort && !addresses.some((each) => each.address === address)) return undefined;
+  const isDeclared = ports.some(({ container }) => container === port);
+  // All tasks in host mode share the node's address, so only the port identifies one.
+  if (!hasHostPort && isOnNode) return undefined;
+  const node = findTaskNode(fact, nodes);
+  const portText = port === undefined ? "" : isDeclared ? `, port ${port}` : `; the task declares no port ${port}`;
+  const where = `on ${nodes.get(node)?.fact.body.name ?? node}`;
+  const text = hasHostPort ? `host port ${port} ${where}` : `${address} ${where}${portText}`;
+  return { kind: "task", name, text, link: buildLink("tasks", fact.key) };
+}
+
+function* matchNodes(address: string, { nodes, assignments }: Snapshot): Generator<SearchResult> {
+  for (const [id, { fact }] of nodes) {
+    const { name, addresses, publicAddresses = [] } = fact.body;
+    const node = { kind: "node", name, link: buildLink("nodes", id) } as const;
+    if (addresses.includes(address)) yield { ...node, text: "underlay address" };
+    else if (publicAddresses.includes(address)) yield { ...node, text: "public address" };
+    const vtep = assignments.get(id)?.body.vtep;
+    if ([vtep?.ip, vtep?.ip6].some((each) => each?.split("/")[0] === address))
+      yield { ...node, text: "tunnel endpoint" };
+  }
+}
+
+function* matchOverlays(ip: Ip, { nodes, assignments }: Snapshot): Generator<SearchResult> {
+  for (const { name, ranges, any, parts } of listOverlays(assignments)) {
+    if (!ranges.some((range) => range.ip.family === ip.family && contains(range, ip))) continue;
+    const network = { kind: "network", name, link: buildLink("networks", name) } as const;
+    const subnetOf = ({ subnet, subnet6 }: OverlayEntry) => (ip.family === 4 ? subnet : subnet6);
+    const part = parts.find(({ overlay }) => {
+      const subnet = subnetOf(overlay);
+      return subnet !== undefined && contains(parsePrefix(subnet), ip);
+    });
+    const subnet = part && subnetOf(part.overlay);
+    if (any.gateway === formatIp(ip)) yield { ...network, text: "gateway on every node" };
+    else if (part === undefined || subnet === undefined) yield { ...network, text: "in no node's subnet" };
+    else {
+      const node = nodes.get(part.fact.key)?.fact.body.name ?? part.fact.key;
+      const role = any.gateway === undefined ? describeHalf(subnet, ip) : "in";
+      yield { ...network, text: `${role} subnet ${subnet} on ${node}` };
+    }
+  }
+}
+
+function describeHalf(subnet: string, ip: Ip): string {
+  const [lower, upper] = halves(parsePrefix(subnet));
+  const [runtime, half] = contains(lower, ip) ? ["CNI", lower] : ["Docker", upper];
+  return offsetIp(half.ip, 1)?.value === ip.value ? `${runtime} gateway of` : `in the ${runtime} half of`;
+}

@@ -1,0 +1,72 @@
+import { readQuery } from "../../agent/http/query.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { buildQueryBody, readType, requireDns } from "../../dns/api/dns.ts";
+import type { Name } from "../../dns/name.ts";
+import type { DnsState } from "../../dns/report.ts";
+import { dcosLabel } from "../../lib/dcos-label.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
+import { forEachSliced } from "../../lib/time-slice.ts";
+import { buildLink } from "./link.ts";
+import type { Link, LookupView } from "./shape.ts";
+import { getTaskIndex } from "./task-index.ts";
+
+const MAX_SUGGESTIONS = 5;
+const MAX_EDITS = 2;
+
+/**
+ * Does the slow part of a name lookup: queries the upstreams for an external name, and finds similar local names if
+ * the name does not resolve. It is not a watchable view, because a slow upstream would delay all streams.
+ */
+export async function lookupView(state: ApiState, query: URLSearchParams): Promise<LookupView> {
+  const params = readQuery(query, ["name", "type"]);
+  const dns = requireDns(state);
+  const { name, status, records } = buildQueryBody(state, dns, params.name ?? "", params.type);
+  const external = status === "FORWARDED" ? await dns.lookUp(name, readType(params.type ?? "A")) : undefined;
+  const isResolved = (external?.records ?? records).length > 0;
+  return {
+    ...(external && { external }),
+    suggestions: isResolved ? [] : await suggestNames(dns, name),
+    tasks: isResolved || external !== undefined ? [] : listAbsentTasks(state, name),
+  };
+}
+
+/** Returns the misspelled name's closest match, followed by names that have the same first label. */
+async function suggestNames(dns: DnsState, name: Name): Promise<Name[]> {
+  const prefix = `${name.split(".")[0]}.`;
+  const close = new Set<Name>();
+  const related = new Set<Name>();
+  await forEachSliced({ [Symbol.iterator]: dns.records }, ({ name: candidate, data }) => {
+    if (candidate === name || data.type === "PTR") return;
+    if (close.size < MAX_SUGGESTIONS && isClose(name, candidate)) close.add(candidate);
+    if (related.size < MAX_SUGGESTIONS && candidate.startsWith(prefix) && "address" in data) related.add(candidate);
+  });
+  const closest = findClosestMatch(name, close);
+  return [...new Set(closest === undefined ? related : [closest, ...close])];
+}
+
+/** Compares only the parts that differ, because most names share a long suffix. */
+function isClose(a: Name, b: Name): boolean {
+  if (Math.abs(a.length - b.length) > MAX_EDITS) return false;
+  // Keep a few common characters, because the allowed distance depends on the word's length.
+  const limit = Math.min(a.length, b.length) - 2 * MAX_EDITS;
+  let common = 0;
+  while (common < limit && a[a.length - 1 - common] === b[b.length - 1 - common]) common += 1;
+  return findClosestMatch(a.slice(0, a.length - common), [b.slice(0, b.length - common)]) !== undefined;
+}
+
+/** Lists the tasks that match the name's first label but have no records. */
+function listAbsentTasks(state: ApiState, name: Name): Link[] {
+  const [label] = name.split(".");
+  const links: Link[] = [];
+  for (const { fact, lost, condition } of getTaskIndex(state).sorted) {
+    if (condition === "ok") break;
+    const { name: task, state: status } = fact.body;
+    if (dcosLabel(task) !== label || (status === "running" && !lost)) continue;
+    const text = `Task ${task} ${lost ? "is on an unreachable node" : "is not running"}`;
+    links.push({ text, link: buildLink("tasks", fact.key) });
+  }
+  const ended = state.history().endedTasks();
+  const last = ended.find((task) => dcosLabel(task.name) === label);
+  if (last !== undefined) links.push({ text: `Task ${last.name} has ended`, link: buildLink("tasks", last.key) });
+  return links.slice(0, MAX_SUGGESTIONS);
+}

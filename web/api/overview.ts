@@ -1,0 +1,106 @@
+import { findLeader } from "../../agent/http/nodes.ts";
+import { readQuery } from "../../agent/http/query.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { formatCount } from "../../lib/count.ts";
+import { VERSION } from "../../lib/version.ts";
+import { listApplications } from "./l7.ts";
+import { buildLink } from "./link.ts";
+import { listNetworks } from "./networks.ts";
+import { countStates, listNodes } from "./nodes.ts";
+import { toProblems } from "./problems.ts";
+import type { AttentionItem, Frame, OverviewView, Verdict } from "./shape.ts";
+import type { IndexedTask } from "./task-index.ts";
+import { assessIndexedTask, listTasks } from "./tasks.ts";
+import { rankCondition, Verdicts } from "./verdicts.ts";
+import { listLocalVips } from "./vip-list.ts";
+import { countConditions, linkVip } from "./vips.ts";
+
+const MAX_ATTENTION_ITEMS = 20;
+const CHANGES_SHOWN = 12;
+const HEARTBEAT_MS = 2000;
+
+/** Returns the header and footer data that all views share. */
+export function frame(state: ApiState, query: URLSearchParams): Frame {
+  readQuery(query, []);
+  const { id, name, role, address } = state.self;
+  const findings = state.findings();
+  const countFindings = (severity: string): number => findings.filter((each) => each.severity === severity).length;
+  return {
+    node: { id, name, role, address },
+    version: VERSION,
+    failing: countFindings("failing"),
+    degraded: countFindings("degraded"),
+    hasL7: [...(state.l7()?.pools() ?? [])].length > 0,
+    heartbeat: Math.floor(state.now() / HEARTBEAT_MS),
+  };
+}
+
+/** Returns the overview: findings, totals and recent changes. */
+export function overviewView(state: ApiState, query: URLSearchParams): OverviewView {
+  readQuery(query, []);
+  const verdicts = new Verdicts(state);
+  const nodes = listNodes(state, verdicts);
+  const tasks = listTasks(state, verdicts);
+  const networks = listNetworks(state, verdicts).map(({ row }) => row);
+  const vips = listLocalVips(state, verdicts);
+  const leader = findLeader(state);
+  const items: AttentionItem[] = [
+    ...nodes
+      .filter(({ assessment }) => assessment.condition !== "ok")
+      .map(({ id, name, assessment }) => toItem("node", name, buildLink("nodes", id), assessment)),
+    ...networks.map((network) => toItem("network", network.name, buildLink("networks", network.name), network)),
+    ...vips
+      .filter(({ condition }) => condition === "failing" || condition === "degraded")
+      // The list is sorted by condition, so later entries cannot appear among the items.
+      .slice(0, MAX_ATTENTION_ITEMS)
+      .map((vip) => toItem("vip", vip.label, linkVip(vip), vip)),
+    ...listApplications(state, verdicts).map(({ row }) => {
+      const name = row.routes.find(({ link }) => link !== undefined)?.text ?? row.backend;
+      return toItem("hostname", name, buildLink("l7", row.pool, row.backend), row);
+    }),
+    ...groupFailingTasks(tasks, verdicts),
+  ].filter(({ condition }) => condition !== "ok");
+  const history = state.history();
+  const dns = state.dns()?.report();
+  const names = [...(state.dns()?.zoneCounts().values() ?? [])].reduce((sum, zone) => sum + zone.names, 0);
+  const { entries } = history.view(undefined, CHANGES_SHOWN, () => true);
+  return {
+    problems: toProblems(state.findings(), state),
+    nodes: countStates(nodes),
+    failingNodes: nodes.filter(({ state, assessment }) => state === "alive" && assessment.condition === "failing")
+      .length,
+    attentionItems: items.sort((a, b) => rankCondition(a) - rankCondition(b)).slice(0, MAX_ATTENTION_ITEMS),
+    ...(leader && { leader }),
+    tasks: countConditions(tasks),
+    ...(state.vips()?.current() && { vips: countConditions(vips) }),
+    ...(dns && { dns: { names, listening: dns.listening.length, waiting: dns.waiting.length } }),
+    networks: countConditions(networks),
+    sources: Array.from(state.sources(), ({ name, tasks, problem }) => {
+      return { name, tasks, ...(problem !== undefined && { problem }) };
+    }),
+    ...(history.updatedAt !== undefined && { updatedAt: history.updatedAt }),
+    recent: entries,
+  };
+}
+
+function toItem(
+  kind: AttentionItem["kind"],
+  object: string,
+  link: string,
+  { condition, state }: Verdict,
+): AttentionItem {
+  return { kind, condition, object, text: state, link };
+}
+
+/** Groups failing tasks by name, because instances of an application often fail together. */
+function groupFailingTasks(tasks: readonly IndexedTask[], verdicts: Verdicts): AttentionItem[] {
+  const failing = tasks.filter(({ condition }) => condition === "failing");
+  const groups = [...Map.groupBy(failing, ({ fact }) => fact.body.name)].slice(0, MAX_ATTENTION_ITEMS);
+  return groups.flatMap(([name, [first, ...others]]) => {
+    if (first === undefined) return [];
+    const { condition, state } = assessIndexedTask(first, verdicts);
+    if (others.length === 0) return toItem("task", name, buildLink("tasks", first.fact.key), { condition, state });
+    const link = `tasks?${new URLSearchParams({ search: name })}`;
+    return toItem("task", name, link, { condition, state: `${formatCount(others.length + 1, "task")} failing` });
+  });
+}

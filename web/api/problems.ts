@@ -1,0 +1,54 @@
+import type { Finding, Subject } from "../../agent/health/finding.ts";
+import { memoByObject } from "../../agent/http/page.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import type { TaskFact } from "../../facts/fact.ts";
+import type { Snapshot } from "../../facts/view.ts";
+import { tryParseIp } from "../../lib/address.ts";
+import { VIP_ZONE } from "../../lib/dcos-names.ts";
+import { buildLink, findingKey } from "./link.ts";
+import type { Link, Problem } from "./shape.ts";
+
+const MAX_LINKS = 5;
+
+/** Task IDs are unique only within a framework. */
+export const indexTasksById = memoByObject(
+  (tasks: Snapshot["tasks"]): ReadonlyMap<string, readonly TaskFact[]> =>
+    Map.groupBy(tasks.values(), ({ body }) => body.id),
+);
+
+/** Adds links to the objects that each finding is about. */
+export function toProblems(findings: readonly Finding[], state: Pick<ApiState, "facts">): Problem[] {
+  return findings.map((finding) => {
+    const { severity, object, cause, remedy, since, impact, subjects } = finding;
+    const links = subjects.slice(0, MAX_LINKS).flatMap((subject) => linkSubject(subject, state.facts()) ?? []);
+    return { key: findingKey(finding), severity, object, cause, remedy, since, ...(impact && { impact }), links };
+  });
+}
+
+function linkSubject({ type, id }: Subject, { nodes, tasks }: Snapshot): Link | undefined {
+  switch (type) {
+    case "node":
+      return { text: `Node ${nodes.get(id)?.fact.body.name ?? id}`, link: buildLink("nodes", id) };
+    case "task": {
+      const [task] = indexTasksById(tasks).get(id) ?? [];
+      return task && { text: `Task ${task.body.name}`, link: buildLink("tasks", task.key) };
+    }
+    case "vip": {
+      // A subject has no protocol, so the link opens the list.
+      const search = id.replace(/^(.*)(?=:\d+$)/, (host) => (isAddress(host) ? host : `${host}.${VIP_ZONE}`));
+      return { text: `Virtual IP ${id}`, link: `vips?${new URLSearchParams({ search })}` };
+    }
+    case "network":
+      return { text: `Network ${id}`, link: buildLink("networks", id) };
+    case "hostname":
+      return { text: `Hostname ${id}`, link: buildLink("l7", id) };
+    case "certificate":
+      return { text: "Certificates", link: "l7" };
+    case "upstream":
+      return { text: `Upstream ${id}`, link: "names" };
+  }
+}
+
+function isAddress(host: string): boolean {
+  return host.startsWith("[") || tryParseIp(host) !== undefined;
+}

@@ -1,0 +1,57 @@
+import { readNumber, readQuery } from "../../agent/http/query.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import { NetError } from "../../lib/error.ts";
+import { l7RouteView, l7View } from "./l7.ts";
+import { namesView, nameView } from "./names.ts";
+import { networksView, networkView } from "./networks.ts";
+import { nodesView, nodeView } from "./nodes.ts";
+import { frame, overviewView } from "./overview.ts";
+import { searchView } from "./search.ts";
+import type { HistoryView, Views } from "./shape.ts";
+import { taskView } from "./task.ts";
+import { releaseUnusedTaskIndex } from "./task-index.ts";
+import { tasksView } from "./tasks.ts";
+import { vipsView, vipView } from "./vips.ts";
+import { hasWords, readWindow, WINDOW_KEYS } from "./window.ts";
+
+type View<T> = (state: ApiState, query: URLSearchParams) => T | Promise<T>;
+
+/** The handler for each `/ui/data/<name>` route. */
+const VIEWS: { readonly [Name in keyof Views]: View<Views[Name]> } = {
+  frame,
+  now: overviewView,
+  nodes: nodesView,
+  node: nodeView,
+  tasks: tasksView,
+  task: taskView,
+  networks: networksView,
+  network: networkView,
+  vips: vipsView,
+  vip: vipView,
+  l7: l7View,
+  route: l7RouteView,
+  names: namesView,
+  name: nameView,
+  history: historyView,
+  search: searchView,
+};
+
+/** Rejects with a NetError `not-found` if the view does not exist. */
+export async function buildViewBody(state: ApiState, name: string, query: URLSearchParams): Promise<object> {
+  releaseUnusedTaskIndex(state);
+  if (Object.hasOwn(VIEWS, name)) return VIEWS[name as keyof Views](state, query);
+  const remedy = `use one of ${Object.keys(VIEWS).join(", ")}`;
+  throw new NetError("not-found", { tried: "load a web UI view", said: "no such view", remedy });
+}
+
+const MAX_UNIX_SECONDS = 8_640_000_000;
+
+/** The `until` parameter selects the last minute to show, in Unix seconds. */
+function historyView(state: ApiState, query: URLSearchParams): HistoryView {
+  const { until, ...params } = readQuery(query, [...WINDOW_KEYS, "until"]);
+  const { words, limit } = readWindow(params);
+  const seconds = readNumber("until", until, { min: 0, max: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
+  return state
+    .history()
+    .view(seconds * 1000, limit, ({ object, text, where = "" }) => hasWords(words, [object, text, where]));
+}
