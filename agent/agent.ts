@@ -1,4 +1,3 @@
-import { FEATURES } from "../bin/features.ts";
 import { readReleaseHistory, recordDefaults } from "./config/release-history.ts";
 import type { AgentEnvironment, Feature, StopReason } from "./feature.ts";
 import { Lifecycle } from "./lifecycle.ts";
@@ -10,10 +9,7 @@ export interface Agent {
 }
 
 /** Starts the agent. Throws a NetError if a setting is invalid or another agent uses the run directory. */
-export async function startAgent(
-  environment: AgentEnvironment,
-  features: readonly Feature[] = FEATURES,
-): Promise<Agent> {
+export async function startAgent(environment: AgentEnvironment, features: readonly Feature[]): Promise<Agent> {
   const { config, files, log, retries } = environment;
   // Take the lock first, so that a second agent cannot touch the sockets and resources of a running agent.
   const lock = holdRunDir(files, config.run_dir, process.pid, {
@@ -45,12 +41,12 @@ export async function startAgent(
 }
 
 /** Runs the agent until it receives SIGTERM, SIGINT or SIGUSR1. */
-export async function runAgent(environment: AgentEnvironment): Promise<void> {
+export async function runAgent(environment: AgentEnvironment, features: readonly Feature[]): Promise<void> {
   const started = Promise.withResolvers<Agent>();
   // Without a handler, SIGHUP would kill the process during startup. The handlers for the stop signals are installed
   // only after startup, so that those signals can still kill an agent that is waiting for the network.
   process.on("SIGHUP", () => void started.promise.then((agent) => agent.reload()));
-  const agent = await startAgent(environment);
+  const agent = await startAgent(environment, features);
   started.resolve(agent);
   const reason = await new Promise<StopReason>((resolve) => {
     process.once("SIGTERM", () => resolve("restart"));

@@ -2,26 +2,34 @@ import type { OverlayStatus } from "../cluster/allocation/types.ts";
 import type { ClusterSource } from "../cluster/source.ts";
 import type { StatusBody } from "../facts/fact.ts";
 import { findStatus } from "../facts/find-status.ts";
-import { createPoolQuery } from "../l7lb/agent/pool-rpc.ts";
-import { systemClock } from "../lib/clock.ts";
-import type { Retries } from "../lib/retries.ts";
-import { type ApiState, INITIAL_FEATURE_STATE } from "./http/state.ts";
+import type { Contributors } from "./extension-point.ts";
+import type { AgentEnvironment } from "./feature.ts";
+import { type ApiState, FINDINGS_STATE } from "./http/state.ts";
 
 const STATUS = { configuring: "STATUS_CONFIGURING", ok: "STATUS_OK", failed: "STATUS_FAILED" } as const;
 
 /**
- * Creates the API state, to which each feature adds its fields when it starts. `source` is a function because the
+ * Creates the API state, to which each feature adds its slots when it starts. `source` is a function because the
  * cluster source does not exist until the cluster feature has started.
  */
-export function createApiState(source: () => ClusterSource, retries: Retries): ApiState {
+export function createApiState(
+  source: () => ClusterSource,
+  features: Contributors,
+  { config, retries, clock }: AgentEnvironment,
+): ApiState {
   const facts = () => source().facts.view.snapshot();
-  return {
-    ...INITIAL_FEATURE_STATE,
+  const state: ApiState = {
+    features,
+    config,
+    findings: (extent) => FINDINGS_STATE.read(state)?.findings(extent) ?? [],
+    get trust() {
+      return source().trust?.commands;
+    },
     // A getter, because the host's name and address can change.
     get self() {
       return { ...source().self, address: source().self.addresses[0] ?? "" };
     },
-    now: () => systemClock.now(),
+    now: () => clock.now(),
     isSettled: () => source().isSettled,
     members: () => source().members(),
     facts,
@@ -31,13 +39,14 @@ export function createApiState(source: () => ClusterSource, retries: Retries): A
     gossip: () => source().gossip(),
     pools: () => source().pools.latest(),
     writePool: (name, document, nodes) => source().pools.write(name, document, nodes),
-    queryPool: createPoolQuery(source),
+    rpc: () => source().rpc,
     drain: (target, id) => source().drains.add(target, id),
     undrain: (target, id) => source().drains.delete(target, id),
     unfinished: () => retries.list(),
     sources: () => source().taskSources(),
     forget: (ids) => source().forget(ids),
   };
+  return state;
 }
 
 function toOverlayStatus(node: string, body: StatusBody | undefined): OverlayStatus | undefined {

@@ -1,6 +1,6 @@
 import { existsSync } from "node:fs";
 import { messageOf } from "../lib/error.ts";
-import type { Key } from "./config/config.ts";
+import type { Key } from "./config/schema.ts";
 import type { CheckContext, Feature } from "./feature.ts";
 
 /** Logs a warning for each missing file. The agent starts without these files, and uses them once they exist. */
@@ -16,7 +16,7 @@ export async function checkFeatures(features: readonly Feature[], context: Check
   const problems = new Set<string>();
   for (const feature of features) {
     if (feature.isEnabled?.(context.config) === false) continue;
-    for (const check of (await feature.checks?.(context)) ?? []) {
+    for (const check of [() => feature.parseSettings?.(context.config), ...((await feature.checks?.(context)) ?? [])]) {
       try {
         await check();
       } catch (error) {

@@ -2,6 +2,7 @@ import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { removeUnused } from "./cleanup/resource.ts";
+import { isDcosMode } from "./config/dcos-mode.ts";
 import { keepsResources } from "./config/node.ts";
 import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { createFeatureClock } from "./feature-clock.ts";
@@ -18,21 +19,33 @@ interface Run {
   readonly withdrawState: Cancel;
 }
 
-/** Starts and stops one feature as its settings change. Transitions never overlap. */
+export interface RunnerLinks {
+  /** The runners of the feature's `needs`. */
+  readonly needs: readonly FeatureRunner[];
+  readonly onStarted: (running: RunningFeature) => void;
+}
+
+/** Starts and stops one feature as its settings and its use change. Transitions never overlap. */
 export class FeatureRunner {
   readonly #feature: Feature;
   readonly #context: FeatureContext;
-  readonly #onStarted: (running: RunningFeature) => void;
+  readonly #links: RunnerLinks;
+  readonly #dependents: FeatureRunner[] = [];
   #run: Run | undefined;
   #isRemoved = false;
   #isClosed = false;
+  /** Set from a demand until the feature has started. */
+  #isDemanded = false;
+  /** Whether the last transition enables the feature. Undefined until the agent's start reaches the feature. */
+  #target: boolean | undefined;
   /** Resolves when the last transition has ended. */
   #transitions: Promise<void> = Promise.resolve();
 
-  constructor(feature: Feature, context: FeatureContext, onStarted: (running: RunningFeature) => void) {
+  constructor(feature: Feature, context: FeatureContext, links: RunnerLinks) {
     this.#feature = feature;
     this.#context = context;
-    this.#onStarted = onStarted;
+    this.#links = links;
+    for (const need of links.needs) need.#dependents.push(this);
   }
 
   get running(): RunningFeature | undefined {
@@ -41,18 +54,49 @@ export class FeatureRunner {
 
   get isWanted(): boolean {
     const [feature, context] = [this.#feature, this.#context];
-    return (feature.isEnabled?.(context.config) ?? true) || feature.isStillNeeded?.(context) === true;
+    if (feature.needs?.includes("nftables") && isDcosMode(context.config)) return false;
+    if (!this.#links.needs.every(({ isWanted }) => isWanted)) return false;
+    if (this.#isDemanded || this.running?.isBusy?.()) return true;
+    if (feature.isEnabled?.(context.config) ?? feature.isInUse === undefined) return true;
+    return this.#hasNeeds && feature.isInUse?.(context) === true;
   }
 
-  /** Starts the feature with the agent. Rejects if the agent must not run. */
-  start(): Promise<void> {
-    return this.#feature.isOptional ? this.follow() : this.#enable();
+  get #hasNeeds(): boolean {
+    return this.#links.needs.every(({ running }) => running !== undefined);
+  }
+
+  /** Starts the feature with the agent if it is wanted. Rejects if the agent must not run. */
+  async start(): Promise<void> {
+    if (!this.isWanted && this.#hasNeeds) this.#isDemanded = this.#feature.hasLeftovers?.(this.#context) === true;
+    this.#target = this.isWanted;
+    if (this.#target) await (this.#feature.isOptional ? this.follow() : this.#enable());
+  }
+
+  /** Starts the feature unless it is running. Rejects with a NetError `unavailable` if the first attempt fails. */
+  async demand(): Promise<RunningFeature> {
+    if (this.running !== undefined) return this.running;
+    this.#isDemanded = true;
+    await this.follow();
+    if (this.running !== undefined) return this.running;
+    const said = this.#isClosed ? "the agent is stopping" : "the feature has not started";
+    throw new NetError("unavailable", {
+      tried: `use feature ${this.#feature.name}`,
+      said,
+      remedy: "check `dcos-net status`",
+    });
+  }
+
+  /** Follows a change of `isInUse` or `isBusy`. */
+  refresh(): void {
+    const canChange = this.#feature.isInUse !== undefined || this.running?.isBusy !== undefined;
+    if (canChange && this.#target === !this.isWanted) void this.follow();
   }
 
   /** Enables or disables the feature as needed. A failure is reported and retried. */
   follow(): Promise<void> {
     const { retries } = this.#context;
     const { isWanted } = this;
+    this.#target = isWanted;
     const describe = (enables: boolean): string => `${enables ? "enable" : "disable"} ${this.#feature.name}`;
     retries.cancel(describe(!isWanted));
     return retries.attempt(describe(isWanted), () => {
@@ -89,6 +133,8 @@ export class FeatureRunner {
 
   async #enable(): Promise<void> {
     if (this.#run !== undefined || this.#isClosed) return;
+    // A needed feature repeats the transition when it starts.
+    if (!this.#hasNeeds) return;
     const context = this.#context;
     const scope = new AbortController();
     const clock = createFeatureClock(context.clock, this.#feature.name, context.retries, scope.signal);
@@ -96,7 +142,9 @@ export class FeatureRunner {
     try {
       const running = await this.#feature.start({ ...context, clock });
       this.#run = { running, scope, withdrawState: assignTemporarily(context.state, running.state ?? {}) };
-      this.#onStarted(running);
+      this.#links.onStarted(running);
+      this.#isDemanded = false;
+      for (const dependent of this.#dependents) if (dependent.#target !== undefined) void dependent.follow();
     } catch (error) {
       await this.#stop("failed");
       scope.abort();
@@ -108,6 +156,7 @@ export class FeatureRunner {
     if (this.#isRemoved) return;
     const [feature, context] = [this.#feature, this.#context];
     if (this.#run !== undefined) {
+      await Promise.all(this.#dependents.map((dependent) => dependent.follow()));
       await this.#stop("disabled");
       context.notifyStateChanged();
     }

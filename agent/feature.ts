@@ -1,21 +1,26 @@
-import type { Cluster } from "../cluster/networks/cluster.ts";
-import type { BoundProcess } from "../diagnosis/observations.ts";
-import type { LinkAddress, Route } from "../kernel/kernel.ts";
-import type { Prefix } from "../lib/address.ts";
+import type { Command } from "commander";
+import type { AppliedOverlay } from "../cluster/networks/applied.ts";
+import type { Kernel } from "../kernel/kernel.ts";
 import type { Clock } from "../lib/clock.ts";
+import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import type { Release } from "../lib/releases.ts";
 import type { Retries } from "../lib/retries.ts";
-import type { LocalNetwork } from "../overlay/cni-config.ts";
-import type { EncryptionSetup } from "../overlay/encryption/routing.ts";
 import type { Host } from "./cleanup/host.ts";
 import type { ManagedResource } from "./cleanup/resource.ts";
-import type { Config } from "./config/config.ts";
+import type { Output } from "./cli/output.ts";
+import type { Config, Settings } from "./config/config.ts";
+import type { SettingGroup } from "./config/kinds.ts";
 import type { RunningSettings } from "./config/running-settings.ts";
+import type { Schema } from "./config/schema.ts";
+import type { Extension } from "./extension-point.ts";
 import type { DiagnosisRule } from "./health/rule.ts";
+import type { BoundProcess } from "./host/port-holder.ts";
 import type { ApiExtension } from "./http/routes.ts";
-import type { ApiState, FeatureState } from "./http/state.ts";
+import type { ApiState } from "./http/state.ts";
+import type { SlotValues } from "./http/state-slot.ts";
 import type { RollbackContext, RollbackEffect } from "./rollback/effects.ts";
+import type { AgentStatus } from "./status/status-file.ts";
 
 /**
  * One part of the agent, such as DNS or the overlay. The agent loads every feature definition, so a definition imports
@@ -27,10 +32,18 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   readonly name: string;
   /** The first release with this feature. */
   readonly since: Release;
-  /** Evaluated after every change of the settings. If omitted, the feature is always enabled. */
+  /** The feature starts after these features, and runs only while they do. The DC/OS mode has no `nftables`. */
+  readonly needs?: readonly (Feature | "nftables")[];
+  /** The feature's settings. Add their type to `Schema` by declaration merging. */
+  readonly settings?: SettingGroup;
+  /** Throws a NetError if the values are unusable, although each has the right type. */
+  parseSettings?(config: Config): unknown;
+  /** Evaluated after every change of the settings. If omitted, the feature runs always, or while `isInUse`. */
   isEnabled?(config: Config): boolean;
-  /** Returns true if the feature must run although it is disabled, to finish earlier work. */
-  isStillNeeded?(context: FeatureContext): boolean;
+  /** Returns true if the feature must run whatever the settings. Evaluated after every change of state, from memory. */
+  isInUse?(context: FeatureContext): boolean;
+  /** Returns true if the feature must start with the agent, to finish the work of an earlier agent. */
+  hasLeftovers?(context: FeatureContext): boolean;
   /** Set if the agent can run without the feature. A failed `start` is then reported and retried. */
   readonly isOptional?: boolean;
   /** Returns one check for each precondition of `start`. A check throws if it fails, and has no side effects. */
@@ -53,17 +66,37 @@ export interface Feature<Running extends RunningFeature = RunningFeature> extend
   rollback?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
   /** Like `rollback`, for a release that has the feature and has not started yet. */
   handOver?(context: RollbackContext): Promise<readonly RollbackEffect[]>;
-  /** Returns the feature's fields in the status file, even while the feature is disabled. */
-  status?(context: Pick<FeatureContext, "config" | "state">): object;
+  readonly status?: StatusSection;
   readonly findings?: FeatureFindings;
+  /** Loads the feature's commands. The agent never calls this hook. */
+  commands?(): FeatureCommands;
+  /** Contributions to the extension points of the agent and of other features. */
+  readonly extensions?: readonly Extension[];
+}
+
+export interface StatusSection {
+  /** Returns the feature's fields in the status file, even while the feature is disabled. */
+  read(context: Pick<FeatureContext, "config" | "state">): Partial<AgentStatus>;
+  /** Returns the lines for `dcos-net status`. `isInactive` means that the agent has ended or hangs. */
+  format?(status: AgentStatus, view: { readonly now: number; readonly isInactive: boolean }): readonly string[];
+}
+
+/** The `--help` examples by command path. A group without an entry shows the first example of each subcommand. */
+export type Examples = Readonly<Record<string, readonly string[]>>;
+
+export interface FeatureCommands {
+  readonly addCommands: (program: Command, app: App) => void;
+  readonly EXAMPLES: Examples;
 }
 
 /** A started feature. `stop` is called in reverse start order, and all other hooks in start order. */
 export interface RunningFeature {
   /** The state that the feature exposes to routes, metrics, findings and the web UI. See `StateSlot`. */
-  readonly state?: Partial<FeatureState>;
+  readonly state?: SlotValues;
   /** Returns false if one of the `tables` must not exist. By default, a running feature maintains all of them. */
   usesTable?(name: string): boolean;
+  /** Returns true if the feature must keep running, although nothing else requires it. */
+  isBusy?(): boolean;
   /** Called once, as soon as both the agent and the feature have started. */
   ready?(): void;
   /**
@@ -88,21 +121,6 @@ export interface RunningFeature {
  */
 export type StopReason = "restart" | "leave" | "failed" | "disabled";
 
-export interface AppliedOverlay {
-  readonly cluster: Cluster;
-  /** The ID of this node. */
-  readonly node: string;
-  readonly networks: readonly LocalNetwork[];
-  /** The host's addresses. A pass follows every change of them. */
-  readonly addresses: readonly LinkAddress[];
-  /** The routes in the main table before the pass. */
-  readonly routes: readonly Route[];
-  /** The overlay addresses that never follow the default route. */
-  readonly claimed: readonly Prefix[];
-  /** Absent if the node has only the VXLAN tunnel. */
-  readonly encryption?: EncryptionSetup;
-}
-
 /** The dependencies that the agent receives from its caller. */
 export interface AgentEnvironment extends Host {
   /** Owns the `config` object, and updates it in place when a setting changes that needs no restart. */
@@ -124,8 +142,10 @@ export interface FeatureContext extends AgentEnvironment {
   readonly state: ApiState;
   /** Returns a running feature, or undefined if the feature is disabled or has not started yet. */
   find<Running extends RunningFeature>(feature: Feature<Running>): Running | undefined;
-  /** Returns a running feature, or throws. Use it only for a feature that is always enabled and starts earlier. */
+  /** Returns a running feature, or throws. Use it for the features in `needs`. */
   get<Running extends RunningFeature>(feature: Feature<Running>): Running;
+  /** Starts a feature that is not in use, for a command. The feature then runs while it `isBusy`. */
+  demand<Running extends RunningFeature>(feature: Feature<Running>): Promise<Running>;
   notifyOverlayApplied(overlay: AppliedOverlay): void;
   notifyStateChanged(): void;
   /** Reloads, starts and stops the features according to the current settings. */
@@ -144,4 +164,26 @@ export interface HostObservations {
   readonly hasDefaultRoute: boolean;
   /** Returns the process bound to `address:port`. The first call schedules the lookup and returns undefined. */
   portHolder(endpoint: string): BoundProcess | undefined;
+}
+
+/** The dependencies and state shared by all commands. */
+export interface App {
+  readonly features: readonly Feature[];
+  readonly schema: Schema;
+  readonly out: Output;
+  readonly files: Files;
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Opened at first use. */
+  readonly kernel: Kernel;
+  /** The value of `--config`, if given. */
+  configFile: string | undefined;
+  /** Exit status when the command ends without throwing. */
+  exitCode: number;
+  /** Loads the settings on first use. Throws a NetError that lists every invalid setting. */
+  settings(): Settings;
+  /**
+   * Returns the settings together with any validation errors. Throws only if the file cannot be read. `withOptions`
+   * applies command-line options, which can change the directories that reveal the host's previous release.
+   */
+  inspectSettings(withOptions?: (settings: Settings) => Settings): Settings;
 }

@@ -1,24 +1,20 @@
+import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { createApiState } from "./api-state.ts";
 import { checkFeatures } from "./check.ts";
 import { clusterFeature } from "./cluster/feature.ts";
 import { isDcosMode } from "./config/dcos-mode.ts";
-import type {
-  AgentEnvironment,
-  AppliedOverlay,
-  Feature,
-  FeatureContext,
-  RunningFeature,
-  StopReason,
-} from "./feature.ts";
+import type { AgentEnvironment, Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { FeatureRunner } from "./feature-runner.ts";
 import { startTableSweeper } from "./table-sweeper.ts";
 
-/** Starts, disables, reloads and stops an ordered list of features. */
+/** Starts, disables, reloads and stops features. They start in the given order, except that `needs` come first. */
 export class Lifecycle {
   readonly #context: FeatureContext;
-  readonly #runners: ReadonlyMap<Feature, FeatureRunner>;
+  /** In start order. */
+  readonly #runners = new Map<Feature, FeatureRunner>();
   #isReady = false;
+  #isStopping = false;
   #stopSweeper: Cancel | undefined;
   #reloading: Promise<void> = Promise.resolve();
   #overlay: AppliedOverlay | undefined;
@@ -27,9 +23,13 @@ export class Lifecycle {
     this.#context = {
       ...environment,
       features,
-      state: createApiState(() => this.#get(clusterFeature).source, environment.retries),
+      state: createApiState(() => this.#get(clusterFeature).source, features, environment),
       find: (feature) => this.#find(feature),
       get: (feature) => this.#get(feature),
+      demand: async (feature) => {
+        await this.#runners.get(feature)?.demand();
+        return this.#get(feature);
+      },
       notifyOverlayApplied: (overlay) => {
         this.#overlay = overlay;
         for (const running of this.#listRunning()) running.overlayApplied?.(overlay);
@@ -37,18 +37,28 @@ export class Lifecycle {
       notifySettingsChanged: () => this.#reloadFeatures(),
       notifyStateChanged: () => {
         for (const running of this.#listRunning()) running.stateChanged?.();
+        if (!this.#isStopping) for (const runner of this.#runners.values()) runner.refresh();
       },
     };
-    this.#runners = new Map(
-      features.map((feature) => [feature, new FeatureRunner(feature, this.#context, (each) => this.#catchUp(each))]),
-    );
+    for (const feature of features) this.#addRunner(feature, []);
+  }
+
+  #addRunner(feature: Feature, dependents: readonly Feature[]): FeatureRunner {
+    return this.#runners.getOrInsertComputed(feature, () => {
+      const chain = [...dependents, feature];
+      const names = chain.map(({ name }) => name).join(" needs ");
+      if (dependents.includes(feature)) throw new Error(`the features form a cycle: ${names}`);
+      if (!this.#context.features.includes(feature)) throw new Error(`feature ${names}, which is not in the list`);
+      const needs = (feature.needs ?? []).flatMap((need) => (need === "nftables" ? [] : this.#addRunner(need, chain)));
+      return new FeatureRunner(feature, this.#context, { needs, onStarted: (running) => this.#catchUp(running) });
+    });
   }
 
   /** Starts the enabled features. If a feature fails to start, stops the running features and rethrows the error. */
   async start(): Promise<void> {
     const { config } = this.#context;
     try {
-      for (const runner of this.#runners.values()) if (runner.isWanted) await runner.start();
+      for (const runner of this.#runners.values()) await runner.start();
       this.#isReady = true;
       for (const running of this.#listRunning()) running.ready?.();
     } catch (error) {
@@ -74,6 +84,7 @@ export class Lifecycle {
   /** Stops every feature, even if some fail to stop. */
   async stop(reason: StopReason): Promise<void> {
     this.#isReady = false;
+    this.#isStopping = true;
     this.#context.retries.stop();
     this.#stopSweeper?.();
     const runners = [...this.#runners.values()].reverse();
@@ -110,9 +121,8 @@ export class Lifecycle {
   /** Tells a feature what happened before it started. */
   #catchUp(running: RunningFeature): void {
     if (this.#overlay !== undefined) running.overlayApplied?.(this.#overlay);
-    if (!this.#isReady) return;
-    running.ready?.();
-    this.#context.notifyStateChanged();
+    if (this.#isReady) running.ready?.();
+    if (this.#isReady || this.#overlay !== undefined) this.#context.notifyStateChanged();
   }
 
   *#listRunning(): Generator<RunningFeature> {

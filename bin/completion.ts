@@ -1,5 +1,5 @@
 import type { Command, Option } from "commander";
-import { KEYS, SCHEMA } from "../agent/config/config.ts";
+import { KEYS, SCHEMA } from "./features.ts";
 
 interface Candidate {
   readonly word: string;

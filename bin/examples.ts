@@ -1,7 +1,7 @@
 import type { Command } from "commander";
+import type { Examples } from "../agent/feature.ts";
 
-/** The `--help` examples by command path. A group without an entry shows the first example of each subcommand. */
-const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
+const EXAMPLES: Examples = {
   init: ["dcos-net init", "dcos-net init --advertise-addr 10.0.0.1", "dcos-net init --dry-run"],
   join: [
     "dcos-net join 10.0.0.1",
@@ -13,10 +13,6 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "token create": ["dcos-net token create", "dcos-net token create --ttl 15m --uses 1"],
   "token ls": ["dcos-net token ls", "dcos-net token ls --json | jq '.[] | select(.state == \"works\") | .id'"],
   "token revoke": ["dcos-net token revoke 0a7357ec", "dcos-net token revoke --all"],
-  encryption: ["dcos-net encryption set required", "dcos-net encryption status"],
-  "encryption status": ["dcos-net encryption status", "dcos-net encryption status --json | jq '.nodes[].tunnel'"],
-  "encryption set": ["dcos-net encryption set required", "dcos-net encryption set preferred --port 51820"],
-  "encryption rotate": ["dcos-net encryption rotate", "dcos-net encryption rotate --all"],
   secret: ["dcos-net secret ls", "dcos-net secret rotate"],
   "secret ls": ["dcos-net secret ls", "dcos-net secret ls --json | jq '.nodes[].primary'"],
   "secret rotate": ["dcos-net secret rotate", "dcos-net secret rotate --json"],
@@ -26,14 +22,8 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     "dcos-net agent --nodes nodes.json --node node-a",
   ],
   status: ["dcos-net status", "dcos-net status --json | jq .news"],
-  traffic: ["dcos-net traffic", "dcos-net traffic --service web --history", "dcos-net traffic --node node-b --json"],
-  "overlay show": ["dcos-net overlay show", "dcos-net overlay show --nodes nodes.json --node node-a"],
-  "overlay peers": ["dcos-net overlay peers", "dcos-net overlay peers --json | jq '.[] | select(.missing != [])'"],
-  "overlay explain": ["dcos-net overlay explain 9.0.2.5", "dcos-net overlay explain fd01:b::2:0:0:5 --json"],
   backup: ["dcos-net backup /root/allocations.json"],
   restore: ["dcos-net restore /root/allocations.json"],
-  "overlay backup": ["dcos-net overlay backup /root/allocations.json", "dcos-net overlay backup - | jq .nodes[].id"],
-  "overlay restore": ["dcos-net overlay restore /root/allocations.json"],
   node: ["dcos-net node ls", "dcos-net node forget node-c"],
   "node ls": ["dcos-net node ls", "dcos-net node ls --json | jq '.[] | select(.status != \"alive\") | .id'"],
   "node promote": ["dcos-net node promote", "dcos-net node promote node-b"],
@@ -53,98 +43,14 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     "dcos-net task ls --json | jq '.[] | select(.state == \"running\") | .name'",
   ],
   "lab ui": ["dcos-net lab ui", "dcos-net lab ui --node 2 --port 8080"],
-  ui: ["dcos-net ui", "dcos-net ui --json | jq -r .here"],
-  "vip ls": ["dcos-net vip ls", "dcos-net vip ls --json | jq '.[] | select(.addresses[].kernel != \"ok\") | .vip'"],
-  "vip show": ["dcos-net vip show web.marathon", "dcos-net vip show 11.225.36.193:80 --json"],
   report: ["dcos-net report", "dcos-net report /root/report.tar.gz", "dcos-net report --full --json | jq -r .file"],
-  "policy apply": ["dcos-net policy apply shop.yaml", "dcos-net policy apply policies --prune --dry-run"],
-  "policy ls": ["dcos-net policy ls", "dcos-net policy ls --json | jq '.nodes[] | select(.state != \"enforcing\")'"],
-  "policy show": ["dcos-net policy show shop-db", "dcos-net policy show >policies.yaml"],
-  "policy rm": ["dcos-net policy rm shop-db", "dcos-net policy rm shop-db shop-web --dry-run"],
-  "policy check": ["dcos-net policy check web.shop db.shop 5432", "dcos-net policy check web 192.0.2.1 udp/53 --json"],
-  "policy test": ["dcos-net policy test", "dcos-net policy test --offline policies"],
-  "policy denied": ["dcos-net policy denied --since 1h", "dcos-net policy denied --task db.shop --outcome refused"],
-  "policy suggest": ["dcos-net policy suggest >suggested.yaml", "dcos-net policy suggest --enforce >shop.yaml"],
-  "pool create": ["dcos-net pool create web.json --dry-run", "dcos-net pool create web.json"],
-  "pool update": ["dcos-net pool update web.yaml", "jq '.haproxy.stats = null' web.json | dcos-net pool update -"],
-  "pool diff": ["dcos-net pool diff web.json", "dcos-net pool diff web.json --json | jq .reload"],
-  "pool delete": ["dcos-net pool delete web"],
-  "pool list": ["dcos-net pool list", "dcos-net pool list --json | jq -r '.[].name'"],
-  "pool show": ["dcos-net pool show web >web.json"],
-  "pool status": ["dcos-net pool status web"],
-  "pool endpoints": ["dcos-net pool endpoints web", "dcos-net pool endpoints web --json"],
-  "pool lb-config": ["dcos-net pool lb-config web"],
-  "l7 marathon-lb": ["dcos-net l7 marathon-lb sse --marathon http://marathon.mesos:8080 --group external"],
-  "l7 check": [
-    "dcos-net l7 check --marathon http://marathon.mesos:8080",
-    "dcos-net l7 check apps/ pool.json --json | jq '.results[] | select(.verdict == \"differs\")'",
-    "dcos-net l7 check apps/ --standalone --group external --strict-mode",
-  ],
-  "l7 ls": ["dcos-net l7 ls", "dcos-net l7 ls --json | jq '.[].problems'"],
-  trace: [
-    "dcos-net trace web.shop                            # trace a virtual IP or task by name",
-    "dcos-net trace 9.0.1.7                             # show an address's owner and test the path",
-    "dcos-net trace 9.0.1.7:53/udp                      # send datagrams instead of opening connections",
-    "dcos-net trace --from web https://example.org      # test a container's outbound access",
-    "dcos-net trace vip web.marathon:80",
-    "dcos-net trace l7 https://shop.example/cart",
-  ],
-  "trace l7": [
-    "dcos-net trace l7 https://shop.example/cart",
-    "dcos-net trace l7 shop.example:8080 --json | jq .broken",
-  ],
-  "trace vip": [
-    "dcos-net trace vip web.marathon:80",
-    "dcos-net trace vip web.marathon.l4lb.thisdcos.directory --from 4711",
-    "dcos-net trace vip 11.225.36.193 --json | jq .broken",
-  ],
-  ping: ["dcos-net ping web.marathon", "dcos-net ping web.marathon:80 --count 20 --from /run/netns/web"],
-  binding: ["dcos-net binding add shop.example.com sales", "dcos-net binding ls"],
-  "binding add": ["dcos-net binding add '*.example.com' sales", "dcos-net binding add 10.200.1.0/24 red blue"],
-  "binding rm": ["dcos-net binding rm 10.200.1.0/24 blue", "dcos-net binding rm '*.example.com'"],
-  "binding ls": ["dcos-net binding ls", "dcos-net binding ls --json"],
-  "drain node": ["dcos-net drain node node-a", "dcos-net drain node node-a --off"],
-  "drain task": ["dcos-net drain task web.4f1c", "dcos-net drain task web.4f1c --off"],
-  "drain ls": ["dcos-net drain ls", "dcos-net drain ls --json"],
   facts: [
     "dcos-net facts",
     "dcos-net facts --kind assignment --json",
     "dcos-net facts --api 127.0.0.1:62080 --kind task",
   ],
-  "dns serve": [
-    "dcos-net dns serve --listen 127.0.0.1:5300 --tasks /etc/dcos-net/tasks",
-    "dig @127.0.0.1 -p 5300 shop.web.containerip.dcos.thisdcos.directory",
-  ],
-  "dns query": [
-    "dcos-net dns query web.marathon.containerip.dcos.thisdcos.directory",
-    "dcos-net dns query _http._web._tcp.marathon.containerip.dcos.thisdcos.directory SRV --json",
-    "dcos-net dns query www.example.org",
-  ],
-  "dns names": ["dcos-net dns names", "dcos-net dns names db --network shop_default --json"],
-  "dns zones": ["dcos-net dns zones", "dcos-net dns zones --json | jq '.forwarding.zones'"],
-  "dns resolvconf": ["dcos-net dns resolvconf", "dcos-net dns resolvconf --apply", "dcos-net dns resolvconf --restore"],
-  "dns remove": ["dcos-net dns remove"],
-  "dns failover": ["dcos-net dns failover"],
-  "dns bridge": ["dcos-net dns bridge <state"],
-  "dns linger": ["dcos-net dns linger --run-dir /run/dcos-net <records"],
-  "mesos-dns": ["dcos-net mesos-dns --config /etc/mesos-dns/config.json"],
-  "ipam show": ["dcos-net ipam show", "dcos-net ipam show --network dcos --json"],
-  "ipam check": ["dcos-net ipam check", "dcos-net ipam check --network dcos"],
-  "ipam gc": ["dcos-net ipam gc --network dcos --dry-run", "dcos-net ipam gc --network dcos --valid attachments.json"],
-  "cni install": ["dcos-net cni install", "dcos-net cni install --dir /usr/lib/cni --as bridge,host-local,portmap"],
-  "cni uninstall": ["dcos-net cni uninstall", "dcos-net cni uninstall --dir /usr/lib/cni"],
-  "migrate plan": ["dcos-net migrate plan", "dcos-net migrate plan --json | jq .obstacles"],
-  "migrate apply": ["dcos-net migrate apply"],
-  "migrate refresh": ["dcos-net migrate refresh"],
-  "migrate status": ["dcos-net migrate status", "dcos-net migrate status --json | jq .hosts"],
-  "migrate finish": ["dcos-net migrate finish", "dcos-net migrate finish --undo"],
-  "migrate undo": ["dcos-net migrate undo"],
   cleanup: ["dcos-net cleanup --dry-run", "dcos-net cleanup", "dcos-net cleanup --state --force"],
   rollback: ["dcos-net rollback 0.3.0 --dry-run", "dcos-net rollback a5a9f4e --yes"],
-  "cni config": [
-    "dcos-net cni config podman --name web >/etc/cni/net.d/87-web.conflist",
-    "dcos-net cni config mesos --name web --subnet 10.9.0.0/24 --subnet fd00:9::/64",
-  ],
   preflight: [
     "dcos-net preflight",
     "dcos-net preflight --mode dcos",
@@ -155,21 +61,6 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
   "config set": ["dcos-net config set vxlan_port 4789", "dcos-net config set dns_upstreams 10.0.0.53 --dry-run"],
   "config unset": ["dcos-net config unset overlay_mtu"],
   "config check": ["dcos-net config check", "dcos-net --config new.json config check --json"],
-  "network create": [
-    "dcos-net network create payments",
-    "dcos-net network create lab --subnet 10.64.0.0/16 --internal",
-    "dcos-net network create shared --open",
-  ],
-  "network ls": ["dcos-net network ls"],
-  "network inspect": ["dcos-net network inspect payments"],
-  "network update": ["dcos-net network update payments --ipv6"],
-  "network rm": ["dcos-net network rm payments"],
-  "compose prepare": [
-    "dcos-net compose prepare",
-    "dcos-net compose prepare /srv/shop --dry-run",
-    "dcos-net compose prepare --file stack.yaml --project-name shop",
-  ],
-  "compose remove": ["dcos-net compose remove", "dcos-net compose remove /srv/shop --keep-networks"],
   "config explain": ["dcos-net config explain resync_ms"],
   lab: [
     "dcos-net lab up --nodes 3",
@@ -211,20 +102,21 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Adds examples to the help text of every subcommand. */
-export function addExamples(program: Command): void {
-  for (const command of program.commands) addCommandExamples(command, command.name());
+export function addExamples(program: Command, featureExamples: Examples): void {
+  const all = { ...EXAMPLES, ...featureExamples };
+  for (const command of program.commands) addCommandExamples(command, command.name(), all);
 }
 
 /**
  * Adds examples to the command and its subcommands. Returns the command's examples, so that the parent command can
  * reuse the first example.
  */
-function addCommandExamples(command: Command, path: string): readonly string[] {
+function addCommandExamples(command: Command, path: string, all: Examples): readonly string[] {
   const shown = new Set(command.createHelp().visibleCommands(command));
   const childExamples = command.commands.flatMap((child) =>
-    addCommandExamples(child, `${path} ${child.name()}`).slice(0, shown.has(child) ? 1 : 0),
+    addCommandExamples(child, `${path} ${child.name()}`, all).slice(0, shown.has(child) ? 1 : 0),
   );
-  const examples = EXAMPLES[path] ?? childExamples;
+  const examples = all[path] ?? childExamples;
   command.addHelpText("after", ["", "Examples:", ...examples.map((line) => `  ${line}`)].join("\n"));
   return examples;
 }

@@ -1,12 +1,12 @@
 import { apiFeature } from "../agent/api/feature.ts";
 import { clusterFeature } from "../agent/cluster/feature.ts";
+import { buildSchema, listKeys } from "../agent/config/schema.ts";
 import { definitionFeature } from "../agent/definition/feature.ts";
 import type { Feature } from "../agent/feature.ts";
 import { listenersFeature } from "../agent/listeners/feature.ts";
 import { memoryFeature } from "../agent/memory/feature.ts";
 import { settingsFeature } from "../agent/settings/feature.ts";
 import { statusFeature } from "../agent/status/feature.ts";
-import { systemdFeature } from "../agent/systemd/feature.ts";
 import { cniServerFeature } from "../containers/cni-server/feature.ts";
 import { dockerFeature } from "../containers/docker/feature.ts";
 import { containerFirewallFeature } from "../containers/firewall/feature.ts";
@@ -21,6 +21,7 @@ import { diagnosisFeature } from "../diagnosis/agent/feature.ts";
 import { canaryFeature } from "../diagnosis/canary/agent/feature.ts";
 import { evidenceFeature } from "../diagnosis/evidence/agent/feature.ts";
 import { peerProbeFeature } from "../diagnosis/paths/agent/feature.ts";
+import { systemdFeature } from "../diagnosis/readiness/feature.ts";
 import { trafficCountersFeature } from "../diagnosis/traffic/agent/counters-feature.ts";
 import { trafficFeature } from "../diagnosis/traffic/agent/feature.ts";
 import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
@@ -28,11 +29,12 @@ import { dnsFeature } from "../dns/agent/feature.ts";
 import { bindingsFeature } from "../l4lb/agent/bindings/feature.ts";
 import { cniDnsOptOutFeature } from "../l4lb/agent/cni-dns.ts";
 import { l4lbFeature } from "../l4lb/agent/feature.ts";
-import { l7lbFeature } from "../l7lb/agent/feature.ts";
+import { isolationFeature } from "../l4lb/agent/isolation/feature.ts";
+import { vipPoolsFeature } from "../l4lb/agent/pools/feature.ts";
+import { l7lbFeature, l7SharingFeature } from "../l7lb/agent/feature.ts";
 import { egressFeature } from "../overlay/agent/egress/feature.ts";
 import { overlayFeature } from "../overlay/agent/feature.ts";
 import { hostFirewallFeature } from "../overlay/agent/host-firewall/feature.ts";
-import { isolationFeature } from "../overlay/agent/isolation/feature.ts";
 import { networkFeature } from "../overlay/agent/networks/feature.ts";
 import { directFeature, staleDirectRoutesFeature } from "../overlay/direct/agent/feature.ts";
 import { encryptionFeature } from "../overlay/encryption/agent/feature.ts";
@@ -40,7 +42,8 @@ import { bootBarrierFeature } from "../overlay/encryption/agent/wireguard/boot-b
 import { wireguardFeature } from "../overlay/encryption/agent/wireguard/feature.ts";
 import { flowCacheFeature } from "../overlay/flow-cache/agent/feature.ts";
 import { guardFeature } from "../overlay/guard/agent/feature.ts";
-import { policyFeature } from "../policy/agent/feature.ts";
+import { policyEngineFeature, policyFeature } from "../policy/agent/feature.ts";
+import { webFeature } from "../web/agent/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
@@ -53,6 +56,7 @@ export const FEATURES: readonly Feature[] = [
   cniDnsOptOutFeature,
   staleDirectRoutesFeature,
   settingsFeature,
+  vipPoolsFeature,
   networkFeature,
   definitionFeature,
   dcosClusterFeature,
@@ -67,8 +71,10 @@ export const FEATURES: readonly Feature[] = [
   bindingsFeature,
   l4lbFeature,
   l7lbFeature,
+  l7SharingFeature,
   guardFeature,
   wireguardFeature,
+  policyEngineFeature,
   policyFeature,
   egressFeature,
   overlayFeature,
@@ -87,7 +93,11 @@ export const FEATURES: readonly Feature[] = [
   listenersFeature,
   canaryFeature,
   diagnosisFeature,
+  webFeature,
   apiFeature,
   statusFeature,
   systemdFeature,
 ];
+
+export const SCHEMA = buildSchema(FEATURES);
+export const KEYS = listKeys(SCHEMA);

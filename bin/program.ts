@@ -1,10 +1,12 @@
 import { Command, CommanderError } from "commander";
-import { type App, createApp, EXIT } from "../agent/cli/app.ts";
+import { createApp, EXIT } from "../agent/cli/app.ts";
 import { UsageError } from "../agent/cli/checked.ts";
 import { formatFailure, toErrorJson } from "../agent/cli/failure.ts";
 import { guardOutput, hasLostOutput, terminal } from "../agent/cli/output.ts";
 import { wantsJson, withSuggestion } from "../agent/cli/usage.ts";
+import type { App } from "../agent/feature.ts";
 import { VERSION } from "../lib/version.ts";
+import { FEATURES } from "./features.ts";
 
 /** Creates the root command with the global options, but without subcommands. */
 export function createProgram(app: App, args: readonly string[]): Command {
@@ -47,7 +49,7 @@ export async function runProcess(build: (app: App, args: readonly string[]) => C
   // The executable starts with a JIT policy tuned for short plugin calls. Restore the normal policy.
   Bun.unsafe.setJITPolicy(1);
   guardOutput();
-  const [args, app] = [process.argv.slice(2), createApp(terminal, process.env)];
+  const [args, app] = [process.argv.slice(2), createApp(FEATURES, terminal, process.env)];
   const status = await runProgram(build(app, args), args, app);
   process.exitCode = hasLostOutput() && status === EXIT.good ? EXIT.bad : status;
 }

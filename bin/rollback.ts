@@ -1,13 +1,13 @@
 import { type CleanupStep, cleanUp, formatCleanupSteps, isClean } from "../agent/cleanup/resource.ts";
-import { type App, EXIT } from "../agent/cli/app.ts";
+import { EXIT, findConfigFile } from "../agent/cli/app.ts";
 import { show } from "../agent/cli/output.ts";
 import type { Config } from "../agent/config/config.ts";
 import { pinDefaults } from "../agent/config/release-history.ts";
+import type { App } from "../agent/feature.ts";
 import { isAlive, type ProcessId } from "../agent/host/process.ts";
 import { requireRoot } from "../agent/host/self.ts";
 import { applyEdit, recordEdits } from "../agent/rollback/journal.ts";
 import { markRollback } from "../agent/rollback/marker.ts";
-import { planRollback, type RollbackPlan } from "../agent/rollback/plan.ts";
 import { findRunningAgent } from "../agent/rollback/running-agent.ts";
 import { holdRunDir } from "../agent/run-dir.ts";
 import { systemClock } from "../lib/clock.ts";
@@ -15,8 +15,8 @@ import type { FileLock } from "../lib/files.ts";
 import { pollUntil } from "../lib/poll.ts";
 import { isBefore, type Release } from "../lib/releases.ts";
 import { createCleanupLog } from "./commands/cleanup.ts";
-import { findConfigFile } from "./membership/new-host.ts";
 import { pauseService } from "./membership/service.ts";
+import { planRollback, type RollbackPlan } from "./rollback-plan.ts";
 
 const DRAIN_TIMEOUT_MS = 30_000;
 

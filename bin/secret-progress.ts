@@ -1,5 +1,5 @@
 import { type ApiOptions, queryAgent } from "../agent/cli/api-option.ts";
-import type { App } from "../agent/cli/app.ts";
+import type { App } from "../agent/feature.ts";
 import { isDcosNodeId } from "../cluster/allocation/dcos-id.ts";
 import { nameNodes, type SecretReport } from "../cluster/trust/commands.ts";
 import { NetError } from "../lib/error.ts";

@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { Enforcement, NodeKeys, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
+import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
@@ -49,6 +49,7 @@ import type {
   GossipReport,
   KnownCluster,
   MasterReport,
+  NodeFields,
   OwnNode,
   PassOutcome,
   TunnelKeyAccess,
@@ -250,7 +251,7 @@ export class ClusterMode implements ClusterSource {
       { ...info, keys: this.trust.advertisement() },
       new ContainerCounter(files, config.data_dir, config.migration_mode !== "none"),
     );
-    this.tunnelKeys = { identity: prepared.identityKey, identities: this.trust.identities, facts: this.#ownFacts };
+    this.tunnelKeys = { identity: prepared.identityKey, identities: this.trust.identities };
     const times = { clock: this.#clock, random: Math.random };
     const { definition, rpc, masterList } = options;
     this.dcos = masterList && new DcosCluster({ ...options, ...times, masters: masterList, ownFacts: this.#ownFacts });
@@ -398,24 +399,8 @@ export class ClusterMode implements ClusterSource {
     this.#ownFacts.publishProblems(problems);
   }
 
-  publishReserved(reserved: NodeReserved): void {
-    this.#ownFacts.publishReserved(reserved);
-  }
-
-  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void {
-    this.#ownFacts.publishNextHops(addresses, obstacles);
-  }
-
-  publishTunnelSources(sources: readonly string[] | undefined): void {
-    this.#ownFacts.publishTunnelSources(sources);
-  }
-
-  publishMetadata(metadata: NodeMetadata): void {
-    this.#ownFacts.publishMetadata(metadata);
-  }
-
-  publishEnforcement(enforcement: Enforcement | undefined): void {
-    this.#ownFacts.publishEnforcement(enforcement);
+  publishFields(fields: NodeFields): void {
+    this.#ownFacts.publishFields(fields);
   }
 
   publishKeys(keys: NodeKeys): void {

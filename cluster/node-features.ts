@@ -1,5 +1,3 @@
-import { CANARY_FEATURE } from "../overlay/canary.ts";
-import { ISOLATION_FEATURE } from "../overlay/isolation.ts";
 import { POLICY_FEATURE } from "./definition/kinds/policy.ts";
 import { DEFINITION_FEATURE } from "./definition/support.ts";
 import { listEncryptionFeatures } from "./encryption/support.ts";
@@ -10,3 +8,9 @@ export function listNodeFeatures(config: { readonly migration_mode: string }): s
   const optional = config.migration_mode === "dcos" ? [] : [POLICY_FEATURE, CANARY_FEATURE];
   return [DEFINITION_FEATURE, ISOLATION_FEATURE, ...listEncryptionFeatures(config), ...optional];
 }
+
+/** Announced by nodes whose release has a canary, even while it is turned off. */
+export const CANARY_FEATURE = "canary";
+
+/** A node lists this feature in its node fact if it has these rules. Older releases check only overlay bridges. */
+export const ISOLATION_FEATURE = "isolation";

@@ -1,16 +1,8 @@
 import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type {
-  Enforcement,
-  NodeDcos,
-  NodeEncryption,
-  NodeKeys,
-  NodeL7,
-  NodeMetadata,
-  NodeReserved,
-} from "../facts/kinds/node.ts";
+import type { NodeDcos, NodeKeys, NodeL7 } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
-import type { PassOutcome } from "./source.ts";
+import type { NodeFields, PassOutcome } from "./source.ts";
 import type { TaskAuthority } from "./task-sources.ts";
 
 /** The descriptive fields of a node fact. */
@@ -19,9 +11,6 @@ export interface NodeInfo {
   readonly role: NodeBody["role"];
   /** Canonical addresses in order of preference. */
   readonly addresses: readonly string[];
-  readonly tunnelSources?: readonly string[];
-  readonly nextHops?: readonly string[];
-  readonly uplinkObstacles?: readonly string[];
   readonly wish: OverlayRequest;
   readonly allocated?: boolean;
   readonly versions: Readonly<Record<string, string>>;
@@ -40,10 +29,7 @@ export class OwnFacts {
   #overlayEpoch: number | undefined;
   #tasks: TaskAuthority = { agents: [] };
   #problems: readonly NodeProblem[] = [];
-  #metadata: NodeMetadata = {};
-  #enforcement: Enforcement | undefined;
-  #encryption: NodeEncryption | undefined;
-  #reserved: NodeReserved | undefined;
+  #fields: NodeFields;
   #statuses: readonly StatusBody[] = [];
   /** Overlays that have a published status. */
   #publishedOverlays: readonly string[] = [];
@@ -55,10 +41,12 @@ export class OwnFacts {
     // The previous run's assignments are still published, so the previous run's claim to the epoch remains valid.
     const previous = facts.view.snapshot().nodes.get(facts.id)?.fact.body;
     this.#overlayEpoch = previous?.speaks.overlayEpoch;
-    // Without these addresses, the other nodes would accept refused labels while this agent starts.
-    this.#reserved = previous?.reserved;
-    // Peers would remove this node's tunnel if a restart withdrew the key, however briefly.
-    this.#encryption = previous?.encryption;
+    this.#fields = {
+      // Without these addresses, the other nodes would accept refused labels while this agent starts.
+      reserved: previous?.reserved,
+      // Peers would remove this node's tunnel if a restart withdrew the key, however briefly.
+      encryption: previous?.encryption,
+    };
     this.#publishNode();
   }
 
@@ -68,32 +56,8 @@ export class OwnFacts {
     this.#publishNode();
   }
 
-  publishTunnelSources(sources: readonly string[] | undefined): void {
-    const { tunnelSources, ...info } = this.#info;
-    if (Bun.deepEquals(tunnelSources, sources)) return;
-    this.#info = { ...info, ...(sources && { tunnelSources: sources }) };
-    this.#publishNode();
-  }
-
-  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void {
-    const { nextHops, uplinkObstacles = [], ...info } = this.#info;
-    if (Bun.deepEquals([nextHops, uplinkObstacles], [addresses, obstacles])) return;
-    this.#info = {
-      ...info,
-      ...(addresses && { nextHops: addresses }),
-      ...(obstacles.length > 0 && { uplinkObstacles: obstacles }),
-    };
-    this.#publishNode();
-  }
-
   publishKeys(keys: NodeKeys): void {
     this.#info = { ...this.#info, keys };
-    this.#publishNode();
-  }
-
-  publishEncryption(encryption: NodeEncryption | undefined): void {
-    if (Bun.deepEquals(this.#encryption, encryption)) return;
-    this.#encryption = encryption;
     this.#publishNode();
   }
 
@@ -132,21 +96,10 @@ export class OwnFacts {
     this.#publishNode();
   }
 
-  publishMetadata(metadata: NodeMetadata): void {
-    if (Bun.deepEquals(this.#metadata, metadata)) return;
-    this.#metadata = metadata;
-    this.#publishNode();
-  }
-
-  publishEnforcement(enforcement: Enforcement | undefined): void {
-    if (Bun.deepEquals(this.#enforcement, enforcement)) return;
-    this.#enforcement = enforcement;
-    this.#publishNode();
-  }
-
-  publishReserved(reserved: NodeReserved): void {
-    if (Bun.deepEquals(this.#reserved, reserved)) return;
-    this.#reserved = reserved;
+  publishFields(fields: NodeFields): void {
+    const next = { ...this.#fields, ...fields };
+    if (Bun.deepEquals(this.#fields, next)) return;
+    this.#fields = next;
     this.#publishNode();
   }
 
@@ -187,14 +140,12 @@ export class OwnFacts {
       ...this.#tasks,
       ...(this.#overlayEpoch === undefined ? {} : { overlayEpoch: this.#overlayEpoch }),
     };
-    const reserved = this.#reserved === undefined ? {} : { reserved: this.#reserved };
     const problems = this.#problems.length === 0 ? {} : { troubles: this.#problems };
-    const policy = this.#enforcement && { policy: this.#enforcement };
-    const encryption = this.#encryption && { encryption: this.#encryption };
+    const fields = Object.fromEntries(Object.entries(this.#fields).filter(([, value]) => value !== undefined));
     this.#facts.publisher.put({
       kind: "node",
       key: this.#facts.id,
-      body: { ...this.#info, ...this.#metadata, ...encryption, ...reserved, speaks: authority, ...problems, ...policy },
+      body: { ...this.#info, ...fields, speaks: authority, ...problems },
     });
     this.#facts.publisher.flush();
   }

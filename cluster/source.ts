@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { Enforcement, NodeEncryption, NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
+import type { NodeBody, NodeEncryption } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Tunnel } from "./allocation/fact-body.ts";
 import type { OverlayNetwork } from "./allocation/network.ts";
@@ -82,7 +82,6 @@ export interface GossipReport extends MemberCounts {
 export interface TunnelKeyAccess {
   readonly identity: IdentityKey;
   readonly identities: Pick<Identities, "check" | "pin" | "list">;
-  readonly facts: { publishEncryption(encryption: NodeEncryption | undefined): void };
 }
 
 /**
@@ -145,19 +144,8 @@ export interface ClusterSource {
   watch(onChange: () => void): void;
   /** Publishes the local problems that affect other nodes, most severe first. */
   publishProblems(problems: readonly NodeProblem[]): void;
-  /** Replaces the metadata in this node's fact. */
-  publishMetadata(metadata: NodeMetadata): void;
-  /** Publishes the state of network policy on this node. */
-  publishEnforcement(enforcement: Enforcement | undefined): void;
-  /** Publishes the addresses that VIP labels must not claim. */
-  publishReserved(reserved: NodeReserved): void;
-  /** Announces the addresses from which this node can send tunnel packets. Undefined means that they are unknown. */
-  publishTunnelSources(sources: readonly string[] | undefined): void;
-  /**
-   * Announces the next hops for direct routes to this node, and the obstacles that exclude an address family.
-   * Undefined means that direct routing is off.
-   */
-  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void;
+  /** Updates this node's fact. An undefined value removes the field. */
+  publishFields(fields: NodeFields): void;
   /** Reloads the source's configuration files. */
   reload(): void;
   /** Called after each reconciliation pass. */
@@ -165,3 +153,5 @@ export interface ClusterSource {
   /** Set `leaving` for a permanent or long shutdown, to notify the other nodes immediately. */
   stop(leaving: boolean): Promise<void>;
 }
+
+export type NodeFields = { readonly [Field in keyof NodeBody]?: NodeBody[Field] | undefined };

@@ -1,5 +1,4 @@
 import type { Fact } from "../facts/fact.ts";
-import type { NodeMetadata, NodeReserved } from "../facts/kinds/node.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
@@ -23,7 +22,7 @@ import { RpcDispatcher } from "./rpc/dispatcher.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
-import type { ClusterSource, KnownCluster, OwnNode, PassOutcome } from "./source.ts";
+import type { ClusterSource, KnownCluster, NodeFields, OwnNode, PassOutcome } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
 import { staticSnapshotPath } from "./state-paths.ts";
 import { buildStaticFacts, diffStaticFacts, nodeAddresses, STATIC_REQUEST } from "./static-facts.ts";
@@ -190,23 +189,8 @@ export class StaticCluster implements ClusterSource {
   /** A static cluster has no peers to notify. */
   publishProblems(): void {}
 
-  /** A static cluster has no policies. */
-  publishEnforcement(): void {}
-
-  publishReserved(reserved: NodeReserved): void {
-    this.#ownFacts.publishReserved(reserved);
-  }
-
-  publishNextHops(addresses: readonly string[] | undefined, obstacles: readonly string[]): void {
-    this.#ownFacts.publishNextHops(addresses, obstacles);
-  }
-
-  publishTunnelSources(sources: readonly string[] | undefined): void {
-    this.#ownFacts.publishTunnelSources(sources);
-  }
-
-  publishMetadata(metadata: NodeMetadata): void {
-    this.#ownFacts.publishMetadata(metadata);
+  publishFields(fields: NodeFields): void {
+    this.#ownFacts.publishFields(fields);
   }
 
   watch(onChange: () => void): void {

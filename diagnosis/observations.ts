@@ -1,4 +1,5 @@
 import type { ErrorSummary } from "../agent/health/error-summary.ts";
+import type { UnreachableNode } from "../agent/health/unreachable.ts";
 import type { PendingRetry } from "../lib/retries.ts";
 import type { DnsDrop } from "./firewall/dns.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
@@ -158,25 +159,6 @@ export interface XdpProgram {
   readonly attachedAt?: number | undefined;
 }
 
-export interface UnreachableNode {
-  readonly node: string;
-  readonly name: string;
-  readonly address: string;
-  /** Time at which the node became unreachable, in Unix milliseconds. */
-  readonly since: number;
-  /** Name of the live node that now has this address. Probes of the address reach that node. */
-  readonly successor?: string;
-  /** The host will not be probed, because the underlay is IPv6 or too many nodes are unreachable. */
-  readonly isUnprobed?: true;
-  /** Whether the host responds to ping on the underlay. Omitted until the probe completes. */
-  readonly answersPings?: boolean;
-  /** Result of connecting to the gossip port: `connected`, `no answer` or an errno name. */
-  readonly port?: string;
-  readonly gossipPort: number;
-  /** Number of tasks on the node. */
-  readonly tasks: number;
-}
-
 export interface LocalPeerAddress {
   readonly node: string;
   readonly name: string;
@@ -257,14 +239,6 @@ export interface DnsBlockingRule extends DnsDrop, Pick<BlockingRule, "program"> 
 export interface SourceObservation {
   readonly name: string;
   readonly problem?: string;
-}
-
-/** The process that is bound to a port. */
-export interface BoundProcess {
-  readonly pid: number;
-  readonly program: string;
-  /** The systemd unit, such as `dnsmasq.service`. */
-  readonly unit?: string;
 }
 
 export interface RemoteFinding {

@@ -1,5 +1,6 @@
 import type { DiagnosisRule } from "../agent/health/rule.ts";
-import { AGENT_RULES } from "../agent/health/rules/agent.ts";
+import type { Observations } from "./observations.ts";
+import { AGENT_RULES } from "./rules/agent.ts";
 import { CAPACITY_RULES } from "./rules/capacity.ts";
 import { CONTAINER_RULES } from "./rules/containers.ts";
 import { FIREWALL_RULES } from "./rules/firewall.ts";
@@ -12,7 +13,7 @@ import { REMOTE_RULES } from "./rules/remote.ts";
 import { SOURCE_RULES } from "./rules/sources.ts";
 
 /** The diagnosis rules that apply to every node. Optional features add their own. */
-export const CORE_RULES: readonly DiagnosisRule[] = [
+export const CORE_RULES: readonly DiagnosisRule<Observations>[] = [
   ...AGENT_RULES,
   ...HOST_RULES,
   ...RECEPTION_RULES,

@@ -1,5 +1,6 @@
+import type { VipPool } from "../cluster/networks/vip-pools.ts";
 import type { Ip } from "../lib/address.ts";
-import { poolHas, type VipPool } from "./address.ts";
+import { poolHas } from "./address.ts";
 import { type Claim, type ClaimedAddress, Claims } from "./claims.ts";
 import { ProbingAllocator } from "./probing.ts";
 

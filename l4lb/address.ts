@@ -1,11 +1,6 @@
-import type { Family, Ip } from "../lib/address.ts";
+import type { VipPool } from "../cluster/networks/vip-pools.ts";
+import type { Ip } from "../lib/address.ts";
 import { lookup2 } from "./hash.ts";
-
-/** The inclusive address range for named virtual IPs of one family. */
-export interface VipPool {
-  readonly min: Ip;
-  readonly max: Ip;
-}
 
 /**
  * Returns a name's preferred address, matching DC/OS (dcos_l4lb_lashup_vip_listener:init_ip/3). The offset is the
@@ -30,9 +25,6 @@ export function poolHas({ min, max }: VipPool, { family, value }: Ip): boolean {
 export function poolSize({ min, max }: VipPool): bigint {
   return max.value - min.value + 1n;
 }
-
-/** Pools by address family. Names get no address in a family that has no pool. */
-export type VipPools = Readonly<Record<Family, VipPool | undefined>>;
 
 function sha1(text: string): bigint {
   return BigInt(`0x${new Bun.CryptoHasher("sha1").update(text).digest("hex")}`);

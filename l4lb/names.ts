@@ -1,8 +1,8 @@
+import type { VipPools } from "../cluster/networks/vip-pools.ts";
 import type { Changes } from "../facts/delta.ts";
 import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
 import { type Family, type Ip, parseIp } from "../lib/address.ts";
-import type { VipPools } from "./address.ts";
 import { type NameAssignment, VipAddressTable } from "./address-table.ts";
 
 export interface NameKey {

@@ -1,4 +1,5 @@
-import { computePreferredAddress, nextAddress, poolHas, poolSize, type VipPool } from "./address.ts";
+import type { VipPool } from "../cluster/networks/vip-pools.ts";
+import { computePreferredAddress, nextAddress, poolHas, poolSize } from "./address.ts";
 
 /**
  * Allocates addresses to unclaimed names by ordered linear probing. In sorted order, each name gets the first free

@@ -1,3 +1,4 @@
+import type { VipPools } from "../cluster/networks/vip-pools.ts";
 import type { Entry } from "../facts/delta.ts";
 import { DrainIndex } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
@@ -6,7 +7,6 @@ import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import type { Family, Ip } from "../lib/address.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../lib/bindings.ts";
-import type { VipPools } from "./address.ts";
 import type { NameAssignment } from "./address-table.ts";
 import { type LiteralClaim, listLiteralClaims, parseTaskVips } from "./declare.ts";
 import { type DrainCause, Drains } from "./drain.ts";

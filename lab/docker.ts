@@ -1,6 +1,6 @@
 import { closeSync, openSync } from "node:fs";
-import { SCHEMA } from "../agent/config/config.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
+import { DNS_SETTINGS } from "../dns/agent/settings.ts";
 import { NetError } from "../lib/error.ts";
 import { readWhole } from "../lib/stream.ts";
 import { readLastLines } from "../lib/text-file.ts";
@@ -14,7 +14,7 @@ const REQUEST_TIMEOUT_MS = 5000;
 const MAX_RESPONSE_BYTES = 16 << 20;
 const POLL_MS = 100;
 /** The DNS server address on every host: the first entry of `dns_addresses`. */
-const RESOLVER = SCHEMA.dns_addresses.fallback.split(",")[0] ?? "";
+const RESOLVER = DNS_SETTINGS.dns_addresses.fallback.split(",")[0] ?? "";
 /** The programs that Docker requires, with their Debian packages. */
 const PROGRAMS = { dockerd: "docker.io", docker: "docker.io", containerd: "containerd", runc: "runc" } as const;
 

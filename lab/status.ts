@@ -1,7 +1,9 @@
 import { formatAge, table } from "../agent/cli/output.ts";
 import { isAlive } from "../agent/host/process.ts";
-import { type AgentStatus, assessHealth, readStatus } from "../agent/status/status-file.ts";
+import { readStatus } from "../agent/status/status-file.ts";
 import type { ClusterSummary } from "../cluster/source.ts";
+import { assessHealth } from "../diagnosis/assess.ts";
+import { addCachedTraffic, type LinkCounters } from "../diagnosis/traffic/agent/tunnel-counters.ts";
 import { linuxFiles } from "../kernel/file.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { threadPath } from "../kernel/thread.ts";
@@ -12,15 +14,6 @@ import type { NodeLayout } from "./layout.ts";
 import type { PortMapping } from "./runtime.ts";
 import type { LabNode } from "./topology.ts";
 
-/** A link's cumulative traffic counters (proc_pid_net(5), `dev`). */
-export interface LinkCounters {
-  readonly link: string;
-  readonly receivedBytes: number;
-  readonly receivedPackets: number;
-  readonly sentBytes: number;
-  readonly sentPackets: number;
-}
-
 export interface LabNodeStatus extends LabNode {
   readonly agent: { readonly pid: number | undefined; readonly healthy: boolean; readonly news: readonly string[] };
   /** Undefined in a static lab. */
@@ -30,7 +23,7 @@ export interface LabNodeStatus extends LabNode {
   /** Time since the last successful reconciliation pass. */
   readonly lastSuccessAgeMs: number | undefined;
   readonly mtu: number | undefined;
-  /** The VXLAN device's counters, plus the traffic that the running agent's flow cache has reported. */
+  /** The VXLAN device's counters, plus the traffic that bypassed the device. */
   readonly tunnel: LinkCounters | undefined;
 }
 
@@ -90,18 +83,6 @@ async function collectNodeStatus(
     lastSuccessAgeMs: status?.lastSuccess === undefined ? undefined : now - Date.parse(status.lastSuccess),
     mtu: status?.mtu?.bytes,
     tunnel: addCachedTraffic(await inNamespace(kernel, paths.netns, readTunnelCounters), status),
-  };
-}
-
-function addCachedTraffic(link: LinkCounters | undefined, status: AgentStatus | undefined): LinkCounters | undefined {
-  const cached = status?.flowCacheTraffic;
-  if (link === undefined || cached === undefined) return link;
-  return {
-    link: link.link,
-    receivedBytes: link.receivedBytes + cached.receivedBytes,
-    receivedPackets: link.receivedPackets + cached.receivedPackets,
-    sentBytes: link.sentBytes + cached.sentBytes,
-    sentPackets: link.sentPackets + cached.sentPackets,
   };
 }
 

@@ -1,11 +1,12 @@
 import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
 import { formatCount } from "../agent/cli/output.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
-import { assessHealth, readStatus } from "../agent/status/status-file.ts";
+import { readStatus } from "../agent/status/status-file.ts";
 import { parseOverlayNetworkText } from "../cluster/allocation/network.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../cluster/definition/kinds/encryption.ts";
 import { saveEncryption } from "../cluster/encryption/saved-mode.ts";
 import { parseNodesFile } from "../cluster/networks/nodes-file.ts";
+import { assessHealth } from "../diagnosis/assess.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
 import { dockerSettings, requireDocker, startEngines } from "./docker.ts";

@@ -1,5 +1,7 @@
+import type { EncryptedRouting } from "../cluster/networks/applied.ts";
 import type { Cluster } from "../cluster/networks/cluster.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
+import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "../cni/managed-files.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
 import type { Prefix } from "../lib/address.ts";
@@ -7,8 +9,7 @@ import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast, type Revised } from "../lib/memo.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
-import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "./cni-files.ts";
-import { type EncryptedRouting, matchRoutingToLinks } from "./encryption/routing.ts";
+import { matchRoutingToLinks } from "./encryption/routing.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
 import { buildReadyCommands } from "./guard/ready.ts";
 import { computeGuards, type GuardRequest, listFencedOverlays, withGuards } from "./guard/request.ts";

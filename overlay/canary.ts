@@ -1,8 +1,6 @@
 import type { Cluster, ClusterNode, Overlay } from "../cluster/networks/cluster.ts";
 import { firstAddress, halves, type Ip, lastAddress, type Prefix } from "../lib/address.ts";
 
-/** Announced by nodes whose release has a canary, even while it is turned off. */
-export const CANARY_FEATURE = "canary";
 /** IPAM would need billions of allocations to reach the last address of an IPv6 range of this size. */
 const MAX_IPV6_LENGTH = 96;
 /** A smaller range has no network address (RFC 3021). */

@@ -1,23 +1,6 @@
-import { formatIp, formatPrefix, type Ip, type Prefix } from "../lib/address.ts";
+import type { LocalNetwork } from "../cluster/networks/applied.ts";
+import { formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
-import type { NetworkGuard } from "../lib/network-guard.ts";
-
-/** The parameters for attaching local containers to an overlay. */
-export interface LocalNetwork {
-  readonly name: string;
-  readonly bridge: string;
-  /** MTU in bytes. */
-  readonly mtu: number;
-  /** The lower half of the node's subnet and its gateway, per address family. */
-  readonly ranges: readonly { readonly subnet: Prefix; readonly gateway: Ip }[];
-  /** The overlay ranges that the containers can reach directly. Traffic to these ranges is not masqueraded. */
-  readonly overlayRanges: readonly Prefix[];
-  /** Set for the network of a Compose project, which has no CNI bridge and no CNI files. */
-  readonly isDockerOnly?: true;
-  /** Set for a closed network. An internal network is also closed. */
-  readonly access?: "closed" | "internal";
-  readonly guard?: NetworkGuard;
-}
 
 /** The node's services that containers use. */
 export interface ContainerServices {

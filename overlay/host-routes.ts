@@ -1,7 +1,7 @@
 import type { Route } from "../kernel/kernel.ts";
+import { AGENT_TABLE, MAIN_TABLE, metricOfRoute, routeKey } from "../kernel/object-keys.ts";
 import { contains, formatIp, formatPrefix, networkPrefix, overlaps } from "../lib/address.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
-import { AGENT_TABLE, MAIN_TABLE, metricOfRoute, routeKey } from "./key.ts";
 import { type DesiredState, KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "./table.ts";
 
 /** Maximum number of conflicts to report. A host that imports many routes can have far more. */

@@ -22,9 +22,6 @@ import { buildServiceSets } from "./service-sets.ts";
 
 export { ISOLATION_TABLE };
 
-/** A node lists this feature in its node fact if it has these rules. Older releases check only overlay bridges. */
-export const ISOLATION_FEATURE = "isolation";
-
 /** The DNS server's listen addresses, inherited from DC/OS. */
 const DNS = {
   4: ["198.51.100.1", "198.51.100.2", "198.51.100.3"],

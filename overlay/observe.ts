@@ -1,5 +1,5 @@
 import type { Kernel, Link, LinkAddress, Route } from "../kernel/kernel.ts";
-import { AGENT_TABLE, MAIN_TABLE } from "./key.ts";
+import { AGENT_TABLE, MAIN_TABLE } from "../kernel/object-keys.ts";
 import type { KernelState } from "./plan.ts";
 import { type DesiredState, ROUTE_PROTOCOL } from "./table.ts";
 

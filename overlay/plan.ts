@@ -12,12 +12,12 @@ import type {
   Rule,
   VxlanSpec,
 } from "../kernel/kernel.ts";
+import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
 import { equalIp, firstAddress, hostPrefix, type Ip } from "../lib/address.ts";
 import { isCanaryLink } from "../lib/canary.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
 import { buildIsolationRemoval } from "./isolation.ts";
-import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import { planPorts } from "./ports.ts";
 import {
   DCOS_ROUTE_PROTOCOL,

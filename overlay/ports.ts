@@ -1,6 +1,6 @@
+import type { LocalNetwork } from "../cluster/networks/applied.ts";
 import type { Link, Operation } from "../kernel/kernel.ts";
 import { isCanaryLink } from "../lib/canary.ts";
-import type { LocalNetwork } from "./cni-config.ts";
 import { isOverlayBridge } from "./guard/bridges.ts";
 
 /**

@@ -1,5 +1,5 @@
 import type { Kernel, Operation, Rule } from "../kernel/kernel.ts";
-import { AGENT_TABLE, MAIN_TABLE, ruleKey } from "./key.ts";
+import { AGENT_TABLE, MAIN_TABLE, ruleKey } from "../kernel/object-keys.ts";
 import { listUnreachableRoutes } from "./observe.ts";
 import { isOwnLink } from "./plan.ts";
 import { KERNEL_PROTOCOL, RULE_PRIORITY } from "./table.ts";

@@ -1,10 +1,18 @@
-import type { Cluster, ClusterNode, NodeSubnets, Overlay } from "../cluster/networks/cluster.ts";
+import type { EncryptionSetup, LocalNetwork } from "../cluster/networks/applied.ts";
+import {
+  type Cluster,
+  type ClusterNode,
+  type NodeSubnets,
+  type Overlay,
+  vtepName,
+} from "../cluster/networks/cluster.ts";
 import { listStaticAddresses } from "../cluster/networks/flat.ts";
 import { DCOS_TUNNEL_MTU, DEFAULT_MTU, MIN_MTU_IPV6, type MtuChoice, overlayMtu } from "../cluster/networks/mtu.ts";
 import { createExclusionLister, listRanges, listRuleSources } from "../cluster/networks/ranges.ts";
 import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts";
 import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
 import type { AddressSpec, BridgeSpec, FdbEntry, Neighbor, Route, Rule, VxlanSpec } from "../kernel/kernel.ts";
+import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
 import {
   type Family,
   firstAddress,
@@ -19,19 +27,12 @@ import {
 import { splitAround } from "../lib/address-runs.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
 import { listAllocated } from "./allocated.ts";
-import type { LocalNetwork } from "./cni-config.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
-import {
-  type EncryptionSetup,
-  listTunnelAddresses,
-  listTunnelRanges,
-  listUnderlayAddresses,
-} from "./encryption/routing.ts";
+import { listTunnelAddresses, listTunnelRanges, listUnderlayAddresses } from "./encryption/routing.ts";
 import type { FilteredOverlay } from "./filter-commands.ts";
 import type { IsolationOptions } from "./isolated.ts";
 import { buildIsolationCommands } from "./isolation.ts";
-import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
-import { listTunnelDevices, vtepName } from "./tunnel-devices.ts";
+import { listTunnelDevices } from "./tunnel-devices.ts";
 import type { Underlay } from "./underlay.ts";
 
 /**
@@ -56,7 +57,7 @@ export interface Sysctl {
   readonly dev?: string;
 }
 
-/** A node's desired kernel state for the overlay. See overlay/key.ts for the map keys. */
+/** A node's desired kernel state for the overlay. See kernel/object-keys.ts for the map keys. */
 export interface DesiredState {
   /** Undefined if the node has no overlays, or if encryption is required. */
   readonly vtep: VxlanSpec | undefined;

@@ -1,10 +1,10 @@
 import type { Cluster, ClusterNode, Overlay } from "../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../cluster/networks/subnet.ts";
 import type { Operation } from "../kernel/kernel.ts";
+import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
 import { contains, equalIp, formatIp, formatPrefix, halves, hostPrefix, type Ip, type Prefix } from "../lib/address.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { isEncryptedPeer } from "./encryption/routing.ts";
-import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "./key.ts";
 import type { Plan } from "./plan.ts";
 import { type DesiredState, listRoutedPrefixes, remoteEndpoint, routeMetric, subnetGateway } from "./table.ts";
 
@@ -48,7 +48,7 @@ export function traceAddress(ip: Ip, input: TraceInput): Trace {
 /** Identifies an object in both the desired state and the plan. */
 interface ObjectId {
   readonly kind: "link" | "address" | "route" | "rule" | "neighbor" | "fdb";
-  /** A link name, or a key from overlay/key.ts. */
+  /** A link name, or a key from kernel/object-keys.ts. */
   readonly key: string;
 }
 

@@ -1,9 +1,5 @@
+import { vtepName } from "../cluster/networks/cluster.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
-
-/** Returns the VXLAN device name, such as `vtep1024`, as in DC/OS. */
-export function vtepName(vni: number): string {
-  return `vtep${vni}`;
-}
 
 /**
  * Returns the names of the devices that carry traffic between nodes. By default the list includes the WireGuard device,

@@ -1,7 +1,8 @@
 import type { Argument, Command, Option } from "commander";
 import { createApp } from "../agent/cli/app.ts";
-import { DEFAULT_CONFIG_FILE, environmentVariable, KEYS, SCHEMA } from "../agent/config/config.ts";
+import { DEFAULT_CONFIG_FILE, environmentVariable } from "../agent/config/config.ts";
 import { buildCommandTree } from "../bin/cli.ts";
+import { FEATURES, KEYS, SCHEMA } from "../bin/features.ts";
 import { VERSION } from "../lib/version.ts";
 
 /** A man page in man(7) format. */
@@ -16,7 +17,7 @@ const SETTINGS_PAGE = "dcos-net-settings";
 /** Generates an overview page, one page per top-level command, and a page of settings. `date` has the form 2025-01-31. */
 export function generateManPages(date: string): ManPage[] {
   const helpOutput: string[] = [];
-  const app = createApp({ line: (text) => void helpOutput.push(text), note: () => {} }, {});
+  const app = createApp(FEATURES, { line: (text) => void helpOutput.push(text), note: () => {} }, {});
   const program = buildCommandTree(app);
   const afterHelp = (command: Command): string => {
     helpOutput.length = 0;

@@ -11,9 +11,10 @@ import {
 import { dirname, join, normalize, relative } from "node:path";
 import { gzipSync } from "node:zlib";
 import { createApp } from "../agent/cli/app.ts";
-import { OWN_PLUGINS } from "../agent/host/cni-install.ts";
 import { buildCommandTree } from "../bin/cli.ts";
 import { bashCompletion, fishCompletion, zshCompletion } from "../bin/completion.ts";
+import { FEATURES } from "../bin/features.ts";
+import { OWN_PLUGINS } from "../containers/cni-install.ts";
 import { compileRelay } from "../scripts/relay.ts";
 import { generateManPages } from "./man-pages.ts";
 
@@ -88,7 +89,7 @@ function listSourceDirectories(): string[] {
 
 /** Generates the completion script for each shell. */
 export function generateCompletions(): Readonly<Record<"bash" | "zsh" | "fish", string>> {
-  const tree = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const tree = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
   return {
     bash: `${bashCompletion(tree)}\n`,
     zsh: `${zshCompletion(tree)}\n`,

@@ -1,3 +1,4 @@
+import { POLICY_NAME } from "../cluster/definition/kinds/policy.ts";
 import { explainUnselectable, isSelectableWord } from "../facts/identity.ts";
 import {
   contains,
@@ -38,8 +39,6 @@ import {
   type TestEnd,
 } from "./model.ts";
 import { formatProbedPort, readPortRule, readProbedPort } from "./port.ts";
-
-export const POLICY_NAME = /^[a-z0-9](?:[a-z0-9._-]{0,61}[a-z0-9])?$/;
 
 const POLICY_KEYS = ["name", "description", "mode", "tasks", "ingress", "egress", "tests"];
 const POLICY_HINTS = {

@@ -5,7 +5,7 @@ import { isObject } from "../lib/object.ts";
 export const POLICY_LIMIT = {
   policies: 2000,
   /** Bytes of one policy as JSON. */
-  documentBytes: 65_536,
+  documentBytes: MAX_POLICY_BYTES,
   /** Characters in a name, a label or a description. */
   text: 1024,
   /** Rules per direction, peers and ports per rule, values per condition, prefixes per peer, and tests. */

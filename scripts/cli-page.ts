@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import { createApp } from "../agent/cli/app.ts";
 import { buildCommandTree } from "../bin/cli.ts";
+import { FEATURES } from "../bin/features.ts";
 
 const HELP_COLUMNS = 100;
 
@@ -14,7 +15,7 @@ This page contains the help text of every command. The same text is available fr
 
 /** Renders docs/reference/cli.md: an index of the top-level commands, then the help text of every visible command. */
 export function cliPage(): string {
-  const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const program = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
   const index = subcommands(program).map((command) => `[${command.name()}](#dcos-net-${command.name()})`);
   return [INTRODUCTION, `${index.join(" ·\n")}\n`, ...renderSections(program, [])].join("\n");
 }

@@ -26,7 +26,6 @@ export const apiFeature: Feature = {
       });
     });
     return {
-      state: { responseSettings: () => config },
       // Update the policy object in place, because the server reads it again for each request.
       reload: () => void Object.assign(access, buildAccessPolicy(context)),
       stop: () => api?.stop(),

@@ -1,9 +1,9 @@
 import type { Command } from "commander";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import type { App } from "../feature.ts";
 import { type ApiAddress, requestAllPages, requestApi } from "../http/client.ts";
 import { classifyApiError } from "../http/error-cause.ts";
-import type { App } from "./app.ts";
 import { UsageError, withUsageErrors } from "./checked.ts";
 import { readTolerantConfig } from "./tolerant-config.ts";
 

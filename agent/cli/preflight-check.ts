@@ -20,3 +20,9 @@ export function withPackets(attempt: (network: TrialNetwork) => void): Check["at
     attempt(new TrialNetwork(scratch));
   };
 }
+
+export interface CheckResult extends Omit<Check, "attempt"> {
+  readonly works: boolean;
+  /** The error message if the check failed. */
+  readonly problem: string | undefined;
+}

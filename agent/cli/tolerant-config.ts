@@ -1,7 +1,7 @@
-import { parseDnsSettings } from "../../dns/settings.ts";
 import { messageOf } from "../../lib/error.ts";
-import { type Config, KEYS, readConfigFromEnv } from "../config/config.ts";
-import type { App } from "./app.ts";
+import { type Config, readConfigFromEnv } from "../config/config.ts";
+import { listKeys } from "../config/schema.ts";
+import type { App } from "../feature.ts";
 
 /** A command may need the settings several times, but prints their warnings once. */
 const loaded = new WeakMap<App, Config>();
@@ -22,11 +22,11 @@ export function readTolerantSettings(app: App): { readonly config: Config; reado
   const settings = app.inspectSettings();
   const problems = [...settings.problems];
   let { config } = settings;
-  if (findDnsProblem(config) !== undefined) {
-    config = readConfigFromEnv({});
-    for (const key of KEYS) {
+  if (findProblem(app, config) !== undefined) {
+    config = readConfigFromEnv(app.schema, {});
+    for (const key of listKeys(app.schema)) {
       const candidate = { ...config, [key]: settings.config[key] };
-      const problem = findDnsProblem(candidate);
+      const problem = findProblem(app, candidate);
       if (problem === undefined) config = candidate;
       else problems.push(problem);
     }
@@ -36,9 +36,9 @@ export function readTolerantSettings(app: App): { readonly config: Config; reado
   return { config, problems };
 }
 
-function findDnsProblem(config: Config): string | undefined {
+function findProblem({ features }: App, config: Config): string | undefined {
   try {
-    parseDnsSettings(config);
+    for (const feature of features) feature.parseSettings?.(config);
     return undefined;
   } catch (error) {
     return messageOf(error);

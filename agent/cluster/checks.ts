@@ -12,7 +12,8 @@ import { equalIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { splitWords } from "../../lib/words.ts";
 import { warnAboutMissingFiles } from "../check.ts";
-import { type Config, type Key, SCHEMA } from "../config/config.ts";
+import type { Config } from "../config/config.ts";
+import { CORE_SETTINGS, type Key } from "../config/schema.ts";
 import type { CheckContext } from "../feature.ts";
 import { isAlive } from "../host/process.ts";
 import { listBoundSockets } from "../host/socket-table.ts";
@@ -44,7 +45,7 @@ export function listClusterChecks(context: CheckContext): (() => unknown)[] {
 
 function checkNodesFile({ config, files, log }: CheckContext): void {
   const { nodes_file: path, cluster_secret_file: secretFile } = config;
-  if (secretFile === "" && path === SCHEMA.nodes_file.fallback && files.stat(path) === undefined) {
+  if (secretFile === "" && path === CORE_SETTINGS.nodes_file.fallback && files.stat(path) === undefined) {
     throw new NetError("not-found", {
       tried: "find this host's cluster",
       said: "the host has not been set up",
@@ -76,7 +77,7 @@ function checkGossipEndpoint({ config, kernel, files, log }: CheckContext): void
     // The port may be bound by the running agent, which releases the port when it restarts. Skip the check if that
     // agent uses this port, or if it runs an older release, which does not report its port.
     const values = status.settings?.values;
-    if (values === undefined || (values.gossip_port?.value ?? SCHEMA.gossip_port.fallback) === port) return;
+    if (values === undefined || (values.gossip_port?.value ?? CORE_SETTINGS.gossip_port.fallback) === port) return;
   }
   const isBound = [...listBoundSockets(files, "udp"), ...listBoundSockets(files, "tcp")].some(
     (socket) => socket.port === port && (ip.value === 0n || socket.ip.value === 0n || equalIp(socket.ip, ip)),

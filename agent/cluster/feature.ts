@@ -1,6 +1,7 @@
 import { hostname, release } from "node:os";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Feature, FeatureContext, RunningFeature } from "../feature.ts";
+import { lookUpHost as resolveHost } from "../host/host-lookup.ts";
 import { hasUnfinishedLeave, leaveMarkerPath } from "../host/membership-files.ts";
 import { bootId } from "../host/process.ts";
 import { FACT_METRICS, GOSSIP_METRICS } from "./metrics.ts";
@@ -23,7 +24,6 @@ export const clusterFeature: Feature<RunningCluster> = {
     context.log.info("agent started", { node: source.self.id, cluster: source.origin, pid: process.pid });
     return {
       source,
-      state: { trust: source.trust?.commands },
       reload: () => source.reload(),
       stop: (reason) => source.stop(reason === "leave"),
     };
@@ -48,7 +48,7 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
     return new StaticCluster({ ...options, clock, random });
   }
   const { startClusterMode } = await import("../../cluster/cluster-mode.ts");
-  const lookUpHost = async (host: string) => (await import("../host/host-lookup.ts")).lookUpHost(config, host);
+  const lookUpHost = (host: string) => resolveHost(context, host);
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
   const readExhibitor = async (url: string) => (await import("./exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
   const probeHost = (address: string) => probeMesosHost(kernel, clock, address);

@@ -1,6 +1,6 @@
-import { forgetNodes } from "../../overlay/api/overlay.ts";
 import { changeDrain, listDrainEntries } from "../http/drains.ts";
 import { buildFactPage } from "../http/facts.ts";
+import { forgetNodes } from "../http/forget.ts";
 import { changeNode, moveStore, showStore } from "../http/masters.ts";
 import { listClusterHosts } from "../http/nodes.ts";
 import { readQuery } from "../http/query.ts";

@@ -1,41 +1,19 @@
-import { DOCKER_SETTINGS } from "../../containers/docker/settings.ts";
-import { DNS_SETTINGS } from "../../dns/agent/settings.ts";
-import { VIPS_SETTINGS } from "../../l4lb/agent/settings.ts";
-import { L7_SETTINGS } from "../../l7lb/agent/schema/l7.ts";
+import { isKey, type Key, listKeys, type Schema, suggestKey } from "./schema.ts";
 import { findDuplicateKeys, readDocument, syntaxForPath } from "../../lib/document.ts";
 import { DocumentError, formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
-import { findClosestMatch } from "../../lib/nearest.ts";
 import { isObject } from "../../lib/object.ts";
-import { OVERLAY_SETTINGS } from "../../overlay/agent/settings.ts";
-import { CLUSTER_SETTINGS } from "./cluster.ts";
-import { DCOS_SETTINGS } from "./dcos.ts";
 import { findDcosModeConflict } from "./dcos-mode.ts";
 import type { Setting } from "./kinds.ts";
-import { NODE_SETTINGS } from "./node.ts";
-import { TASKS_SETTINGS } from "./tasks.ts";
 
 /** Used if `--config` is absent. The file is optional. */
 export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
 const ENVIRONMENT_PREFIX = "DCOS_NET_";
 const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
 
-/** The definitions of all settings. */
-export const SCHEMA = {
-  ...NODE_SETTINGS,
-  ...CLUSTER_SETTINGS,
-  ...OVERLAY_SETTINGS,
-  ...DOCKER_SETTINGS,
-  ...TASKS_SETTINGS,
-  ...VIPS_SETTINGS,
-  ...L7_SETTINGS,
-  ...DNS_SETTINGS,
-  ...DCOS_SETTINGS,
-} as const satisfies Readonly<Record<string, Setting>>;
 
-export type Key = keyof typeof SCHEMA;
 /** A validated value for every key. */
-export type Config = { readonly [K in Key]: (typeof SCHEMA)[K]["fallback"] };
+export type Config = { readonly [K in Key]: Schema[K]["fallback"] };
 /** The source of each value: `default`, `cluster`, a release, the file path, an environment variable or a flag. */
 export type Origins = Readonly<Record<Key, string>>;
 
@@ -49,6 +27,7 @@ export interface ConfigSources {
 
 /** The loaded settings and their validation results. Invalid values are replaced with defaults. */
 export interface Settings {
+  readonly schema: Schema;
   readonly config: Config;
   readonly origins: Origins;
   /** Error messages, each starting with its location. */
@@ -57,7 +36,6 @@ export interface Settings {
   readonly warnings: readonly string[];
 }
 
-export const KEYS = Object.keys(SCHEMA) as Key[];
 
 /** Environment variable that overrides a key: `DCOS_NET_RUN_DIR` for `run_dir`. */
 export function environmentVariable(key: Key): string {
@@ -72,16 +50,13 @@ function defaultEnvironmentVariable(key: Key): string {
   return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
 }
 
-export function isKey(word: string): word is Key {
-  return Object.hasOwn(SCHEMA, word);
-}
 
 /**
  * Returns the effective settings. Throws a NetError `invalid` that lists every invalid value and unknown key, with
  * spelling suggestions.
  */
-export function readConfig(sources: ConfigSources): Settings {
-  return requireValid(inspectConfig(sources));
+export function readConfig(schema: Schema, sources: ConfigSources): Settings {
+  return requireValid(inspectConfig(schema, sources));
 }
 
 /** Returns the settings if they are valid. Otherwise, throws like {@link readConfig}. */
@@ -92,34 +67,34 @@ export function requireValid(settings: Settings): Settings {
 }
 
 /** Returns the defaults with the overrides in `env`, without reading a configuration file. */
-export function readConfigFromEnv(env: ConfigSources["env"]): Config {
-  return readConfig({ text: undefined, file: DEFAULT_CONFIG_FILE, env }).config;
+export function readConfigFromEnv(schema: Schema, env: ConfigSources["env"]): Config {
+  return readConfig(schema, { text: undefined, file: DEFAULT_CONFIG_FILE, env }).config;
 }
 
 /** Merges the sources in increasing precedence: built-in defaults, unit defaults, the file and the environment. */
-export function inspectConfig({ text, file, env }: ConfigSources): Settings {
+export function inspectConfig(schema: Schema, { text, file, env }: ConfigSources): Settings {
   const { given, positionOf, problems, warnings = [] } = openFile(text, file);
   for (const key of Object.keys(given)) {
-    if (!isKey(key)) problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(key)}`);
+    if (!isKey(schema, key)) problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`);
   }
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
-  const isDcosMode = SCHEMA.migration_mode.accept(findRawValue("migration_mode", given, file, env)[0]) === "dcos";
-  for (const key of KEYS) {
+  const isDcosMode = schema.migration_mode.accept(findRawValue("migration_mode", given, file, env)[0]) === "dcos";
+  for (const key of listKeys(schema)) {
     const [value, origin] = findRawValue(key, given, file, env);
     const locate = (): string => (origin.startsWith(ENVIRONMENT_PREFIX) ? origin : `${positionOf(key)}: ${key}`);
-    const accepted = value === undefined ? SCHEMA[key].fallback : SCHEMA[key].accept(value);
+    const accepted = value === undefined ? schema[key].fallback : schema[key].accept(value);
     if (accepted === undefined) {
-      problems.push(`${locate()} must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
+      problems.push(`${locate()} must be ${describeType(schema[key])}, not ${JSON.stringify(value).slice(0, 80)}`);
     }
-    const wanted = accepted ?? SCHEMA[key].fallback;
+    const wanted = accepted ?? schema[key].fallback;
     const isGiven = value !== undefined && accepted !== undefined;
-    const conflict = isDcosMode ? findDcosModeConflict(key, wanted) : undefined;
+    const conflict = isDcosMode ? findDcosModeConflict(schema[key], wanted) : undefined;
     if (conflict !== undefined && isGiven) problems.push(`${locate()} ${conflict.problem}`);
     values[key] = conflict?.replacement ?? wanted;
     origins[key] = isGiven && conflict === undefined ? origin : "default";
   }
-  return { config: values as Config, origins: origins as Origins, problems, warnings };
+  return { schema, config: values as Config, origins: origins as Origins, problems, warnings };
 }
 
 /** Returns a key's raw value and its source. The value is undefined if the key is not set. */
@@ -138,13 +113,8 @@ function findRawValue(
 
 const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
 
-/** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
-export function suggestKey(key: string): string {
-  const suggestion = findClosestMatch(key, KEYS);
-  return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
-}
 
-export function describeType({ article, type }: (typeof SCHEMA)[Key]): string {
+export function describeType({ article, type }: Setting): string {
   return article === undefined ? type : `${article} ${type}`;
 }
 

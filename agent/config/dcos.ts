@@ -1,4 +1,5 @@
-import { choice, list, optionalPath, type Setting, text } from "./kinds.ts";
+import { hasDcosMasters } from "../../cluster/settings.ts";
+import { choice, list, live, since, text, uniform } from "./kinds.ts";
 
 /**
  * How much of DC/OS networking the agent replaces. `dcos`: only the DC/OS daemon. `full`: also the bridges and CNI
@@ -7,28 +8,31 @@ import { choice, list, optionalPath, type Setting, text } from "./kinds.ts";
 export type MigrationMode = "dcos" | "full";
 
 /** Settings for hosts that were migrated from DC/OS. `dcos-net migrate` sets them. */
-export const DCOS_SETTINGS = {
+export const MIGRATION_SETTINGS = since("0.3.0", {
   migration_mode: choice(
     ["none", "dcos", "full"],
     "none",
     "Mode of a host migrated from DC/OS: dcos replaces only the DC/OS daemon, full also its bridges and CNI plugins.",
   ),
-  dcos_masters: list("", "Addresses of all DC/OS masters, migrated or not, if the list is static.", 4000),
-  dcos_exhibitor: text(
-    "",
-    "URL of Exhibitor's cluster status, which lists the masters if dcos_masters is empty.",
-    2000,
-  ),
-  dcos_publisher: choice(
-    ["on", "off"],
-    "on",
-    "Keep the DC/OS daemon running as a publisher for unmigrated hosts. dcos-net migrate finish turns it off.",
-  ),
-  dcos_ipset: choice(
-    ["on", "off"],
-    "on",
-    "In the DC/OS mode, use IP sets to exempt virtual IPs from host ports that have the same port number.",
-  ),
+  dcos_masters: {
+    ...live(list("", "Addresses of all DC/OS masters, migrated or not, if the list is static.", 4000)),
+    // The list of masters can change, but a running agent cannot start or stop following DC/OS.
+    fixedPart: hasDcosMasters,
+  },
+  dcos_exhibitor: {
+    ...live(text("", "URL of Exhibitor's cluster status, which lists the masters if dcos_masters is empty.", 2000)),
+    fixedPart: hasDcosMasters,
+  },
+  dcos_publisher: {
+    ...uniform(
+      choice(
+        ["on", "off"],
+        "on",
+        "Keep the DC/OS daemon running as a publisher for unmigrated hosts. dcos-net migrate finish turns it off.",
+      ),
+    ),
+    // A change requires checks of all DC/OS hosts.
+    managed: { by: "the migration", remedy: "run `dcos-net migrate finish` or `dcos-net migrate finish --undo`" },
+  },
   dcos_overlay: choice(["on", "off"], "on", "Whether DC/OS has an overlay network. If off, its overlays are disabled."),
-  dcos_plugin_dir: optionalPath("Directory in which the agent keeps its CNI plugins installed in the full mode."),
-} as const satisfies Readonly<Record<string, Setting>>;
+});

@@ -1,5 +1,11 @@
+import { isNetwork, type Prefix, tryParsePrefix } from "../../lib/address.ts";
+import type { Release } from "../../lib/releases.ts";
+import { splitWords } from "../../lib/words.ts";
+
+export type SettingValue = string | number;
+
 /** The definition of one setting. */
-export interface Setting<T extends string | number = string | number> {
+export interface Setting<T extends SettingValue = SettingValue> {
   /** A human-readable description of the valid values. */
   readonly type: string;
   /** The article that precedes `type` in a sentence. */
@@ -10,6 +16,55 @@ export interface Setting<T extends string | number = string | number> {
   readonly doc: string;
   /** Parses a JSON value or an environment variable. Returns undefined if the value is invalid. */
   readonly accept: (value: unknown) => T | undefined;
+  /** Set by {@link live}. Otherwise, a change needs a restart. */
+  readonly reload?: "live";
+  /** Returns the aspect of a live setting that only a restart can change. */
+  fixedPart?(config: object): string | boolean;
+  /** Set by {@link uniform} and {@link clusterDefault}. */
+  readonly scope?: "cluster" | "cluster-default";
+  /** Set if `config set` must not change the cluster's value. */
+  readonly managed?: { readonly by: string; readonly remedy: string };
+  /** Set if the default could break a host that worked with an earlier release. */
+  readonly inherited?: InheritedValue;
+  /** The values that the DC/OS mode supports. The first one replaces an unsupported default. */
+  readonly inDcosMode?: { readonly values: readonly [SettingValue, ...SettingValue[]]; readonly reason: string };
+}
+
+/** The default of a host that was upgraded from 0.1.0. Every other configuration source overrides it. */
+export interface InheritedValue {
+  readonly value: SettingValue;
+  /** The behavior that the value preserves. `preflight` prints it. */
+  readonly keeps: string;
+  /** Set if hosts that were upgraded from 0.3.0 inherit the value too. */
+  readonly alsoFrom?: "0.3.0";
+}
+
+export interface ReleasedSetting<T extends SettingValue = SettingValue> extends Setting<T> {
+  /** A release refuses to start if its file contains a later setting, so a rollback removes the setting. */
+  readonly since: Release;
+}
+
+export type SettingGroup = Readonly<Record<string, ReleasedSetting>>;
+
+/** Declares the settings that one release introduced. */
+export function since<Group extends Record<string, Setting>>(release: Release, group: Group) {
+  const entries = Object.entries(group).map(([key, setting]) => [key, { ...setting, since: release }]);
+  return Object.fromEntries(entries) as { readonly [K in keyof Group]: ReleasedSetting<Group[K]["fallback"]> };
+}
+
+/** A feature must read a live setting at the time of use, or apply it in its `reload` hook. */
+export function live<S extends Setting>(setting: S): S {
+  return { ...setting, reload: "live" };
+}
+
+/** A live setting that must match on all nodes. The cluster's value overrides a node's value. */
+export function uniform<S extends Setting>(setting: S): S {
+  return { ...live(setting), scope: "cluster" };
+}
+
+/** A live setting for which the cluster can provide a default. A node's value overrides the cluster's value. */
+export function clusterDefault<S extends Setting>(setting: S): S {
+  return { ...live(setting), scope: "cluster-default" };
 }
 
 export const text = (fallback: string, doc: string, max = 253): Setting<string> => ({
@@ -108,6 +163,25 @@ export function listOf(entries: string, pattern: RegExp, doc: string): Setting<s
       if (found === undefined || found === "") return found;
       const all = found.split(",").map((entry) => entry.trim());
       return all.length <= MAX_ENTRIES && all.every((entry) => pattern.test(entry)) ? all.join(",") : undefined;
+    },
+  };
+}
+
+/** Parses the `network_pool` setting. Returns undefined if an entry is not a subnet. */
+export function parseNetworkPool(value: string): Prefix[] | undefined {
+  const ranges = splitWords(value).map(tryParsePrefix);
+  return ranges.every((range): range is Prefix => range !== undefined && isNetwork(range)) ? ranges : undefined;
+}
+
+export function subnetList(doc: string): Setting<string> {
+  const setting = list("", doc, 1000);
+  return {
+    ...setting,
+    article: "a",
+    type: "list of subnets such as 10.64.0.0/12, or empty",
+    accept(value) {
+      const accepted = setting.accept(value);
+      return accepted === undefined || parseNetworkPool(accepted) === undefined ? undefined : accepted;
     },
   };
 }

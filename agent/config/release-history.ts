@@ -1,10 +1,10 @@
 import { readSavedRelease } from "../../cluster/saved-release.ts";
 import { nodeIdPath, snapshotPath, staticSnapshotPath } from "../../cluster/state-paths.ts";
+import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { VERSION } from "../../lib/version.ts";
-import { planCniFileChanges } from "../../overlay/cni-files.ts";
 import { type AgentStatus, readStatus } from "../status/status-file.ts";
 import type { Config } from "./config.ts";
 import { FIRST_VERSION, INHERITED_ORIGIN, isInheritedOrigin, THIRD_RELEASE } from "./inherited.ts";

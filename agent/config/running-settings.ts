@@ -1,6 +1,6 @@
+import { type Key, listKeys, needsRestart } from "./schema.ts";
 import { messageOf } from "../../lib/error.ts";
-import { type Config, KEYS, type Key, type Settings } from "./config.ts";
-import { needsRestart } from "./reload.ts";
+import type { Config, Settings } from "./config.ts";
 import { type ClusterValues, withClusterValues } from "./scope.ts";
 
 /** The settings of a running agent: the values in effect, and the changes that are waiting for a restart. */
@@ -60,12 +60,12 @@ export class RunningSettings {
   }
 
   #apply(): Key[] {
-    const { config: next, origins } = withClusterValues(this.#local, this.#clusterValues);
-    const changed = KEYS.filter((key) => next[key] !== this.config[key]);
-    this.#pendingRestart = changed.filter((key) => needsRestart(key, this.config, next));
+    const { config: next, origins, schema } = withClusterValues(this.#local, this.#clusterValues);
+    const changed = listKeys(schema).filter((key) => next[key] !== this.config[key]);
+    this.#pendingRestart = changed.filter((key) => needsRestart(schema[key], this.config, next));
     const applied = changed.filter((key) => !this.#pendingRestart.includes(key));
     for (const key of applied) Object.assign(this.config, { [key]: next[key] });
-    for (const key of KEYS) if (!this.#pendingRestart.includes(key)) this.origins[key] = origins[key];
+    for (const key of listKeys(schema)) if (!this.#pendingRestart.includes(key)) this.origins[key] = origins[key];
     return applied;
   }
 }

@@ -1,8 +1,9 @@
+import { type Key, listKeys, needsRestart } from "./schema.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
-import { type Config, KEYS, type Key, SCHEMA, type Settings } from "./config.ts";
-import { needsRestart } from "./reload.ts";
+import type { Config, Settings } from "./config.ts";
 import type { RunningSettings } from "./running-settings.ts";
-import { CLUSTER_ORIGIN, isSetLocally, type SettingValue, settingScope } from "./scope.ts";
+import { CLUSTER_ORIGIN, isSetLocally } from "./scope.ts";
+import type { SettingValue } from "./kinds.ts";
 
 interface ValueWithOrigin {
   readonly value: SettingValue;
@@ -40,7 +41,7 @@ export function buildSettingsStatus(settings: RunningSettings): SettingsStatus {
     value: withoutPassword(from.config[key]),
     origin: from.origins[key],
   });
-  const entries = KEYS.filter((key) => origins[key] !== "default").map((key) => {
+  const entries = listKeys(local.schema).filter((key) => origins[key] !== "default").map((key) => {
     const isOverridden = origins[key] === CLUSTER_ORIGIN && local.origins[key] !== "default";
     return [key, { ...read(settings, key), ...(isOverridden && { local: read(local, key) }) }];
   });
@@ -54,7 +55,7 @@ export function buildSettingsStatus(settings: RunningSettings): SettingsStatus {
 export function withAgentOverrides(settings: Settings, { values }: SettingsStatus): Settings {
   const config = { ...settings.config };
   const origins = { ...settings.origins };
-  for (const key of KEYS) {
+  for (const key of listKeys(settings.schema)) {
     const entry = values[key]?.local ?? values[key];
     if (entry === undefined || !/^(?:--|DCOS_NET_)/.test(entry.origin) || origins[key] === entry.origin) continue;
     if (entry.origin.startsWith("DCOS_NET_DEFAULT_") && isSetLocally(settings, key)) continue;
@@ -74,10 +75,10 @@ export function findChanges(
   effective: Settings,
   isLeader: boolean,
 ): PendingChange[] {
-  const config = Object.fromEntries(KEYS.map((key) => [key, values[key]?.value ?? SCHEMA[key].fallback])) as Config;
-  return KEYS.flatMap((key): PendingChange[] => {
+  const config = Object.fromEntries(listKeys(local.schema).map((key) => [key, values[key]?.value ?? local.schema[key].fallback])) as Config;
+  return listKeys(local.schema).flatMap((key): PendingChange[] => {
     const running = config[key];
-    if (settingScope(key) === "cluster" && effective.origins[key] === CLUSTER_ORIGIN) {
+    if (local.schema[key].scope === "cluster" && effective.origins[key] === CLUSTER_ORIGIN) {
       const next = local.config[key];
       const loaded = values[key]?.local?.value;
       const isEdited = isSetLocally(local, key) ? next !== loaded : isLeader && loaded === running;
@@ -87,6 +88,6 @@ export function findChanges(
     }
     const next = withoutPassword(effective.config[key]);
     if (next === running) return [];
-    return [{ key, running, next, appliedBy: needsRestart(key, config, effective.config) ? "restart" : "reload" }];
+    return [{ key, running, next, appliedBy: needsRestart(local.schema[key], config, effective.config) ? "restart" : "reload" }];
   });
 }

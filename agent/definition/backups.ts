@@ -1,13 +1,11 @@
 import { createBackup } from "../../cluster/backup/create.ts";
-import { setsRequiredEncryption } from "../../cluster/backup/encryption.ts";
 import { formatClusterBackup, readClusterBackup, stagedBackupPath } from "../../cluster/backup/format.ts";
 import { planRestore, type RestoreSummary } from "../../cluster/backup/restore.ts";
 import { requireSupport } from "../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { NetError } from "../../lib/error.ts";
-import { requireReadyForRequired } from "../../overlay/encryption/status.ts";
-import type { AgentEnvironment } from "../feature.ts";
-import type { FeatureState } from "../http/state.ts";
+import type { AgentEnvironment, FeatureContext } from "../feature.ts";
+import { RESTORE_CHECKS } from "./state.ts";
 
 /**
  * Returns the content of a backup file. Throws a NetError `busy` if this node's copy of the cluster definition may be
@@ -32,7 +30,7 @@ export interface LiveRestoreSummary extends RestoreSummary {
 /** Restores the backup that the CLI has placed in the state directory. */
 export async function restoreStagedBackup(
   { definition, facts }: ClusterSource,
-  { config, files, log, isStatic, state }: AgentEnvironment & { readonly state?: Pick<FeatureState, "encryption"> },
+  { config, files, log, isStatic, state, features }: FeatureContext,
   id: string,
 ): Promise<LiveRestoreSummary> {
   const tried = "restore the backup";
@@ -42,9 +40,7 @@ export async function restoreStagedBackup(
   const view = facts.view.snapshot();
   requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);
-  const encryption = setsRequiredEncryption(records) ? await state?.encryption?.describe() : undefined;
-  if (encryption !== undefined && encryption.mode !== "required")
-    requireReadyForRequired(encryption, "restore a backup that requires encryption");
+  for (const check of RESTORE_CHECKS.list(features)) await check(state, records);
   definition.merge(records);
   await definition.replicate();
   log.info("backup restored", { nodes: summary.nodes, records: summary.records, skipped: summary.skipped.length });

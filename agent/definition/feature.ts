@@ -3,10 +3,11 @@ import type { Feature, FeatureFindings } from "../feature.ts";
 import { DEFINITION_RULES, type DefinitionObservations } from "../health/rules/definition.ts";
 import { DEFINITION_METRICS } from "./metrics.ts";
 import { backupRoutes } from "./routes.ts";
+import { BACKUP_STATE, DEFINITION_STATE } from "./state.ts";
 
 const FINDINGS: FeatureFindings<DefinitionObservations> = {
   rules: DEFINITION_RULES,
-  observe: (state) => ({ definition: state.definition() ?? {} }),
+  observe: (state) => ({ definition: DEFINITION_STATE.read(state) ?? {} }),
 };
 
 /**
@@ -16,15 +17,17 @@ const FINDINGS: FeatureFindings<DefinitionObservations> = {
 export const definitionFeature: Feature = {
   name: "definition",
   since: "0.3.0",
+  needs: [clusterFeature],
   async start(context) {
     const { source } = context.get(clusterFeature);
     return {
       state: {
-        definition: () => source.definition.report(),
-        backUp: async () => (await import("./backups.ts")).exportBackup(source, context),
-        restore: async (id) => (await import("./backups.ts")).restoreStagedBackup(source, context, id),
+        ...DEFINITION_STATE.provide(() => source.definition.report()),
+        ...BACKUP_STATE.provide(() => ({
+          backUp: async () => (await import("./backups.ts")).exportBackup(source, context),
+          restore: async (id) => (await import("./backups.ts")).restoreStagedBackup(source, context, id),
+        })),
       },
-      stop() {},
     };
   },
   routes: backupRoutes,

@@ -1,5 +1,4 @@
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
-import { poolKind } from "../../cluster/definition/kinds/pool.ts";
 import { openKeyring, readSecret } from "../../cluster/secret.ts";
 import { isNamedSeed, parseSeeds } from "../../cluster/seeds.ts";
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
@@ -18,10 +17,6 @@ export async function listRollbackEffects(context: RollbackContext): Promise<Rol
     effects.push({
       loss: `the lockout of removed nodes (${removed.join(", ")}): any host with the current secret is accepted`,
     });
-  const placed = [...definition.list(poolKind)].flatMap(([name, { nodes }]) => (nodes === undefined ? [] : name));
-  if (config.l7 === "on" && placed.length > 0) effects.push({ loss: `the placement of pools (${placed.join(", ")})` });
-  if (config.l7_acme !== "")
-    effects.push({ loss: "the exchange of certificate keys with nodes that run a later release" });
   return effects;
 }
 
@@ -35,13 +30,13 @@ function checkSecret({ config, files, log }: RollbackContext): RollbackEffect[] 
   return [];
 }
 
-async function resolveSeeds({ config }: RollbackContext): Promise<RollbackEffect[]> {
+async function resolveSeeds({ config, features }: RollbackContext): Promise<RollbackEffect[]> {
   const seeds = parseSeeds(config.join, config.gossip_port);
   if (!seeds.some(isNamedSeed)) return [];
   const endpoints: string[] = [];
   for (const seed of seeds) {
     const { host, port } = parseEndpoint(seed);
-    const addresses = isNamedSeed(seed) ? await lookUpHost(config, host).catch(() => []) : [host];
+    const addresses = isNamedSeed(seed) ? await lookUpHost({ config, features }, host).catch(() => []) : [host];
     if (addresses.length === 0)
       return [{ blocker: `the hostname ${host} in the join setting does not resolve; replace it with an address` }];
     endpoints.push(...addresses.map((address) => formatEndpoint(address, port)));

@@ -5,6 +5,7 @@ import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
 import { get, ok, post } from "../http/route-builders.ts";
 import type { ApiState } from "../http/state.ts";
+import { BACKUP_STATE } from "./state.ts";
 
 const restoreRequest = strictObject({ id: v.pipe(v.string(), v.uuid()) });
 
@@ -12,10 +13,10 @@ export function backupRoutes(state: ApiState): Route[] {
   return [
     get("/v1/backup", async ({ query }) => {
       readQuery(query, []);
-      return ok(await state.backUp());
+      return ok(await BACKUP_STATE.get(state).backUp());
     }),
     post("/v1/restore", async (body) =>
-      state.restore(validateBody(restoreRequest, body, "restore the backup", '{"id": "UUID"}').id),
+      BACKUP_STATE.get(state).restore(validateBody(restoreRequest, body, "restore the backup", '{"id": "UUID"}').id),
     ),
   ];
 }

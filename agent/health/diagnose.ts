@@ -1,4 +1,3 @@
-import type { Observations } from "../../diagnosis/observations.ts";
 import { compareFindings, type Finding, subjectsOf } from "./finding.ts";
 import type { DiagnosisRule, RuleMatch } from "./rule.ts";
 
@@ -28,7 +27,7 @@ export function diagnose(
       if (++count === maxPerKind) break;
     }
   }
-  const { self }: Pick<Observations, "self"> = observations;
+  const { self }: { readonly self?: string } = observations;
   return omitConsequences(matches)
     .map(
       ({

@@ -1,4 +1,3 @@
-import type { Observations } from "../../diagnosis/observations.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { diagnose } from "./diagnose.ts";
 import type { Finding } from "./finding.ts";
@@ -9,16 +8,16 @@ const CACHE_TTL_MS = 500;
 
 /** Caches the node's findings and tracks when each was first detected. */
 export class FindingTracker {
-  readonly #observe: () => Observations;
+  readonly #observe: () => object;
   readonly #rules: readonly DiagnosisRule<object>[];
   readonly #clock: Clock;
   #since = new Map<string, number>();
   #findings: readonly Finding[] = [];
-  #observations: Observations | undefined;
+  #observations: object | undefined;
   #all: readonly Finding[] | undefined;
   #cachedAt = Number.NEGATIVE_INFINITY;
 
-  constructor(observe: () => Observations, clock: Clock, rules: readonly DiagnosisRule<object>[]) {
+  constructor(observe: () => object, clock: Clock, rules: readonly DiagnosisRule<object>[]) {
     this.#rules = rules;
     this.#observe = observe;
     this.#clock = clock;

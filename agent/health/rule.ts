@@ -1,4 +1,3 @@
-import type { Observations } from "../../diagnosis/observations.ts";
 import type { Area, Finding, Severity, Subject } from "./finding.ts";
 
 /** The fields of a finding that a rule derives from the observations. */
@@ -20,7 +19,7 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
 }
 
 /** A rule that detects one kind of problem. */
-export interface DiagnosisRule<Input = Observations> {
+export interface DiagnosisRule<Input> {
   readonly kind: string;
   readonly severity: Severity;
   /** Defaults to `network`. */

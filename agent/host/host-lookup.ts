@@ -1,18 +1,12 @@
-import { Resolver } from "node:dns/promises";
 import { lookUpSourceAddress } from "../../cluster/own-address.ts";
-import { applySearchList, parseResolvConf, searchHostsFile, selectUpstreams } from "../../dns/resolv-conf.ts";
-import { ResolvConfFile } from "../../dns/resolv-conf-file.ts";
-import { parseDnsSettings } from "../../dns/settings.ts";
 import { contains, formatIp, type Ip, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { readText } from "../../lib/text-file.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import type { Config } from "../config/config.ts";
+import { type Contributors, ExtensionPoint } from "../extension-point.ts";
 
 const LOOKUP_TIMEOUT_MS = 15_000;
-const QUERY_TIMEOUT_MS = 1000;
 const MAX_ADDRESSES = 16;
 /**
  * Addresses to discard from lookup results. Debian maps a host's own name to 127.0.1.1, and a link-local address is
@@ -20,50 +14,37 @@ const MAX_ADDRESSES = 16;
  */
 const LOCAL_RANGES = ["127.0.0.0/8", "::1/128", "fe80::/10"].map(parsePrefix);
 
+/** Resolvers to try before the system's. An empty result means that the resolver does not apply. */
+export const HOST_RESOLVERS = new ExtensionPoint<(config: Config, hostname: string) => Promise<string[]>>();
+
+export type LookupHost = { readonly config: Config; readonly features: Contributors };
+
 /**
  * Resolves the hostname of another node, even while this node's DNS server is down. All returned addresses belong to
  * one address family. The result is empty if the name has only loopback or link-local addresses. Throws a NetError
  * `unavailable` if the lookup fails.
  */
-export async function lookUpHost(config: Config, hostname: string): Promise<string[]> {
+export async function lookUpHost(host: LookupHost, hostname: string): Promise<string[]> {
   try {
     const timeOut = () => Promise.reject(new Error("the lookup timed out"));
-    const found = await withTimeLimit(LOOKUP_TIMEOUT_MS, lookUpAll(config, hostname), systemClock, timeOut);
+    const found = await withTimeLimit(LOOKUP_TIMEOUT_MS, lookUpAll(host, hostname), systemClock, timeOut);
     const remote = [...new Set(found)]
       .flatMap((text) => tryParseIp(text) ?? [])
       .filter((ip) => !LOCAL_RANGES.some((range) => contains(range, ip)));
-    return (await selectFamily(remote, config)).slice(0, MAX_ADDRESSES);
+    return (await selectFamily(remote, host.config)).slice(0, MAX_ADDRESSES);
   } catch (cause) {
     const remedy = "check the hostname, or use an IP address";
     throw new NetError("unavailable", { tried: `resolve ${hostname}`, said: messageOf(cause), remedy, cause });
   }
 }
 
-async function lookUpAll(config: Config, hostname: string): Promise<string[]> {
-  const direct = await bypassOwnServer(config, hostname);
-  if (direct.length > 0) return direct;
+async function lookUpAll({ config, features }: LookupHost, hostname: string): Promise<string[]> {
+  for (const resolve of HOST_RESOLVERS.list(features)) {
+    const direct = await resolve(config, hostname);
+    if (direct.length > 0) return direct;
+  }
   // Unlike Bun's default resolver, libc follows nsswitch.conf and rereads a changed resolv.conf.
   return (await Bun.dns.lookup(hostname, { backend: "libc" })).map(({ address }) => address);
-}
-
-/** If resolv.conf lists this node's DNS server, consults /etc/hosts and then the upstream resolvers directly. */
-async function bypassOwnServer(config: Config, hostname: string): Promise<string[]> {
-  const { resolvConf, listen, upstreams } = parseDnsSettings(config);
-  const file = new ResolvConfFile(resolvConf);
-  const { servers, search } = parseResolvConf(file.text() ?? "");
-  const own = listen.map(({ ip }) => ip);
-  if (!own.some((ip) => servers.includes(formatIp(ip)))) return [];
-  const listed = searchHostsFile(readText("/etc/hosts") ?? "", hostname);
-  const targets = upstreams?.map(formatEndpoint) ?? selectUpstreams(file.before(), own).map(formatIp);
-  if (listed.length > 0 || targets.length === 0) return listed;
-  const resolver = new Resolver({ timeout: QUERY_TIMEOUT_MS, tries: 1 });
-  resolver.setServers(targets);
-  for (const name of applySearchList(hostname, search)) {
-    const results = await Promise.allSettled([resolver.resolve4(name), resolver.resolve6(name)]);
-    const addresses = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
-    if (addresses.length > 0) return addresses;
-  }
-  return [];
 }
 
 /** Prefers IPv4, unless this node advertises an IPv6 address or has a route only to the IPv6 address. */

@@ -1,5 +1,4 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import type { BoundProcess } from "../../diagnosis/observations.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { parseSocketTable } from "./socket-table.ts";
 
@@ -65,4 +64,12 @@ function readLines(path: string): string[] {
   } catch {
     return [];
   }
+}
+
+/** The process that is bound to a port. */
+export interface BoundProcess {
+  readonly pid: number;
+  readonly program: string;
+  /** The systemd unit, such as `dnsmasq.service`. */
+  readonly unit?: string;
 }

@@ -1,5 +1,7 @@
+import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
 import { type Ip, ipFromBytes } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
+import { readText } from "../../lib/text-file.ts";
 
 const MAX_TABLE_BYTES = 64 << 20;
 
@@ -39,4 +41,28 @@ function parseHexAddress(digits: string): Ip {
   const bytes = Uint8Array.fromHex(digits);
   for (let at = 0; at < bytes.length; at += 4) bytes.subarray(at, at + 4).reverse();
   return ipFromBytes(bytes);
+}
+
+/** Lists the listening sockets in the calling thread's network namespace. */
+export function listListeningSockets(): ListeningSocket[] {
+  const diag = SocketDiag.open();
+  try {
+    return discountResets(diag.listening());
+  } finally {
+    diag.close();
+  }
+}
+
+/**
+ * A listener's drop counter includes handshakes that the client resets, as probes and health checks do, and
+ * each connection that TCP_DEFER_ACCEPT delays. The namespace's overflow counter does not, so it is the upper limit.
+ */
+function discountResets(sockets: ListeningSocket[]): ListeningSocket[] {
+  if (sockets.every(({ overflow }) => overflow === undefined)) return sockets;
+  const [names = "", values = ""] = (readText("/proc/thread-self/net/netstat") ?? "").split("\n");
+  const overflows = Number(values.split(" ")[names.split(" ").indexOf("ListenOverflows")] ?? 0);
+  return sockets.map(({ overflow, ...socket }) => {
+    if (overflow === undefined || (overflows === 0 && !overflow.isFull)) return socket;
+    return { ...socket, overflow: { ...overflow, drops: Math.min(overflow.drops, overflows) } };
+  });
 }

@@ -1,4 +1,3 @@
-import { listRegistryMetrics, type Registry } from "../../dcos/api/dcos-metrics.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import type { Metric, MetricSources, Sample } from "./metric.ts";
 
@@ -7,14 +6,14 @@ export const METRICS_TYPE = "text/plain; version=0.0.4; charset=utf-8";
 
 /** Produces the response of `GET /metrics`. */
 export interface MetricsPage {
-  /** Reads and formats all current values, or those of one DC/OS registry. Yields to the event loop periodically. */
-  readonly render: (registry?: Registry) => Promise<string>;
+  /** Reads and formats all current values, or those that `select` returns. Yields to the event loop periodically. */
+  readonly render: (select?: (all: readonly Metric[]) => readonly Metric[]) => Promise<string>;
 }
 
 export function createMetricsPage(metrics: readonly Metric[], sources: MetricSources): MetricsPage {
   return {
-    async render(registry) {
-      const selected = registry === undefined ? metrics : listRegistryMetrics(metrics, registry);
+    async render(select) {
+      const selected = select?.(metrics) ?? metrics;
       const sections: string[] = [];
       await Promise.all(selected.map(({ prepare }) => prepare?.(sources)));
       await forEachSliced(selected, (metric) => sections.push(formatMetric(metric, sources)));

@@ -1,14 +1,12 @@
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
-import type { PathObservation } from "../../diagnosis/observations.ts";
-import { lossRatio } from "../../diagnosis/paths/loss.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { contains, formatIp, parseIp, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
-import { indexTunnels, type PeerEncryption } from "../../overlay/encryption/status.ts";
-import type { ApiState, DaemonHost, MemberState } from "./state.ts";
+import { ExtensionPoint } from "../extension-point.ts";
+import type { ApiState, MemberState } from "./state.ts";
 
 /** An entry of `GET /v1/nodes`. `private_ip`, `public_ips`, `hostname` and `updated` are compatible with DC/OS. */
 export interface NodeEntry {
@@ -41,10 +39,6 @@ export interface NodeEntry {
   readonly refusal?: string;
   /** The reasons for rejected subnet requests, by overlay. */
   readonly refused?: Readonly<Record<string, string>>;
-  /** Round-trip time and loss ratio of tunnel probes. Omitted if the node is not probed. */
-  readonly path?: { readonly delayMs?: number; readonly loss: number };
-  /** The state of this node's tunnel to the node. Omitted for the local node and while encryption is off. */
-  readonly encryption?: PeerEncryption;
   /** Set if the node's allocation was restored from a backup and the node has not joined since. */
   readonly restored?: true;
   /** Set for the local node. */
@@ -55,26 +49,17 @@ export interface NodeEntry {
   readonly unmigrated?: true;
 }
 
-/** Returns all known nodes, followed by the unmigrated hosts that only the publisher knows. */
-export async function listClusterHosts(state: ApiState): Promise<NodeEntry[]> {
-  const hosts = new Map((await state.hostMetadata?.daemonHosts())?.map((host) => [host.private_ip, host]));
-  const entries = listNodeEntries(state).map((entry) => addDaemonMetadata(entry, hosts.get(entry.private_ip)));
-  for (const { addresses } of entries) for (const address of addresses) hosts.delete(address);
-  const unmigrated = [...hosts.values()].map((host): NodeEntry => {
-    return { ...host, id: "", status: "unknown", addresses: [host.private_ip], unmigrated: true };
-  });
-  return [...entries, ...unmigrated.sort((a, b) => compareText(a.hostname, b.hostname))];
-}
+/** Returns further fields by node ID. The feature adds their types to `NodeEntry` by declaration merging. */
+export const NODE_FIELDS = new ExtensionPoint<(state: ApiState) => (id: string) => Partial<NodeEntry> | undefined>();
 
-/**
- * Only the daemon describes a host that has an allocation but no agent, or whose migration was undone. Older releases
- * publish no public addresses.
- */
-function addDaemonMetadata(entry: NodeEntry, host: DaemonHost | undefined): NodeEntry {
-  if (host === undefined) return entry;
-  if (entry.updated === undefined || (entry.status !== "alive" && entry.updated < host.updated))
-    return { ...entry, ...host };
-  return entry.public_ips.length === 0 ? { ...entry, public_ips: host.public_ips } : entry;
+/** Completes the list of nodes with hosts that run no agent. */
+export const HOST_SOURCES = new ExtensionPoint<(state: ApiState, nodes: NodeEntry[]) => Promise<NodeEntry[]>>();
+
+/** Returns all known nodes, followed by the other hosts of the cluster. */
+export async function listClusterHosts(state: ApiState): Promise<NodeEntry[]> {
+  let hosts = listNodeEntries(state);
+  for (const complete of HOST_SOURCES.list(state.features)) hosts = await complete(state, hosts);
+  return hosts;
 }
 
 /** Returns all known nodes, sorted by hostname and ID. */
@@ -83,8 +68,7 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
   const members = new Map<string, MemberState>();
   for (const member of state.members()) if (member.status !== "forgotten") members.set(member.id, member);
   const leader = findLeader(state)?.id;
-  const paths = new Map(state.paths().map((path) => [path.node, { path: toPathEntry(path) }]));
-  const tunnels = indexTunnels(state.encryption?.status());
+  const fields = NODE_FIELDS.list(state.features).map((prepare) => prepare(state));
   const stored = state.masters?.()?.allocatedNodes();
   // Prefer the stored allocations to the assignment facts. The facts of a dead leader still list nodes that were
   // forgotten after the leader died.
@@ -95,14 +79,12 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
     .map((id): NodeEntry => {
       const fact = nodes.get(id)?.fact;
       const record = records?.get(id);
-      const encryption = tunnels.get(id);
       return {
         ...factFields(fact, members.get(id)?.address ?? (record && formatIp(record.address))),
         id,
         ...statusFields(members.get(id), state.now()),
         ...assignmentFields(assignments.get(id)),
-        ...paths.get(id),
-        ...(encryption && { encryption }),
+        ...Object.assign({}, ...fields.map((read) => read(id))),
         ...(fact === undefined && record?.restored && { restored: true }),
         ...(id === state.self.id && { self: true }),
         ...(id === leader && { leader: true }),
@@ -171,11 +153,6 @@ function statusFields(member: MemberState | undefined, now: number) {
   if (member === undefined) return { status: "unknown" } as const;
   const { status, since } = member;
   return { status, since: new Date(since).toISOString(), age: Math.max(0, Math.round((now - since) / 1000)) };
-}
-
-function toPathEntry(path: PathObservation): NonNullable<NodeEntry["path"]> {
-  const { delayMs } = path;
-  return { ...(delayMs !== undefined && { delayMs: Math.round(delayMs * 1000) / 1000 }), loss: lossRatio(path) };
 }
 
 function assignmentFields(assignment: AssignmentFact | undefined) {

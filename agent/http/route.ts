@@ -36,6 +36,8 @@ export interface Route {
   readonly dialect?: Dialect;
   /** Marks a route that only reports that it is unsupported. It is not listed, and its request body is not read. */
   readonly isPlaceholder?: true;
+  /** Omits the route from `GET /`. */
+  readonly isUnlisted?: boolean;
   /** Allows event streams to watch the route. The handler must be fast and return JSON. */
   readonly isWatchable?: true;
   /** Throws or rejects with a NetError on failure. */

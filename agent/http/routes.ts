@@ -1,6 +1,4 @@
-import { dcosRoutes } from "../../dcos/api/dcos-routes.ts";
 import { VERSION } from "../../lib/version.ts";
-import { pageRoutes } from "../../web/api/routes.ts";
 import type { Events } from "./events.ts";
 import type { Metric } from "./metric.ts";
 import { METRICS_TYPE, type MetricsPage } from "./metrics.ts";
@@ -11,8 +9,10 @@ import type { ApiState } from "./state.ts";
 
 /** The routes and metrics that a feature adds to the API. */
 export interface ApiExtension {
-  routes?(state: ApiState): readonly Route[];
+  routes?(state: ApiState, metrics: MetricsPage): readonly Route[];
   readonly metrics?: readonly Metric[];
+  /** Called when the last event stream ends. */
+  releaseCaches?(state: ApiState): void;
 }
 
 /** Returns all routes of a node's API. */
@@ -23,30 +23,25 @@ export function routes(
   events: Events,
 ): readonly Route[] {
   const all: Route[] = [
-    ...extensions.flatMap((extension) => extension.routes?.(state) ?? []),
+    ...extensions.flatMap((extension) => extension.routes?.(state, metrics) ?? []),
     get(
       "/v1/version",
       withoutQuery(() => ({ Service: "dcos-net", Version: VERSION })),
     ),
-    get("/v1/events", ({ query }) => events.answer(query, watched)),
+    get("/v1/events", ({ query }) => events.answer(query, all)),
     get("/metrics", async ({ query }) => {
       readQuery(query, []);
       return { status: 200, body: await metrics.render(), contentType: METRICS_TYPE };
     }),
-    ...dcosRoutes(state, metrics),
   ];
-  const page = pageRoutes(state);
-  const watched = [...all, ...page];
-  const list = [
-    ...all.flatMap(({ method, path, isPlaceholder }) => (isPlaceholder ? [] : `${method} ${path}`)),
-    "GET /ui/",
-  ];
+  const list = all
+    .filter((route) => !route.isPlaceholder && !route.isUnlisted)
+    .map(({ method, path }) => `${method} ${path}`);
   return [
     get(
       "/",
       withoutQuery(() => ({ routes: list })),
     ),
     ...all,
-    ...page,
   ];
 }

@@ -37,7 +37,6 @@ export async function startApi({ state, extensions, address, port, access, clock
     { createMetricsPage: metricsPage },
     { routes },
     { RequestCounter },
-    { releaseTaskIndex },
   ] = await Promise.all([
     import("./application.ts"),
     import("./events.ts"),
@@ -45,11 +44,13 @@ export async function startApi({ state, extensions, address, port, access, clock
     import("./metrics.ts"),
     import("./routes.ts"),
     import("./traffic.ts"),
-    import("../../web/api/task-index.ts"),
   ]);
   const traffic = new RequestCounter();
   const delays = loopDelays();
-  const events = new Events({ state, clock, onIdle: () => releaseTaskIndex(state) });
+  const onIdle = (): void => {
+    for (const extension of extensions) extension.releaseCaches?.(state);
+  };
+  const events = new Events({ state, clock, onIdle });
   const metrics = extensions.flatMap((extension) => extension.metrics ?? []);
   const all = routes(extensions, state, metricsPage(metrics, { state, traffic, loopDelays: delays }), events);
   const { server, port: bound } = await listen(

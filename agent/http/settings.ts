@@ -1,6 +1,7 @@
 import * as v from "valibot";
 import { strictObject } from "../../lib/schema.ts";
 import type { SettingsObservation } from "../health/rules/settings.ts";
+import { StateSlot } from "./state-slot.ts";
 
 const key = v.pipe(v.string(), v.maxLength(100));
 const dryRun = v.optional(v.boolean(), false);
@@ -30,3 +31,5 @@ export interface SettingsState {
   observe(): SettingsObservation;
   change(request: SettingRequest): Promise<SettingChange>;
 }
+
+export const SHARED_SETTINGS_STATE = new StateSlot<SettingsState>("settings");

@@ -1,14 +1,28 @@
-/** A typed place in the agent's state that belongs to one feature, so that no shared type has to name the feature. */
-export class StateSlot<Value> {
-  readonly #key = Symbol();
+/** The values that a running feature puts into slots. */
+export type SlotValues = { readonly [slot: symbol]: () => unknown };
 
-  /** Returns the `state` of a running feature. */
-  provide(value: Value): object {
-    return { [this.#key]: value };
+/** A typed place in the agent's state that one feature fills, so that no shared type has to name the feature. */
+export class StateSlot<Value> {
+  readonly #key: symbol;
+
+  constructor(feature: string) {
+    this.#key = Symbol(feature);
+  }
+
+  /** Returns the `state` of a running feature. `read` must use memory only. */
+  provide(read: () => Value | undefined): SlotValues {
+    return { [this.#key]: read };
   }
 
   /** Returns undefined unless the feature is running. */
   read(state: object): Value | undefined {
-    return Reflect.get(state, this.#key);
+    return Reflect.get(state, this.#key)?.();
+  }
+
+  /** Like `read`, for a feature that is always enabled. */
+  get(state: object): Value {
+    const value = this.read(state);
+    if (value === undefined) throw new Error(`feature ${this.#key.description} has not started`);
+    return value;
   }
 }

@@ -1,8 +1,15 @@
 import { type ListenerReport, reportListeners } from "../../lib/listeners/stats.ts";
+import { ExtensionPoint } from "../extension-point.ts";
 import type { Feature, FeatureFindings } from "../feature.ts";
 import { LISTENER_RULES, type ListenerObservations } from "../health/rules/listeners.ts";
 import type { Metric } from "../http/metric.ts";
 import type { ApiState } from "../http/state.ts";
+import { StateSlot } from "../http/state-slot.ts";
+
+export const LISTENER_STATE = new StateSlot<readonly ListenerReport[]>("listeners");
+
+/** Reports on the listeners of other processes than the agent. */
+export const CHILD_LISTENERS = new ExtensionPoint<(state: ApiState) => ListenerReport | undefined>();
 
 const METRICS: readonly Metric[] = [
   {
@@ -33,11 +40,12 @@ const FINDINGS: FeatureFindings<ListenerObservations> = {
 export const listenersFeature: Feature = {
   name: "listeners",
   since: "0.3.0",
-  start: async ({ clock }) => ({ state: { listeners: () => reportListeners(clock.monotonic()) }, stop() {} }),
+  start: async ({ clock }) => ({ state: { ...LISTENER_STATE.provide(() => reportListeners(clock.monotonic())) } }),
   metrics: METRICS,
   findings: FINDINGS,
 };
 
 function listReports(state: ApiState): readonly ListenerReport[] {
-  return state.listeners().concat(state.cniServer()?.status?.listener ?? []);
+  const children = CHILD_LISTENERS.list(state.features).flatMap((read) => read(state) ?? []);
+  return [...(LISTENER_STATE.read(state) ?? []), ...children];
 }

@@ -6,6 +6,7 @@ import { releaseAfterLoads } from "./release.ts";
 export const memoryFeature: Feature = {
   name: "memory",
   since: "0.3.0",
+  needs: [clusterFeature],
   async start(context) {
     const { view } = context.get(clusterFeature).source.facts;
     // Despite its deprecation, only this function also discards compiled code. `Bun.gc` frees a tenth as much.

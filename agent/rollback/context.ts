@@ -1,3 +1,4 @@
+import { listKeys } from "../config/schema.ts";
 import { readStoredState } from "../../cluster/allocation/file-store.ts";
 import type { OverlayNetwork } from "../../cluster/allocation/network.ts";
 import { currentAllocations } from "../../cluster/backup/create.ts";
@@ -16,7 +17,7 @@ import { FactView } from "../../facts/view.ts";
 import type { Files } from "../../lib/files.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import type { Host } from "../cleanup/host.ts";
-import { KEYS, type Settings } from "../config/config.ts";
+import type { Settings } from "../config/config.ts";
 import { withClusterValues } from "../config/scope.ts";
 import { readStatus } from "../status/status-file.ts";
 import type { RollbackContext, RollbackEffect } from "./effects.ts";
@@ -30,7 +31,7 @@ export function overridesFile(origin: string): boolean {
 export function withAgentOverrides(files: Files, settings: Settings): Settings {
   const values = readStatus(files, settings.config.run_dir)?.settings?.values ?? {};
   const [config, origins] = [{ ...settings.config }, { ...settings.origins }];
-  for (const key of KEYS) {
+  for (const key of listKeys(settings.schema)) {
     const given = values[key]?.local ?? values[key];
     if (given === undefined || !overridesFile(given.origin)) continue;
     Object.assign(config, { [key]: given.value });

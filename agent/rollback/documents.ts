@@ -4,8 +4,8 @@ import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../../facts/sources/file-d
 import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
 import { isBefore, type Release } from "../../lib/releases.ts";
-import { type Config, isKey, SCHEMA } from "../config/config.ts";
-import { hasSetting } from "../config/releases.ts";
+import type { Config } from "../config/config.ts";
+import { isKey, type Schema } from "../config/schema.ts";
 import { type FileEdit, formatJson, readContent, tryParseObject } from "./journal.ts";
 
 // Converts the operator's files for an earlier release. The result is always JSON, which is also valid YAML.
@@ -43,18 +43,24 @@ export function listSyntaxChanges(text: string, release: Release): string[] {
 }
 
 /** Removes the settings that the release would reject, and sets `values`. */
-export function convertSettings(files: Files, path: string, release: Release, values: Partial<Config>): PlannedEdit[] {
+export function convertSettings(
+  schema: Schema,
+  files: Files,
+  path: string,
+  release: Release,
+  values: Partial<Config>,
+): PlannedEdit[] {
   return planEdit(files, path, (content, text) => {
     const changes = listSyntaxChanges(text, release);
     for (const [key, value] of Object.entries({ ...content, ...values })) {
-      if (!isKey(key) || !hasSetting(release, key)) {
+      if (!isKey(schema, key) || isBefore(release, schema[key].since)) {
         delete content[key];
         changes.push(`remove ${key}`);
         continue;
       }
       // Early releases accept fewer spellings, such as lists and `true` for "on", but all accept numbers as text.
-      const needsPlainForm = isBefore(release, "0.3.0") && typeof SCHEMA[key].fallback === "string";
-      const wanted = needsPlainForm ? SCHEMA[key].accept(value) : value;
+      const needsPlainForm = isBefore(release, "0.3.0") && typeof schema[key].fallback === "string";
+      const wanted = needsPlainForm ? schema[key].accept(value) : value;
       if (wanted !== content[key]) changes.push(`${key in values ? "set" : "reformat"} ${key}`);
       content[key] = wanted;
     }

@@ -6,10 +6,12 @@ import type { Release } from "../../lib/releases.ts";
 import type { Host } from "../cleanup/host.ts";
 import type { ManagedResource } from "../cleanup/resource.ts";
 import type { Config } from "../config/config.ts";
+import type { Contributors } from "../extension-point.ts";
 import type { PlannedEdit } from "./documents.ts";
 
 /** A host's stored state. `config` holds the values in effect, including cluster-wide settings and the appointed role. */
 export interface RollbackContext extends Host {
+  readonly features: Contributors;
   /** The release that the host returns to. */
   readonly release: Release;
   readonly configFile: string;

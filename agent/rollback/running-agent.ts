@@ -1,7 +1,7 @@
-import { runSystemProgram } from "../../dcos/host/program.ts";
 import type { Files } from "../../lib/files.ts";
 import { findEarlierRelease, type Release } from "../../lib/releases.ts";
 import { identifyProcess, type ProcessId } from "../host/process.ts";
+import { runSystemProgram } from "../host/system-program.ts";
 import { findAgent, isRunDirLocked } from "../run-dir.ts";
 
 export interface RunningAgent {

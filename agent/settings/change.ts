@@ -5,26 +5,24 @@ import {
   requireLeader,
   requireSynced,
 } from "../../cluster/change-support.ts";
-import { ENCRYPTION_KEY, encryptionKind } from "../../cluster/definition/kinds/encryption.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
-import { MIN_MTU, MIN_MTU_IPV6 } from "../../cluster/networks/mtu.ts";
-import { checkReservedOverlap } from "../../cluster/networks/subnet.ts";
-import { overlaps } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
-import { listNetworkRanges } from "../../overlay/agent/networks/plan.ts";
-import { networkInEffect } from "../../overlay/agent/networks/report.ts";
-import { describeType, type Key, readConfigFromEnv, SCHEMA } from "../config/config.ts";
-import { requireClusterKey, type SettingValue, settingScope } from "../config/scope.ts";
+import { describeType, readConfigFromEnv } from "../config/config.ts";
+import type { SettingValue } from "../config/kinds.ts";
+import type { Key, Schema } from "../config/schema.ts";
+import { requireClusterKey } from "../config/scope.ts";
 import type { FeatureContext } from "../feature.ts";
 import type { SettingChange, SettingRequest } from "../http/settings.ts";
-import { CHECK_SETTING, listPoolRanges } from "./host-check.ts";
-import { validateUpstreams } from "./upstream-check.ts";
+import { loadSettingCheck, type SettingCheck } from "./checks.ts";
+import { CHECK_SETTING } from "./host-check.ts";
 
 const MAX_PROBLEMS_SHOWN = 5;
 
-export type ChangeContext = Pick<FeatureContext, "settings" | "log" | "isStatic"> & { readonly source: ChangeSource };
+export type ChangeContext = Pick<FeatureContext, "settings" | "log" | "isStatic" | "features"> & {
+  readonly source: ChangeSource;
+};
 
 /** Validates a cluster-wide value on all reachable nodes and then stores it. A rejected value changes nothing. */
 export async function changeSetting(context: ChangeContext, request: SettingRequest): Promise<SettingChange> {
@@ -32,13 +30,18 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   const { definition } = source;
   const { action, dryRun, force } = request;
   const tried = `${action} ${request.key} for the cluster`;
-  const key = requireClusterKey(request.key, tried);
-  const value = request.action === "set" ? parseValue(key, request.value, tried) : SCHEMA[key].fallback;
-  requireChangeable(context, key, tried);
-  validateValue(source, key, value, tried);
+  const { schema } = context.settings.local;
+  const key = requireClusterKey(schema, request.key, tried);
+  const { fallback, scope } = schema[key];
+  const readStored = () => definition.get(settingKind, key)?.value ?? fallback;
+  const value = request.action === "set" ? parseValue(schema, key, request.value, tried) : fallback;
+  const check = await loadSettingCheck(context.features, key);
+  const next = { ...readConfigFromEnv(schema, {}), [key]: value };
+  requireChangeable(context, check, tried);
+  check.validate?.(source, next, tried);
   const checks = [...(await queryLiveNodes(source, CHECK_SETTING, { key, value }))];
   const problems = [
-    ...findSideEffects(source, key, value),
+    ...(check.listSideEffects?.(source, next) ?? []),
     ...checks.flatMap(([id, { problem }]) => (problem === undefined ? [] : `on ${nodeName(source, id)}, ${problem}`)),
   ];
   if (problems.length > 0 && !force) {
@@ -46,15 +49,15 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
     throw new NetError("conflict", { tried, said: reason, remedy: "choose another value, or pass --force" });
   }
   if (!force) requireAllChecked(source, new Set(checks.map(([id]) => id)), tried);
-  const before = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
+  const before = readStored();
   let reached = new Set(checks.map(([id]) => id));
   if (!dryRun) {
     // Without a record, each node would fall back to its own file, and the nodes could disagree.
-    if (action === "set" || settingScope(key) === "cluster") definition.put(settingKind, key, { value });
+    if (action === "set" || scope === "cluster") definition.put(settingKind, key, { value });
     else definition.delete(settingKind, key);
     log.info("cluster-wide setting changed", { key, value, by: `config ${action}` });
     reached = new Set((await definition.replicate()).stored);
-    requireStillSet(source, key, value, tried);
+    requireStillSet(readStored(), value, tried);
   }
   const names = (ids: readonly string[]) => ids.map((id) => nodeName(source, id)).sort();
   const nodesWith = (wanted: string) => names(checks.flatMap(([id, { effect }]) => (effect === wanted ? id : [])));
@@ -70,56 +73,21 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
   };
 }
 
-function parseValue(key: Key, given: SettingValue, tried: string): SettingValue {
-  const value = SCHEMA[key].accept(given);
+function parseValue(schema: Schema, key: Key, given: SettingValue, tried: string): SettingValue {
+  const value = schema[key].accept(given);
   if (value !== undefined) return value;
-  const reason = `the value must be ${describeType(SCHEMA[key])}, not ${JSON.stringify(given).slice(0, 80)}`;
+  const reason = `the value must be ${describeType(schema[key])}, not ${JSON.stringify(given).slice(0, 80)}`;
   throw new NetError("invalid", { tried, said: reason, remedy: `see \`dcos-net config explain ${key}\`` });
 }
 
-function requireChangeable({ source, isStatic }: ChangeContext, key: Key, tried: string): void {
+function requireChangeable({ source, isStatic }: ChangeContext, { needsLeader }: SettingCheck, tried: string): void {
   if (isStatic) {
     const remedy = "edit the configuration file or the nodes file on each node";
     throw new NetError("unsupported", { tried, said: "the nodes of a static cluster share no settings", remedy });
   }
   requireSynced(source, tried);
-  // The leader publishes the tunnel settings in the assignments, which older nodes also follow.
-  if (key === "vxlan_port" || key === "vxlan_vni") requireLeader(source, tried);
+  if (needsLeader) requireLeader(source, tried);
   else requireSupport(source.facts.view.snapshot(), tried);
-}
-
-/** Throws if the value is unusable on any host. */
-function validateValue(source: ChangeSource, key: Key, value: SettingValue, tried: string): void {
-  const next = { ...readConfigFromEnv({}), [key]: value };
-  validateUpstreams(next);
-  if (next.overlay_mtu !== 0 && next.overlay_mtu < MIN_MTU) {
-    throw new NetError("invalid", {
-      tried,
-      said: `the MTU must be at least ${MIN_MTU}, or 0 to derive it from the link`,
-    });
-  }
-  const encryption = source.definition.get(encryptionKind, ENCRYPTION_KEY);
-  if (key === "vxlan_port" && encryption?.port === value && encryption.mode !== "off")
-    throw new NetError("conflict", { tried, said: "WireGuard uses this port", remedy: "choose another port" });
-  const network = networkInEffect(source);
-  const usedRanges = network === undefined ? [] : listNetworkRanges(network);
-  for (const range of listPoolRanges(key, next)) {
-    const conflict = usedRanges.find(({ prefix }) => overlaps(prefix, range));
-    const reason = checkReservedOverlap(range) ?? (conflict && `the pool overlaps ${conflict.by}`);
-    if (reason !== undefined) throw new NetError("conflict", { tried, said: reason, remedy: "choose another range" });
-  }
-}
-
-function findSideEffects(source: ChangeSource, key: Key, value: SettingValue): string[] {
-  if (key === "overlay_mtu" && value !== 0 && Number(value) < MIN_MTU_IPV6) {
-    const overlays = networkInEffect(source)?.overlays ?? [];
-    return overlays.flatMap(({ name, v6 }) =>
-      v6 ? `an MTU below ${MIN_MTU_IPV6} disables IPv6 on network ${name}` : [],
-    );
-  }
-  return key === "l4lb_pool" && value === ""
-    ? ["an empty pool removes the IPv4 addresses of all named virtual IPs"]
-    : [];
 }
 
 /** A live node that failed to check the value would still receive it. */
@@ -136,8 +104,7 @@ function requireAllChecked(source: ChangeSource, checked: ReadonlySet<string>, t
 }
 
 /** Replication also fetches records, so a concurrent write on another node may have replaced the value. */
-function requireStillSet({ definition }: ChangeSource, key: Key, value: SettingValue, tried: string): void {
-  const stored = definition.get(settingKind, key)?.value ?? SCHEMA[key].fallback;
+function requireStillSet(stored: SettingValue, value: SettingValue, tried: string): void {
   if (stored === value) return;
   const reason = `a concurrent change set the value to ${JSON.stringify(stored)}`;
   throw new NetError("conflict", { tried, said: reason, remedy: "run the command again to replace that value" });

@@ -1,42 +1,47 @@
 import { isSynced } from "../../cluster/change-support.ts";
 import { listClusterValues, settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
-import { parseVipSettings } from "../../l4lb/settings.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import { isSetLocally, type SettingValue, UNIFORM_KEYS, type UniformKey } from "../config/scope.ts";
+import type { Config } from "../config/config.ts";
+import type { Key } from "../config/schema.ts";
+import { isSetLocally, listClusterKeys } from "../config/scope.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import type { SettingsObservation } from "../health/rules/settings.ts";
-import type { FeatureState } from "../http/state.ts";
+import { SHARED_SETTINGS_STATE } from "../http/settings.ts";
+import type { SlotValues } from "../http/state-slot.ts";
 import { type ChangeContext, changeSetting } from "./change.ts";
 import { CHECK_SETTING, checkOnHost } from "./host-check.ts";
-import { PoolMismatches } from "./pool-mismatches.ts";
 
 export type SharedSettingsOptions = ChangeContext &
   Pick<FeatureContext, "kernel" | "files" | "clock" | "retries" | "notifySettingsChanged">;
 
 /** Applies the cluster-wide settings to this node. On the leader, also imports edits of the local settings. */
 export class SharedSettings implements RunningFeature {
-  readonly state: Pick<FeatureState, "settings">;
+  readonly state: SlotValues;
   readonly #options: SharedSettingsOptions;
   /** Undefined in a static cluster, whose nodes share no settings. */
   readonly #edits: LocalEdits | undefined;
-  readonly #mismatches: PoolMismatches;
+  readonly #uniformKeys: readonly Key[];
   readonly #cancels: Cancel[] = [];
   #ignored: NonNullable<SettingsObservation["ignored"]> = [];
 
   constructor(options: SharedSettingsOptions) {
-    const { source, settings, clock, isStatic } = options;
+    const { source, settings, isStatic } = options;
     const { definition, rpc } = source;
     this.#options = options;
-    this.#mismatches = new PoolMismatches(clock);
+    const { schema } = settings.local;
+    this.#uniformKeys = listClusterKeys(schema).filter((key) => schema[key].scope === "cluster");
     this.state = {
-      settings: () => ({ observe: () => this.#observe(), change: (request) => changeSetting(options, request) }),
+      ...SHARED_SETTINGS_STATE.provide(() => ({
+        observe: () => this.#observe(),
+        change: (request) => changeSetting(options, request),
+      })),
     };
     if (isStatic) return;
-    // Validate the local virtual IP pools, because this node could import them as the leader. If cluster-wide values
-    // override the local pools, no other feature validates them.
-    parseVipSettings(settings.local.config);
+    // This node could import its local values as the leader. If cluster-wide values override them, no feature reads them.
+    for (const feature of options.features)
+      if (feature.isEnabled?.(settings.config) !== false) feature.parseSettings?.(settings.local.config);
     this.#edits = new LocalEdits({ ...options, definition, path: `${settings.config.state_dir}/local-settings.json` });
     this.#cancels.push(
       definition.subscribe(settingKind, () => this.#applyClusterValues()),
@@ -75,7 +80,7 @@ export class SharedSettings implements RunningFeature {
   #reconcile(edits: LocalEdits): void {
     const { source, settings } = this.#options;
     const { local } = settings;
-    const keys = UNIFORM_KEYS.filter((key) => isSetLocally(local, key));
+    const keys = this.#uniformKeys.filter((key) => isSetLocally(local, key));
     edits.observe(new Map(keys.map((key) => [key, local.config[key]])), source.self.role === "master");
     if (!isSynced(source)) return;
     if (source.master()?.leading !== undefined) {
@@ -100,24 +105,20 @@ export class SharedSettings implements RunningFeature {
     const tunnel = source.facts.view.snapshot().assignments.get(source.self.id)?.body.vtep;
     if (tunnel === undefined) return;
     const { definition } = source;
-    const pool = (key: UniformKey) => definition.get(settingKind, key)?.value ?? settings.config[key];
-    const inEffect: Record<UniformKey, SettingValue> = {
-      vxlan_vni: tunnel.vni,
-      vxlan_port: tunnel.port,
-      l4lb_pool: pool("l4lb_pool"),
-      l4lb_pool6: pool("l4lb_pool6"),
-      l4lb_label_ranges: pool("l4lb_label_ranges"),
-    };
-    for (const key of UNIFORM_KEYS) {
-      const { seededAt } = definition.get(settingKind, key) ?? { seededAt: Math.floor(clock.now()) };
-      if (seededAt !== undefined) definition.put(settingKind, key, { value: inEffect[key], seededAt });
+    const assigned: Partial<Config> = { vxlan_vni: tunnel.vni, vxlan_port: tunnel.port };
+    for (const key of this.#uniformKeys) {
+      const { seededAt, value } = definition.get(settingKind, key) ?? {
+        value: settings.config[key],
+        seededAt: Math.floor(clock.now()),
+      };
+      if (seededAt !== undefined) definition.put(settingKind, key, { value: assigned[key] ?? value, seededAt });
     }
   }
 
   #importEdits(edits: LocalEdits): void {
     const { source, settings, log } = this.#options;
     const differing = edits.compare(listClusterValues(source.definition));
-    for (const key of UNIFORM_KEYS) {
+    for (const key of this.#uniformKeys) {
       const entry = differing.get(key);
       if (entry?.state !== "edited") continue;
       const value = settings.local.config[key];
@@ -132,12 +133,11 @@ export class SharedSettings implements RunningFeature {
   }
 
   #observe(): SettingsObservation {
-    const { settings, source } = this.#options;
+    const { settings } = this.#options;
     return {
       problem: settings.problem,
       pendingRestart: settings.pendingRestart,
       ignored: this.#ignored,
-      mismatches: this.#mismatches.find(source.facts.view.snapshot(), settings.config),
     };
   }
 }

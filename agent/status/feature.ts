@@ -1,4 +1,3 @@
-import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { StatusWriter } from "./writer.ts";
@@ -7,6 +6,6 @@ import { StatusWriter } from "./writer.ts";
 export const statusFeature: Feature = {
   name: "status",
   since: "eb7dac5",
-  start: async (context) =>
-    new StatusWriter({ ...context, source: context.get(clusterFeature).source, overlay: context.get(overlayFeature) }),
+  needs: [clusterFeature],
+  start: async (context) => new StatusWriter({ ...context, source: context.get(clusterFeature).source }),
 };

@@ -2,10 +2,10 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import type { RunningOverlay } from "../../overlay/agent/start.ts";
 import { buildSettingsStatus } from "../config/settings-status.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { identifyProcess, type ProcessId } from "../host/process.ts";
+import { StateSlot } from "../http/state-slot.ts";
 import { type AgentStatus, writeStatus } from "./status-file.ts";
 
 /** Interval between checks for changes that no feature has reported. */
@@ -15,10 +15,17 @@ const HEARTBEAT_MS = 5000;
 /** Changes within this interval share one write. */
 const DEBOUNCE_MS = 250;
 
+export type ReconciliationStatus = Pick<
+  AgentStatus,
+  "lastSuccess" | "failure" | "failuresInARow" | "warnings" | "mtu" | "overlays" | "counts" | "repaired"
+>;
+
+/** The result of applying the cluster's networks to this node. */
+export const RECONCILIATION_STATUS = new StateSlot<ReconciliationStatus>("overlay");
+
 export interface StatusOptions
   extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "state" | "settings" | "features"> {
   readonly source: ClusterSource;
-  readonly overlay: RunningOverlay;
 }
 
 /** Keeps the status file up to date. The first write happens after all features have started. */
@@ -76,22 +83,22 @@ export class StatusWriter implements RunningFeature {
 
   #buildStatus(): Omit<AgentStatus, "version" | "writtenAt"> {
     const { source, state, features } = this.#options;
-    const overlay = this.#options.overlay.status();
+    const reconciliation = RECONCILIATION_STATUS.get(state);
     const clusterProblem = source.problem();
     const cluster = source.summary();
-    const sections: object = Object.assign({}, ...features.map((feature) => feature.status?.(this.#options)));
+    const sections: object = Object.assign({}, ...features.map((feature) => feature.status?.read(this.#options)));
     return {
       process: this.#process,
       node: source.self.id,
       origin: source.origin,
       startedAt: this.#startedAt,
-      ...overlay,
+      ...reconciliation,
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),
       ...sections,
       settings: buildSettingsStatus(this.#options.settings),
       findings: state.findings(),
-      warnings: [...overlay.warnings, ...listSourceProblems(source)],
+      warnings: [...reconciliation.warnings, ...listSourceProblems(source)],
     };
   }
 

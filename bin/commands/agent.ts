@@ -1,12 +1,13 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { createDaemonLog } from "../../agent/cli/daemon.ts";
 import { formatFailure } from "../../agent/cli/failure.ts";
-import { type Key, requireValid, type Settings } from "../../agent/config/config.ts";
+import { requireValid, type Settings } from "../../agent/config/config.ts";
 import { readClusterValues } from "../../agent/config/effective-settings.ts";
 import { ROLES, type Role } from "../../agent/config/node.ts";
 import { RunningSettings } from "../../agent/config/running-settings.ts";
+import type { Key } from "../../agent/config/schema.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { findNotifySocket } from "../../agent/host/systemd.ts";
 import { undoRollback } from "../../agent/rollback/undo.ts";
@@ -83,17 +84,20 @@ async function run(app: App, options: Options): Promise<void> {
   // in the `join` setting are resolved, so restore the host's own name servers first.
   await failOverHost(app, config);
   const { runAgent } = await import("../../agent/agent.ts");
-  await runAgent({
-    config,
-    settings,
-    kernel,
-    files,
-    log,
-    clock: systemClock,
-    random: Math.random,
-    retries: new Retries(systemClock, log),
-    isStatic,
-  }).finally(() => setTimeout(() => process.exit(), EXIT_TIMEOUT_MS).unref());
+  await runAgent(
+    {
+      config,
+      settings,
+      kernel,
+      files,
+      log,
+      clock: systemClock,
+      random: Math.random,
+      retries: new Retries(systemClock, log),
+      isStatic,
+    },
+    app.features,
+  ).finally(() => setTimeout(() => process.exit(), EXIT_TIMEOUT_MS).unref());
 }
 
 function withOptions(settings: Settings, { nodes, node, role, join, secretFile, runDir }: Options): Settings {

@@ -1,9 +1,9 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { queryAgent } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { formatCount, show } from "../../agent/cli/output.ts";
 import type { LiveRestoreSummary } from "../../agent/definition/backups.ts";
+import type { App } from "../../agent/feature.ts";
 import {
   type ClusterBackup,
   formatClusterBackup,

@@ -2,14 +2,15 @@ import { resolve } from "node:path";
 import type { Command } from "commander";
 import { rejectInDcosMode } from "../../agent/cleanup/dcos-mode.ts";
 import { formatCleanupSteps, isClean } from "../../agent/cleanup/resource.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
-import { DEFAULT_PLUGIN_DIR } from "../../agent/host/cni-install.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { holdRunDir } from "../../agent/run-dir.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
 import { storePath } from "../../cluster/store.ts";
+import { DEFAULT_PLUGIN_DIR } from "../../containers/cni-install.ts";
 import { createJsonLog, type Log } from "../../lib/log.ts";
 
 /** The warning for `--state` on a master that keeps its allocations in a local file. */
@@ -62,12 +63,12 @@ async function cleanup(app: App, options: Options): Promise<void> {
   const lock = dryRun ? undefined : holdRunDir(files, config.run_dir, process.pid, purpose);
   try {
     // Imported lazily because it loads every feature.
-    const { cleanHost } = await import("../../agent/cleanup/clean-host.ts");
+    const { cleanHost } = await import("../../containers/cleanup/clean-host.ts");
     const plugins = resolve(cniBinDir);
     if (state && files.stat(storePath(config.state_dir)) !== undefined) app.out.note(LAST_STORE_WARNING);
     const steps = await cleanHost(
       { config, kernel, files },
-      { dryRun, force, state, plugins, log: createCleanupLog(app) },
+      { dryRun, features: app.features, force, state, plugins, log: createCleanupLog(app) },
     );
     // The last status describes resources that no longer exist.
     if (!dryRun) files.remove(statusPath(config.run_dir));

@@ -1,5 +1,5 @@
 import { Argument, type Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { bashCompletion, fishCompletion, zshCompletion } from "../completion.ts";
 
 const SCRIPTS = { bash: bashCompletion, zsh: zshCompletion, fish: fishCompletion };

@@ -1,13 +1,16 @@
 import type { Command } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show, table } from "../../agent/cli/output.ts";
-import { KEYS, type Key, type Settings } from "../../agent/config/config.ts";
+import type { Settings } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import type { Key } from "../../agent/config/schema.ts";
 import { isSetLocally } from "../../agent/config/scope.ts";
 import { findChanges, type PendingChange, withAgentOverrides } from "../../agent/config/settings-status.ts";
+import type { App } from "../../agent/feature.ts";
 import { isAlive } from "../../agent/host/process.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import type { Fields, Log } from "../../lib/log.ts";
+import { FEATURES, KEYS } from "../features.ts";
 
 interface CheckResult {
   readonly valid: boolean;
@@ -61,7 +64,6 @@ function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
 async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {
   // These modules are imported lazily, because they load every feature.
   const { checkFeatures } = await import("../../agent/check.ts");
-  const { FEATURES } = await import("../features.ts");
   const warn = (event: string, fields: Fields = {}): void =>
     void warnings.push(String(fields["problem"] ?? [event, ...Object.values(fields)].join(": ")));
   const log: Log = { debug: () => {}, info: () => {}, warn, error: warn };

@@ -1,11 +1,12 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
-import { CLUSTER_KEYS, requireClusterKey } from "../../agent/config/scope.ts";
+import { listClusterKeys, requireClusterKey } from "../../agent/config/scope.ts";
+import type { App } from "../../agent/feature.ts";
 import type { SettingChange } from "../../agent/http/settings.ts";
 import { truncateList } from "../../lib/log.ts";
+import { SCHEMA } from "../features.ts";
 
 const MAX_NODES_SHOWN = 10;
 
@@ -25,9 +26,9 @@ export function addConfigSet(config: Command, app: App): void {
 }
 
 function withChangeOptions(command: Command): Command {
-  const parseKey = withUsageErrors((key) => requireClusterKey(key, "change the setting for the cluster"));
+  const parseKey = withUsageErrors((key) => requireClusterKey(SCHEMA, key, "change the setting for the cluster"));
   return withApi(command)
-    .argument("<key>", CLUSTER_KEYS.join(", "), parseKey)
+    .argument("<key>", listClusterKeys(SCHEMA).join(", "), parseKey)
     .option("--dry-run", "check the value on all nodes without applying it")
     .option("--force", "apply the value even if a node reports a conflict or fails to check the value");
 }

@@ -1,12 +1,14 @@
 import type { Command } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { show, table } from "../../agent/cli/output.ts";
-import { environmentVariable, isKey, KEYS, type Key, SCHEMA, suggestKey } from "../../agent/config/config.ts";
+import { environmentVariable } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
-import { RELOAD_CLASSES } from "../../agent/config/reload.ts";
-import { type Scope, settingScope } from "../../agent/config/scope.ts";
+import { isKey, type Key, suggestKey } from "../../agent/config/schema.ts";
+import type { Scope } from "../../agent/config/scope.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
+import type { App } from "../../agent/feature.ts";
+import { KEYS, SCHEMA } from "../features.ts";
 import { addConfigCheck } from "./config-check.ts";
 import { addConfigSet } from "./config-set.ts";
 
@@ -48,7 +50,12 @@ export function addConfig(program: Command, app: App): void {
     .action((text: string, { json = false }: { json?: boolean }) => {
       const key = requireKey(text, "get");
       const { config: values, origins } = readEffectiveSettings(app.files, app.settings());
-      const setting = { key, value: withoutPassword(values[key]), origin: origins[key], scope: settingScope(key) };
+      const setting = {
+        key,
+        value: withoutPassword(values[key]),
+        origin: origins[key],
+        scope: SCHEMA[key].scope ?? ("node" as const),
+      };
       show(app.out, json, setting, ({ value }) => [String(value)]);
     });
   addConfigSet(config, app);
@@ -76,10 +83,10 @@ export function addConfig(program: Command, app: App): void {
 }
 
 function requireKey(key: string, verb: string): Key {
-  if (isKey(key)) return key;
+  if (isKey(SCHEMA, key)) return key;
   throw new UsageError("not-found", {
     tried: `${verb} ${JSON.stringify(key)}`,
-    said: `unknown setting${suggestKey(key)}`,
+    said: `unknown setting${suggestKey(SCHEMA, key)}`,
     remedy: "run `dcos-net config show` to list the settings",
   });
 }
@@ -93,8 +100,8 @@ function describeSetting(key: Key) {
     unit,
     fallback,
     variable: environmentVariable(key),
-    scope: settingScope(key),
-    reload: RELOAD_CLASSES[key],
+    scope: SCHEMA[key].scope ?? ("node" as const),
+    reload: SCHEMA[key].reload ?? ("restart" as const),
   };
 }
 

@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
 import { FACT_KINDS, type Fact, type FactKind } from "../../facts/fact.ts";
 

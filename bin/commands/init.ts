@@ -1,7 +1,7 @@
 import type { Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { integerInRange, repeatable } from "../../agent/cli/checked.ts";
 import { formatAge, show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";

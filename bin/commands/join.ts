@@ -1,7 +1,8 @@
 import { type Command, Option } from "commander";
-import type { App } from "../../agent/cli/app.ts";
+import { parseDuration } from "../../agent/cli/arguments.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import type { EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
@@ -40,7 +41,6 @@ import {
 import { addTokenOptions, promptForToken, readSuppliedToken, type TokenOptions } from "../membership/token-input.ts";
 import { checkTunnel } from "../membership/tunnel.ts";
 import { waitForCluster } from "../membership/wait.ts";
-import { parseDuration } from "./token.ts";
 
 interface Options extends TokenOptions {
   /** Milliseconds to wait for the cluster. */

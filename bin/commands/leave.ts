@@ -1,6 +1,5 @@
 import type { Command } from "commander";
 import { rejectInDcosMode } from "../../agent/cleanup/dcos-mode.ts";
-import { stateResources } from "../../agent/cleanup/files.ts";
 import {
   type CleanupStep,
   cleanUp,
@@ -8,19 +7,20 @@ import {
   isClean,
   PROTECTS_CONTAINERS,
 } from "../../agent/cleanup/resource.ts";
-import type { App } from "../../agent/cli/app.ts";
+import { findConfigFile } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
-import { DEFAULT_PLUGIN_DIR } from "../../agent/host/cni-install.ts";
+import type { App } from "../../agent/feature.ts";
 import { hasUnfinishedLeave, leaveMarkerPath } from "../../agent/host/membership-files.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { historyPath, holdRunDir } from "../../agent/run-dir.ts";
 import { type AgentStatus, readStatus, statusPath } from "../../agent/status/status-file.ts";
+import { stateResources } from "../../containers/cleanup/files.ts";
+import { DEFAULT_PLUGIN_DIR } from "../../containers/cni-install.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import { isRemoved } from "../membership/existing.ts";
-import { findConfigFile } from "../membership/new-host.ts";
 import { listNodes } from "../membership/nodes.ts";
 import { stopService } from "../membership/service.ts";
 import { readMembership, removeAll, restoreMembership } from "../membership/settings-file.ts";
@@ -55,8 +55,14 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   rejectInDcosMode(config, tried);
   const membership = readMembership(files, config) ?? (await restoreMembership(files, config, findConfigFile(app)));
   if (membership === undefined) throw noMembershipError(config, tried);
-  const { cleanHost } = await import("../../agent/cleanup/clean-host.ts");
-  const options = { state: false, force, plugins: DEFAULT_PLUGIN_DIR, log: createCleanupLog(app) };
+  const { cleanHost } = await import("../../containers/cleanup/clean-host.ts");
+  const options = {
+    state: false,
+    force,
+    plugins: DEFAULT_PLUGIN_DIR,
+    log: createCleanupLog(app),
+    features: app.features,
+  };
   const cleanResources = (dryRun: boolean) => cleanHost({ config, kernel, files }, { ...options, dryRun });
   const agent = readStatus(files, config.run_dir);
   const nodes = await listNodes(config);

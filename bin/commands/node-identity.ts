@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import { resolveNodeId } from "../../agent/cli/arguments.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { isDcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import { publicKeySchema } from "../../cluster/definition/kinds/identity.ts";
@@ -10,7 +11,6 @@ import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { NetError } from "../../lib/error.ts";
 import { validate } from "../../lib/schema.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";
-import { resolveNodeId } from "./node.ts";
 
 interface RemoveOptions extends ApiOptions {
   readonly force?: boolean;

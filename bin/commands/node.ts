@@ -1,11 +1,10 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import { resolveNodeId } from "../../agent/cli/arguments.ts";
 import { fields, formatAge, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { StoreStatus } from "../../cluster/allocation/operations.ts";
-import { NetError } from "../../lib/error.ts";
-import { findClosestMatch } from "../../lib/nearest.ts";
 import { formatPeerState } from "../../overlay/encryption/status.ts";
 import { formatStoreStatus } from "./store.ts";
 
@@ -172,22 +171,4 @@ async function forget(app: App, selector: string, options: ApiOptions): Promise<
 function resolveLiveNodeId(selector: string, nodes: readonly NodeEntry[]): string {
   const live = nodes.filter(({ hostname, status }) => hostname === selector && status === "alive");
   return resolveNodeId(selector, live.length > 0 ? live : nodes);
-}
-
-/**
- * Resolves a node ID or name to an ID. Throws a NetError if the name is unknown or ambiguous. For example, a name is
- * ambiguous after a host is reinstalled, because the old node and the new node share that name.
- */
-export function resolveNodeId(selector: string, nodes: readonly Pick<NodeEntry, "id" | "hostname">[]): string {
-  if (nodes.some(({ id }) => id === selector)) return selector;
-  const named = nodes.filter(({ hostname }) => hostname === selector).map(({ id }) => id);
-  const [only] = named;
-  if (only !== undefined && named.length === 1) return only;
-  const suggestion = findClosestMatch(selector, new Set(nodes.flatMap(({ id, hostname }) => [id, hostname])));
-  const hint = suggestion === undefined ? "" : `, did you mean ${JSON.stringify(suggestion)}?`;
-  throw new NetError("not-found", {
-    tried: `find node ${JSON.stringify(selector)}`,
-    said: named.length > 1 ? `several nodes have this name: ${named.join(", ")}` : `no node has this ID or name${hint}`,
-    remedy: "run `dcos-net node ls` to list the IDs",
-  });
 }

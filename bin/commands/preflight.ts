@@ -1,18 +1,20 @@
 import { hostname } from "node:os";
 import { type Command, Option } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { CheckResult } from "../../agent/cli/preflight-check.ts";
 import type { Config, Origins } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
 import { readReleaseHistory } from "../../agent/config/release-history.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { readCluster } from "../../cluster/nodes.ts";
+import { checkFirewall, preflight } from "../../diagnosis/preflight.ts";
 import type { RequiredPorts } from "../../firewall/host/closed.ts";
 import { DCOS_ROLES } from "../../lib/dcos-names.ts";
 import { messageOf } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
-import { type CheckResult, checkFirewall, preflight } from "../preflight.ts";
 import { openUpgradeContext } from "../upgrade/context.ts";
 import { assessUpgrade, formatUpgrade } from "../upgrade/report.ts";
 

@@ -1,5 +1,5 @@
 import { type Command, InvalidArgumentError } from "commander";
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { findEarlierRelease, RELEASE_NAMES, type Release } from "../../lib/releases.ts";
 import type { RollbackOptions } from "../rollback.ts";
 

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { isDcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import type { NodeSecrets, SecretReport } from "../../cluster/trust/commands.ts";
 import { describeAbsentNodes, describePendingRotation, followProgress, querySecrets } from "../secret-progress.ts";

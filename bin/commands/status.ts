@@ -1,27 +1,19 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatAge, formatCount, show } from "../../agent/cli/output.ts";
 import { readTolerantSettings } from "../../agent/cli/tolerant-config.ts";
+import type { App, Feature } from "../../agent/feature.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../agent/health/finding.ts";
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
-import { findStandby } from "../../agent/host/standby.ts";
-import {
-  type AgentHealth,
-  type AgentStatus,
-  assessHealth,
-  readStatus,
-  type VipStatus,
-} from "../../agent/status/status-file.ts";
+import { type AgentStatus, formatRepairs, readStatus } from "../../agent/status/status-file.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
-import { withAgentUnit } from "../../dcos/host/migration.ts";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/agent/host.ts";
-import { formatCanaryReport, reportNothingChecked } from "../../diagnosis/canary/report.ts";
+import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
-import { formatDirectReport } from "../../overlay/direct/report.ts";
-import { formatFlowCacheReport } from "../../overlay/flow-cache/report.ts";
-
-const REPAIRS_SHOWN = 5;
+import { withAgentUnit } from "../../diagnosis/migrated-remedies.ts";
+import { findStandby } from "../../dns/agent/standby.ts";
+import { FEATURES } from "../features.ts";
 
 interface StatusOptions {
   readonly runDir?: string;
@@ -66,7 +58,7 @@ export function addStatus(program: Command, app: App): void {
       // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
       const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
       const output = { ...health, healthy, networkHealthy: health.healthy, agent, beside };
-      show(app.out, json, output, () => formatStatus(output, Date.now()));
+      show(app.out, json, output, () => formatStatus(output, Date.now(), app.features));
       if (!healthy) app.exitCode = EXIT.bad;
     });
 }
@@ -75,6 +67,7 @@ export function addStatus(program: Command, app: App): void {
 export function formatStatus(
   { healthy, findings, agent, beside = [] }: Omit<StatusOutput, "news">,
   now: number,
+  features: readonly Feature[] = FEATURES,
 ): string[] {
   const applications = findings.filter(({ area }) => area === "application");
   const network = findings.filter(({ area }) => area !== "application");
@@ -88,7 +81,6 @@ export function formatStatus(
   ];
   if (agent === undefined) return lines;
   const isInactive = findings.some(({ kind }) => kind === "agent-ended" || kind === "agent-hung");
-  const canary = isInactive ? agent.canary && reportNothingChecked("the agent is not working") : agent.canary;
   const ago = (at: string) => `${formatAge(now - Date.parse(at))} ago`;
   const { node, process: agentProcess, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
   return [
@@ -97,17 +89,11 @@ export function formatStatus(
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
-    ...(canary === undefined ? [] : formatCanaryReport(canary, now)),
-    ...(agent.encryption === undefined ? [] : [`encryption      ${agent.encryption.summary}`]),
-    ...(agent.flowCache === undefined || isInactive
-      ? []
-      : [`flow cache      ${formatFlowCacheReport(agent.flowCache)}`]),
-    ...formatDirectReport(agent.directRouting, isInactive),
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,
-    ...(agent.vips === undefined ? [] : formatVipStatus(agent.vips, ago)),
-    ...repaired.slice(0, REPAIRS_SHOWN).map(({ at, objects }) => `repaired        ${ago(at)}: ${objects.join("; ")}`),
+    ...features.flatMap(({ status }) => status?.format?.(agent, { now, isInactive }) ?? []),
+    ...formatRepairs(repaired, now),
   ];
 }
 
@@ -134,18 +120,6 @@ function formatFindingWithFix(finding: Finding, now: number): string[] {
 
 function formatRepairCount(number: number): string {
   return number === 1 ? "1 of them a repair" : `${number} of them repairs`;
-}
-
-function formatVipStatus(
-  { dataplane, services, changes, repairs, repaired }: VipStatus,
-  ago: (at: string) => string,
-): string[] {
-  const dataplaneText = dataplane === undefined ? "not served" : `using ${dataplane.kind}: ${dataplane.reason}`;
-  return [
-    `virtual IPs     ${formatCount(services, "service")}, ${dataplaneText}`,
-    `                since start ${formatCount(changes, "change")}, ${formatCount(repairs, "repair")}`,
-    ...repaired.slice(0, REPAIRS_SHOWN).map(({ at, objects }) => `repaired        ${ago(at)}: ${objects.join("; ")}`),
-  ];
 }
 
 function formatMembers({ alive, unreachable, left = 0, isSettled, epoch, leader }: ClusterSummary): string {

@@ -1,8 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { fields, show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { StoreStatus } from "../../cluster/allocation/operations.ts";
 import { NetError } from "../../lib/error.ts";

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { fields, formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { discoveryName, type TaskPort, taskKey } from "../../facts/task.ts";
 import { NetError } from "../../lib/error.ts";

@@ -1,8 +1,9 @@
-import { type Command, InvalidArgumentError, Option } from "commander";
-import type { App } from "../../agent/cli/app.ts";
+import { type Command, Option } from "commander";
+import { HOUR_MS, parseDuration } from "../../agent/cli/arguments.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
 import type { Config } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { deriveTokenKey, isWeakToken, newToken } from "../../cluster/join/token.ts";
 import { JoinTokens, type TokenRecord } from "../../cluster/join/tokens.ts";
@@ -10,10 +11,6 @@ import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 import { findAdvertisedAddress } from "../membership/address.ts";
 import { addTokenOptions, readChosenToken, type TokenOptions } from "../membership/token-input.ts";
-
-const HOUR_MS = 3_600_000;
-const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
-const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 
 export interface TokenLimits {
   /** The lifetime in milliseconds. */
@@ -160,12 +157,4 @@ function requireMemberConfig(app: App, tried: string): Config {
 function formatExpiry(expires: string): string {
   const left = Date.parse(expires) - Date.now();
   return left > 0 ? `in ${formatAge(left)}` : `${formatAge(-left)} ago`;
-}
-
-/** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */
-export function parseDuration(text: string): number {
-  const [, digits, unit = ""] = /^(\d{1,6})([smhd])$/.exec(text) ?? [];
-  const lifetimeMs = Number(digits) * (UNITS[unit] ?? 0);
-  if (lifetimeMs > 0 && lifetimeMs <= MAX_LIFETIME_MS) return lifetimeMs;
-  throw new InvalidArgumentError("expected a duration of up to 30 days, such as 30m, 2h or 1d");
 }

@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { COMMIT, VERSION } from "../../lib/version.ts";
 
 /** `dcos-net version`: like `--version`, but also reports the commit. */

@@ -1,6 +1,6 @@
 import { hostname } from "node:os";
-import type { App } from "../../agent/cli/app.ts";
 import type { Config } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { lookUpHost } from "../../agent/host/host-lookup.ts";
 import { listEncryptionFeatures } from "../../cluster/encryption/support.ts";
 import { readSavedId } from "../../cluster/identity.ts";
@@ -16,6 +16,7 @@ import { replaceDurably } from "../../lib/durable.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { VERSION } from "../../lib/version.ts";
+import { FEATURES } from "../features.ts";
 import { checkTcp } from "./reach.ts";
 import { parseSharedSettings } from "./shared-settings.ts";
 
@@ -35,7 +36,7 @@ export function parseJoinTarget(text: string, port: number): string {
  */
 export async function resolveJoinTarget({ kernel }: App, config: Config, seed: string): Promise<string[]> {
   const { host, port } = parseEndpoint(seed);
-  const addresses = isNamedSeed(seed) ? await lookUpHost(config, host) : [host];
+  const addresses = isNamedSeed(seed) ? await lookUpHost({ config, features: FEATURES }, host) : [host];
   const local = kernel.addresses();
   const remote = addresses.filter((text) => !local.some(({ address }) => equalIp(address.ip, parseIp(text))));
   if (remote.length > 0) return remote.map((address) => formatEndpoint(address, port));

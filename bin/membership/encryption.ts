@@ -1,5 +1,5 @@
-import type { App } from "../../agent/cli/app.ts";
 import type { Config } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { requestApi } from "../../agent/http/client.ts";
 import { ENCRYPTION_OFF, type EncryptionSetting } from "../../cluster/definition/kinds/encryption.ts";
 import { formatSavedEncryption, savedEncryptionPath } from "../../cluster/encryption/saved-mode.ts";

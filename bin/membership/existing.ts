@@ -1,5 +1,5 @@
-import type { App } from "../../agent/cli/app.ts";
 import type { Config } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
 import { definitionPath, readDefinition } from "../../cluster/definition/file.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";

@@ -1,5 +1,6 @@
 import { isAlive } from "../../agent/host/process.ts";
-import { type AgentStatus, assessHealth, readStatus } from "../../agent/status/status-file.ts";
+import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
+import { assessHealth } from "../../diagnosis/assess.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Service } from "./service.ts";

@@ -1,14 +1,14 @@
 import { existsSync } from "node:fs";
-import { dirname, resolve } from "node:path";
-import type { App } from "../../agent/cli/app.ts";
-import { type Config, DEFAULT_CONFIG_FILE } from "../../agent/config/config.ts";
-import { CONFIG_VARIABLE } from "../../agent/config/config-sources.ts";
+import { dirname } from "node:path";
+import { findConfigFile } from "../../agent/cli/app.ts";
+import type { Config } from "../../agent/config/config.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import type { App } from "../../agent/feature.ts";
 import { isAlive } from "../../agent/host/process.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
+import { preflight } from "../../diagnosis/preflight.ts";
 import { NetError } from "../../lib/error.ts";
-import { preflight } from "../preflight.ts";
 
 /** A host that is about to create or join a cluster. */
 export interface NewHost {
@@ -16,11 +16,6 @@ export interface NewHost {
   readonly configFile: string;
   /** The configuration directory, which also receives the secret, overlay definitions and task files. */
   readonly dir: string;
-}
-
-/** Returns the absolute path of the settings file, which need not exist. */
-export function findConfigFile(app: App): string {
-  return resolve(app.configFile ?? app.env[CONFIG_VARIABLE] ?? DEFAULT_CONFIG_FILE);
 }
 
 /** Loads the host's settings. Throws a NetError for the operation `tried` unless the user is root. */

@@ -1,7 +1,7 @@
-import { SCHEMA } from "../../agent/config/config.ts";
+import { SCHEMA } from "../features.ts";
 import { DEFAULT_NETWORK } from "../../cluster/allocation/network.ts";
 import { findFreeRange, type UsedRange } from "../../cluster/networks/free-range.ts";
-import { formatIp, formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, lastAddress, overlaps, parsePrefix, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 
 /** The address ranges selected for a new cluster. */

@@ -1,4 +1,4 @@
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { parseSeeds } from "../../cluster/seeds.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";

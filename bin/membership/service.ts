@@ -4,9 +4,9 @@ import { DEFAULT_CONFIG_FILE } from "../../agent/config/config.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../../agent/host/process.ts";
 import { runProgram } from "../../agent/host/run-program.ts";
 import { executable } from "../../agent/host/self.ts";
+import { runSystemProgram } from "../../agent/host/system-program.ts";
 import { isSystemdHost } from "../../agent/host/systemd.ts";
 import { DCOS_UNIT } from "../../dcos/host/migration.ts";
-import { runSystemProgram } from "../../dcos/host/program.ts";
 import { NetError } from "../../lib/error.ts";
 
 const UNIT = "dcos-net-agent";

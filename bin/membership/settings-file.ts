@@ -1,5 +1,7 @@
 import { statSync } from "node:fs";
-import { type Config, type Key, SCHEMA } from "../../agent/config/config.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { SCHEMA } from "../features.ts";
+import type { Key } from "../../agent/config/schema.ts";
 import { membershipCopyPath, membershipPath } from "../../agent/host/membership-files.ts";
 import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";

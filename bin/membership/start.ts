@@ -1,9 +1,9 @@
 import { existsSync } from "node:fs";
-import type { App } from "../../agent/cli/app.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
-import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } from "../../agent/host/cni-install.ts";
+import type { App } from "../../agent/feature.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
+import { DEFAULT_PLUGIN_DIR, installPlugins, listForeignPlugins, OWN_PLUGINS } from "../../containers/cni-install.ts";
 import { waitForDockerNetwork } from "./docker.ts";
 import { waitUntilHealthy } from "./healthy.ts";
 import type { NewHost } from "./new-host.ts";

@@ -1,7 +1,7 @@
 import { closeSync, openSync, readFileSync, writeSync } from "node:fs";
 import { type Command, Option } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import type { Output } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { deriveTokenKey, isWeakToken } from "../../cluster/join/token.ts";
 import { NetError } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";

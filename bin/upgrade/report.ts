@@ -1,8 +1,10 @@
-import type { Key, Origins } from "../../agent/config/config.ts";
-import { INHERITED_SETTINGS, isInheritedOrigin } from "../../agent/config/inherited.ts";
-import type { SettingValue } from "../../agent/config/scope.ts";
+import type { CheckResult } from "../../agent/cli/preflight-check.ts";
+import type { Origins } from "../../agent/config/config.ts";
+import { isInheritedOrigin, listInheritedSettings } from "../../agent/config/inherited.ts";
+import type { SettingValue } from "../../agent/config/kinds.ts";
+import type { Key } from "../../agent/config/schema.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { CheckResult } from "../preflight.ts";
+import { SCHEMA } from "../features.ts";
 import type { UpgradeCheck, UpgradeContext } from "./check.ts";
 
 /** Has the fields of a kernel check, because `preflight --json` prints both in one array. */
@@ -20,18 +22,20 @@ export async function assessUpgrade(
   origins: Origins,
   checks: readonly UpgradeCheck[],
 ): Promise<UpgradeResult[]> {
-  const results = INHERITED_SETTINGS.filter(({ key }) => isInheritedOrigin(origins[key])).map(
-    ({ key, value, keeps }): UpgradeResult => ({
-      name: `${key} = ${value === "" ? "(empty)" : value}`,
-      needed: keeps,
-      required: false,
-      remedy: `to change the value, set ${key} after the upgrade`,
-      works: true,
-      problem: undefined,
-      upgradeFrom: context.release,
-      setting: { key, value },
-    }),
-  );
+  const results = listInheritedSettings(SCHEMA)
+    .filter(({ key }) => isInheritedOrigin(origins[key]))
+    .map(
+      ({ key, value, keeps }): UpgradeResult => ({
+        name: `${key} = ${value === "" ? "(empty)" : value}`,
+        needed: keeps,
+        required: false,
+        remedy: `to change the value, set ${key} after the upgrade`,
+        works: true,
+        problem: undefined,
+        upgradeFrom: context.release,
+        setting: { key, value },
+      }),
+    );
   for (const check of checks) {
     if (Bun.semver.order(context.release, check.since) < 0) results.push(await runCheck(check, context));
   }

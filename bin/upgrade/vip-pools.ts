@@ -1,4 +1,4 @@
-import { createPoolCheck } from "../../agent/settings/pool-mismatches.ts";
+import { createPoolCheck } from "../../l4lb/agent/pools/mismatches.ts";
 import type { UpgradeCheck } from "./check.ts";
 
 /** Nodes of 0.1.0 do not publish their pools, but their address claims reveal a difference. */

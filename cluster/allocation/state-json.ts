@@ -1,6 +1,5 @@
 import { formatIp, formatPrefix, halves, type Prefix } from "../../lib/address.ts";
-import { vtepName } from "../../overlay/tunnel-devices.ts";
-import type { NodeSubnets, Overlay } from "../networks/cluster.ts";
+import { type NodeSubnets, type Overlay, vtepName } from "../networks/cluster.ts";
 import { bridgeName } from "../networks/subnet.ts";
 import { buildAssignment } from "./assignment.ts";
 import type { OverlayNetwork } from "./network.ts";

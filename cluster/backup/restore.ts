@@ -1,7 +1,6 @@
 import type { Snapshot } from "../../facts/view.ts";
 import { formatIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { listSupersededPolicies } from "../../policy/agent/policy-store.ts";
 import { adopt } from "../allocation/adopt.ts";
 import type { Allocations } from "../allocation/backup.ts";
 import { findObstacles, reconfigure } from "../allocation/reconfigure.ts";
@@ -11,6 +10,7 @@ import { allocationKind } from "../definition/kinds/allocation.ts";
 import { overlayKind, VTEP_KEY, vtepKind } from "../definition/kinds/overlay.ts";
 import { policyKind } from "../definition/kinds/policy.ts";
 import { settingKind } from "../definition/kinds/setting.ts";
+import { listSupersededPolicies } from "../definition/policy-documents.ts";
 import { anonymousRecord, type DefinitionRecord, encodeRecord } from "../definition/record.ts";
 import { type DefinitionReader, RecordSet } from "../definition/record-set.ts";
 import { resolveNetwork, toSpecs } from "../desired-network.ts";

@@ -75,3 +75,8 @@ export interface Cluster {
   /** The name of the node that has each static address in use. Absent if no overlay has static addresses. */
   readonly staticNodes?: ReadonlyMap<string, string>;
 }
+
+/** Returns the VXLAN device name, such as `vtep1024`, as in DC/OS. */
+export function vtepName(vni: number): string {
+  return `vtep${vni}`;
+}

@@ -1,8 +1,13 @@
 import { resolve } from "node:path";
 import { Argument, type Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { repeatable, withUsageErrors } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
+import { executable } from "../../agent/host/self.ts";
+import { type Prefix, parsePrefix } from "../../lib/address.ts";
+import { NetError } from "../../lib/error.ts";
+import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
 import {
   DEFAULT_PLUGIN_DIR,
   type InstallStep,
@@ -10,12 +15,7 @@ import {
   OWN_PLUGINS,
   REFERENCE_PLUGINS,
   uninstallPlugins,
-} from "../../agent/host/cni-install.ts";
-import { executable } from "../../agent/host/self.ts";
-import { type Prefix, parsePrefix } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
-import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
-import { findClosestMatch } from "../../lib/nearest.ts";
+} from "../cni-install.ts";
 import { buildSampleConfig, RUNTIMES, type Runtime } from "./cni-samples.ts";
 import { chooseBridgeName, findFreeSubnet, findSubnetConflicts } from "./cni-subnet.ts";
 

@@ -1,6 +1,7 @@
 import { type Command, Option } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatCount, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import type { HeldLease } from "../../ipam/directory.ts";
 import { collectGarbage, releaseSelected } from "../../ipam/gc.ts";

@@ -1,8 +1,28 @@
+import { choice, since } from "../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
 import { counter, type Metric } from "../../agent/http/metric.ts";
-import { CNI_SERVER_RULES, type CniServerObservations } from "./rules.ts";
+import { StateSlot } from "../../agent/http/state-slot.ts";
+import { CHILD_LISTENERS } from "../../agent/listeners/feature.ts";
+import { CNI_SERVER_RULES, type CniServerObservations, type CniServerReport } from "./rules.ts";
 import { isCniServerEnabled, spawnCniServer } from "./start.ts";
 import { CniServerSupervisor } from "./supervisor.ts";
+
+export const CNI_SERVER_STATE = new StateSlot<CniServerReport>("cni_server");
+
+const SETTINGS = since("a5a9f4e", {
+  cni_server: {
+    ...choice(
+      ["on", "off"],
+      "on",
+      "Handle CNI plugin calls in a persistent process, which is faster than starting one per call.",
+    ),
+    inDcosMode: { values: ["off"], reason: "Mesos uses the CNI plugins of DC/OS" },
+  },
+});
+
+declare module "../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
 
 const METRICS: readonly Metric[] = [
   {
@@ -11,7 +31,7 @@ const METRICS: readonly Metric[] = [
     help: "Number of calls to the CNI server (served, declined or other_mount_namespace).",
     labels: ["outcome"],
     read: ({ state }) =>
-      Object.entries(state.cniServer()?.status?.calls ?? {}).map(([outcome, value]) => ({
+      Object.entries(CNI_SERVER_STATE.read(state)?.status?.calls ?? {}).map(([outcome, value]) => ({
         labels: { outcome },
         value,
       })),
@@ -19,13 +39,13 @@ const METRICS: readonly Metric[] = [
   counter(
     "dcos_net_cni_server_restarts_total",
     "Number of times that the agent replaced a failed CNI server.",
-    ({ state }) => state.cniServer()?.restarts ?? 0,
+    ({ state }) => CNI_SERVER_STATE.read(state)?.restarts ?? 0,
   ),
 ];
 
 const FINDINGS: FeatureFindings<CniServerObservations> = {
   rules: CNI_SERVER_RULES,
-  observe: (state) => ({ cniServer: state.cniServer() }),
+  observe: (state) => ({ cniServer: CNI_SERVER_STATE.read(state) }),
 };
 
 /**
@@ -35,11 +55,14 @@ const FINDINGS: FeatureFindings<CniServerObservations> = {
 export const cniServerFeature: Feature = {
   name: "cni_server",
   since: "a5a9f4e",
+  settings: SETTINGS,
   isEnabled: isCniServerEnabled,
   async start({ retries, clock, log }) {
     const supervisor = new CniServerSupervisor({ spawn: spawnCniServer, retries, clock, log });
-    return { state: { cniServer: () => supervisor.report() }, stop: () => supervisor.stop() };
+    return { state: CNI_SERVER_STATE.provide(() => supervisor.report()), stop: () => supervisor.stop() };
   },
   metrics: METRICS,
   findings: FINDINGS,
+  extensions: [CHILD_LISTENERS.add((state) => CNI_SERVER_STATE.read(state)?.status?.listener)],
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { dirname } from "node:path";
 import type { Config } from "../../agent/config/config.ts";
-import { builtInRelay } from "../../agent/host/cni-install.ts";
 import { executable } from "../../agent/host/self.ts";
 import { SERVER_NAME } from "../../cni/names.ts";
 import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
+import { builtInRelay } from "../cni-install.ts";
 import type { CniServerStatus } from "./rules.ts";
 import type { ServerProcess } from "./supervisor.ts";
 

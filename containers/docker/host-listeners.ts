@@ -1,6 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
+import { listListeningSockets } from "../../agent/host/socket-table.ts";
 import type { HostListener } from "../../cnm-driver/host-port-choice.ts";
-import { listListeningSockets } from "../../diagnosis/agent/containers.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, tryParseIp } from "../../lib/address.ts";
 import { splitWords } from "../../lib/words.ts";

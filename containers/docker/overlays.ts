@@ -1,9 +1,9 @@
+import type { LocalNetwork } from "../../cluster/networks/applied.ts";
 import type { Cluster, Overlay } from "../../cluster/networks/cluster.ts";
 import { listStaticAddresses } from "../../cluster/networks/flat.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
 import type { DockerOverlay, DockerPool } from "../../cnm-driver/overlay.ts";
 import { firstAddress, halves, offsetIp, type Prefix, parseIp } from "../../lib/address.ts";
-import type { LocalNetwork } from "../../overlay/cni-config.ts";
 
 /**
  * Returns the Docker address pools of node `self`. Docker gets the upper half of each subnet and CNI the lower half.

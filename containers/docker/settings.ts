@@ -1,31 +1,38 @@
-import { choice, path, type Setting } from "../../agent/config/kinds.ts";
-import { DEFAULT_DOCKER_SOCKET } from "../../lib/docker-presence.ts";
+import { choice, path, since } from "../../agent/config/kinds.ts";
 
 export const DOCKER_SETTINGS = {
-  docker: choice(
+...since("eb7dac5", {
+docker: {
+...choice(
     ["off", "on"],
     "off",
     "Enable the dcos Docker network driver, and create a Docker network for each overlay.",
   ),
-  docker_tasks: choice(
-    ["off", "on"],
-    "off",
-    "Register Docker containers that have dcos-net labels as tasks, and publish the short names of containers.",
+inDcosMode: { values: ["off"], reason: "Mesos manages the Docker networks" }},
+docker_plugin_socket: path(
+    "/run/docker/plugins/dcos.sock",
+    "Plugin socket. Its file name determines the driver name.",
   ),
-  docker_internal_services: choice(
+docker_dir: path("/var/lib/dcos-net/docker", "Directory for Docker network and endpoint records."),
+}),
+...since("0.4.0", {
+docker_internal_services: {
+...choice(
     ["on", "off"],
     "on",
     "Let containers on Docker networks that were created with `--internal` reach the DNS addresses and virtual IPs.",
   ),
-  docker_address_order: choice(
+inherited: { value: "off", keeps: "containers on internal Docker networks reach only their overlay" }},
+docker_address_order: {
+...choice(
     ["stable", "round-robin"],
     "stable",
     "Allocation order of `--ipam-driver dcos`. `stable` starts at the top and reuses addresses; `round-robin` counts upward.",
   ),
-  docker_socket: path(DEFAULT_DOCKER_SOCKET, "Docker Engine API socket."),
-  docker_plugin_socket: path(
-    "/run/docker/plugins/dcos.sock",
-    "Plugin socket. Its file name determines the driver name.",
-  ),
-  docker_dir: path("/var/lib/dcos-net/docker", "Directory for Docker network and endpoint records."),
-} as const satisfies Readonly<Record<string, Setting>>;
+inherited: { value: "round-robin", keeps: "new Docker containers do not start with the highest addresses, which may be static" }},
+}),
+};
+
+declare module "../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof DOCKER_SETTINGS> {}
+}

@@ -1,6 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
-import type { AppliedOverlay, RunningFeature } from "../../agent/feature.ts";
+import type { RunningFeature } from "../../agent/feature.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
+import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine } from "../../cnm-driver/engine.ts";
@@ -19,10 +20,11 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
+import type { ContainerEngine } from "../../overlay/agent/inputs.ts";
+import { listServiceRanges } from "../../overlay/agent/service-ranges.ts";
 import { createEngineRootFinder } from "./engine-root.ts";
 import { listHostListeners } from "./host-listeners.ts";
 import { buildDockerOverlays } from "./overlays.ts";
-import { listServiceRanges } from "./service-ranges.ts";
 import { removeAbandonedEndpoints } from "./uninstalled.ts";
 
 const MIN_GAP_MS = 500;
@@ -41,19 +43,11 @@ export interface DockerDependencies extends Pick<DriverDependencies, "createClus
 }
 
 /** The running Docker driver. */
-export interface DockerService extends RunningFeature {
-  /** Lists the bridges of all Docker networks that use this driver. */
-  readonly bridges: () => readonly string[];
-  /** Returns the reason why Docker containers cannot use an applied overlay yet, if there is one. */
-  findDelay(overlay: string): NetworkDelay | undefined;
-  /** Returns the number of Docker networks on this node that use the overlay. */
-  countNetworks(overlay: string): number;
+export interface DockerService extends RunningFeature, ContainerEngine {
   /** Lists the containers that are attached to overlays, including those from before the agent started. */
   attachments(): readonly Attachment[];
   /** Sets or removes the only observer. It receives only later changes, so call {@link attachments} afterwards. */
   observe(observer: AttachmentObserver | undefined): void;
-  /** Delays each container's start until `wait` resolves. `wait` must be bounded and must not reject. */
-  delayJoins(wait: () => Promise<void>): void;
 }
 
 interface JoinGate {

@@ -1,10 +1,9 @@
-import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 
 /** Restores the host ports, masquerading and MAC spoofing protection of containers if another program removes them. */
 export const containerFirewallFeature: Feature = {
   name: "container_firewall",
   since: "0.3.0",
-  isEnabled: (config) => !isDcosMode(config),
+  needs: ["nftables"],
   start: async (context) => new (await import("./reconciler.ts")).ContainerFirewallReconciler(context),
 };

@@ -1,13 +1,34 @@
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
+import { choice, since } from "../../agent/config/kinds.ts";
 import type { Feature } from "../../agent/feature.ts";
-import { MESOS_TASK_DNS_RULES } from "../../diagnosis/rules/mesos-containers.ts";
 import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
 import { listNameservers } from "../../overlay/agent/container-services.ts";
+import { FLAGS_REFUSAL_STATE, MESOS_TASK_DNS_RULES } from "./rules.ts";
+
+const SETTINGS = since("0.4.0", {
+  mesos_task_dns: {
+    ...choice(
+      ["on", "checked", "off"],
+      "on",
+      "Give Mesos tasks the node's DNS server; with checked, only if no conflict is possible. Requires short_names.",
+    ),
+    inherited: {
+      value: "checked",
+      keeps: "Mesos tasks keep their name servers unless the agent can rule out a conflict",
+      alsoFrom: "0.3.0",
+    },
+  },
+});
+
+declare module "../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
 
 /** Passes the name servers for Mesos tasks to the CNI plugin. */
 export const mesosTaskDnsFeature: Feature = {
   name: "mesos-task-dns",
   since: "0.4.0",
+  settings: SETTINGS,
   isEnabled: (config) => config.mesos_task_dns !== "off" && !isDcosMode(config) && listNameservers(config).length > 0,
   async start(context) {
     const { config, files, clock } = context;
@@ -24,5 +45,8 @@ export const mesosTaskDnsFeature: Feature = {
     if (!usesMesos || !mesosTaskDnsFeature.isEnabled?.(config) || config.dns_resolv_conf !== "") return [];
     return [{ loss: "cluster names in new Mesos tasks: to keep them, set dns_resolv_conf" }];
   },
-  findings: { rules: MESOS_TASK_DNS_RULES, observe: (state) => ({ mesosFlagsRefusal: state.mesosFlagsRefusal?.() }) },
+  findings: {
+    rules: MESOS_TASK_DNS_RULES,
+    observe: (state) => ({ mesosFlagsRefusal: FLAGS_REFUSAL_STATE.read(state) }),
+  },
 };

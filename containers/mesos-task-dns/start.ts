@@ -1,5 +1,5 @@
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
-import type { FeatureState } from "../../agent/http/state.ts";
+import type { SlotValues } from "../../agent/http/state-slot.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import {
@@ -10,6 +10,7 @@ import {
 } from "../../lib/mesos-task-dns.ts";
 import { asRecord } from "../../lib/object.ts";
 import { listNameservers } from "../../overlay/agent/container-services.ts";
+import { FLAGS_REFUSAL_STATE } from "./rules.ts";
 
 /** The flags change only when Mesos restarts, but must be known before it starts the next task. */
 const POLL_INTERVAL_MS = 2000;
@@ -20,7 +21,7 @@ type FetchFlags = (stop: AbortSignal) => Promise<MesosDnsFlags>;
 
 /** Keeps the file with the name servers for Mesos tasks in sync with the settings and the Mesos agent's flags. */
 export class RunningMesosTaskDns implements RunningFeature {
-  readonly state: Pick<FeatureState, "mesosFlagsRefusal"> = { mesosFlagsRefusal: () => this.#refusal };
+  readonly state: SlotValues = { ...FLAGS_REFUSAL_STATE.provide(() => this.#refusal) };
   readonly #dependencies: Dependencies;
   readonly #path: string;
   readonly #stop = new AbortController();

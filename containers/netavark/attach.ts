@@ -1,10 +1,9 @@
-import type { Config } from "../../agent/config/config.ts";
 import type { Host } from "../../cni/protocol.ts";
 import { serve } from "../../cni/serve.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { executeCall, pluginFor } from "../plugins.ts";
-import type { PluginHost } from "./host.ts";
+import type { PluginConfig, PluginHost } from "./host.ts";
 import { buildCniConfig, type PodmanNetwork } from "./network.ts";
 
 /** The input of netavark's `setup` and `teardown` calls. */
@@ -43,7 +42,7 @@ export interface Attached {
  * Attaches the container through the `dcos` CNI plugin, so that leases, host ports, cleanup and call logging work as
  * they do for any other container.
  */
-export function attach(app: PluginHost, config: Config, attachment: Attachment, netns: string): Attached {
+export function attach(app: PluginHost, config: PluginConfig, attachment: Attachment, netns: string): Attached {
   const result = JSON.parse(callPlugin("ADD", app, config, attachment, netns)) as {
     readonly interfaces: readonly { readonly name: string; readonly mac: string; readonly sandbox?: string }[];
   } & Omit<Attached, "mac">;
@@ -51,14 +50,14 @@ export function attach(app: PluginHost, config: Config, attachment: Attachment, 
   return { mac: containerInterface?.mac ?? "", ips: result.ips, ...(result.dns && { dns: result.dns }) };
 }
 
-export function detach(app: PluginHost, config: Config, attachment: Attachment, netns: string): void {
+export function detach(app: PluginHost, config: PluginConfig, attachment: Attachment, netns: string): void {
   callPlugin("DEL", app, config, attachment, netns);
 }
 
 function callPlugin(
   verb: "ADD" | "DEL",
   app: PluginHost,
-  config: Config,
+  config: PluginConfig,
   attachment: Attachment,
   netns: string,
 ): string {

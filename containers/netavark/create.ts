@@ -1,11 +1,10 @@
-import type { Config } from "../../agent/config/config.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import { hasFirewalld, openFirewalld, podmanMarkerDir } from "../../firewall/host/firewalld.ts";
 import { formatPrefix, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { openDBus } from "../../lib/dbus.ts";
 import { NetError } from "../../lib/error.ts";
 import { findFreeSubnet, findSubnetConflicts } from "../cli/cni-subnet.ts";
-import type { PluginHost } from "./host.ts";
+import type { PluginConfig, PluginHost } from "./host.ts";
 import {
   NETWORK_OPTIONS,
   overlayNameOption,
@@ -25,7 +24,11 @@ const PODMAN_NETWORK_DIR = "/etc/containers/networks";
  * that option, it uses the overlay that has the network's name. If no such overlay exists, it uses a local bridge.
  * Throws a NetError if the request cannot be met.
  */
-export async function createNetwork(app: PluginHost, config: Config, request: PodmanNetwork): Promise<PodmanNetwork> {
+export async function createNetwork(
+  app: PluginHost,
+  config: PluginConfig,
+  request: PodmanNetwork,
+): Promise<PodmanNetwork> {
   checkOptions(request);
   const overlay =
     overlayNameOption(request) ?? (readOverlayConfig(app.files, config.cni_dir, request.name) && request.name);
@@ -64,7 +67,7 @@ function checkOptions({ name, options, ipam_options: ipam }: PodmanNetwork): voi
 
 function buildOverlayNetwork(
   { files }: PluginHost,
-  config: Config,
+  config: PluginConfig,
   request: PodmanNetwork,
   overlay: string,
 ): PodmanNetwork {
@@ -94,7 +97,7 @@ function buildOverlayNetwork(
   };
 }
 
-function buildLocalNetwork({ files, kernel }: PluginHost, config: Config, request: PodmanNetwork): PodmanNetwork {
+function buildLocalNetwork({ files, kernel }: PluginHost, config: PluginConfig, request: PodmanNetwork): PodmanNetwork {
   const { name } = request;
   const context = { files, kernel, cniDir: config.cni_dir, others: readPodmanSubnets(files, PODMAN_NETWORK_DIR, name) };
   const given = (request.subnets ?? []).map(({ subnet }) => parsePrefix(subnet));
@@ -131,7 +134,7 @@ function generateUlaSubnet(others: readonly Prefix[]): Prefix {
  * Registers the bridge with firewalld. The plugin cannot leave this to the agent, because local networks must work
  * without an agent.
  */
-async function trustBridge({ files, kernel }: PluginHost, config: Config, bridge: string): Promise<void> {
+async function trustBridge({ files, kernel }: PluginHost, config: PluginConfig, bridge: string): Promise<void> {
   if (config.host_firewall === "off" || !hasFirewalld(kernel)) return;
   const bus = await openDBus();
   if (bus === undefined) return;

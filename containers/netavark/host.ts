@@ -1,7 +1,12 @@
-import type { App } from "../../agent/cli/app.ts";
+import { type Config, inspectConfig } from "../../agent/config/config.ts";
+import { readConfigSources } from "../../agent/config/config-sources.ts";
+import { buildSchema, CORE_SETTINGS } from "../../agent/config/schema.ts";
+import type { App } from "../../agent/feature.ts";
+import { DNS_SETTINGS } from "../../dns/agent/settings.ts";
 import { linuxFiles, writeAll } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
+import { OVERLAY_SETTINGS } from "../../overlay/agent/settings.ts";
 
 export type PluginHost = Pick<App, "out" | "files" | "kernel">;
 
@@ -16,4 +21,12 @@ export function openPluginHost(): PluginHost {
       return kernel;
     },
   };
+}
+
+export type PluginConfig = Pick<Config, keyof (typeof CORE_SETTINGS & typeof DNS_SETTINGS & typeof OVERLAY_SETTINGS)>;
+
+/** Reads only the settings that the plugin uses, because loading every feature would slow down each call. */
+export function readPluginConfig(env: App["env"]): PluginConfig {
+  const schema = buildSchema([{ settings: DNS_SETTINGS }, { settings: OVERLAY_SETTINGS }]);
+  return inspectConfig(schema, readConfigSources(undefined, env)).config;
 }

@@ -1,14 +1,12 @@
-import { type Config, inspectConfig } from "../../agent/config/config.ts";
-import { readConfigSources } from "../../agent/config/config-sources.ts";
-import { listUsableNameServers } from "../../agent/config/name-servers.ts";
 import { parseObject } from "../../cni/config.ts";
 import { readAll, writeAll } from "../../kernel/file.ts";
 import { formatIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { VERSION } from "../../lib/version.ts";
+import { listUsableNameServers } from "../../overlay/agent/name-servers.ts";
 import { type Attachment, attach, detach } from "./attach.ts";
 import { createNetwork } from "./create.ts";
-import { openPluginHost, type PluginHost } from "./host.ts";
+import { openPluginHost, type PluginConfig, type PluginHost, readPluginConfig } from "./host.ts";
 import { ContainerNames, SEARCH_DOMAIN } from "./names.ts";
 import { isClosedOverlay, type PodmanNetwork } from "./network.ts";
 
@@ -17,7 +15,7 @@ const STDIN_LIMIT = 1 << 20;
 /** The version of netavark's plugin API. */
 const API_VERSION = "1.0.0";
 
-type Verb = (app: PluginHost, config: Config, netns: string) => unknown;
+type Verb = (app: PluginHost, config: PluginConfig, netns: string) => unknown;
 
 /** The netavark plugin commands. If a handler returns undefined, nothing is printed. */
 const VERBS: Readonly<Record<string, Verb>> = {
@@ -66,7 +64,7 @@ export async function serveNetavark(verb: string, netns = ""): Promise<number> {
   const app = openPluginHost();
   const print = (value: unknown) => writeAll(1, "standard output", `${JSON.stringify(value)}\n`);
   try {
-    const answer = await VERBS[verb]?.(app, inspectConfig(readConfigSources(undefined, process.env)).config, netns);
+    const answer = await VERBS[verb]?.(app, readPluginConfig(process.env), netns);
     if (answer !== undefined) print(answer);
     return 0;
   } catch (error) {
@@ -87,7 +85,7 @@ function readInput<T extends object>(what: string): T {
 }
 
 /** Returns the first DNS server address that is currently assigned to this node. */
-function findNameServer({ kernel }: PluginHost, config: Config): string | undefined {
+function findNameServer({ kernel }: PluginHost, config: PluginConfig): string | undefined {
   const present = new Set(kernel.addresses().map(({ address }) => formatIp(address.ip)));
   return listUsableNameServers(config).find((address) => present.has(address));
 }

@@ -1,10 +1,10 @@
-import type { Config } from "../../agent/config/config.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../facts/sources/podman-files.ts";
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
 import { isObject } from "../../lib/object.ts";
 import type { Attached, Attachment } from "./attach.ts";
+import type { PluginConfig } from "./host.ts";
 
 export const SEARCH_DOMAIN = `${PODMAN_FRAMEWORK}.containerip.dcos.thisdcos.directory`;
 /** Matches the short container ID that Podman adds as an alias. */
@@ -16,7 +16,7 @@ export class ContainerNames {
   readonly #directory: string;
   readonly #bootId = bootId();
 
-  constructor(files: Files, { task_dir }: Config) {
+  constructor(files: Files, { task_dir }: PluginConfig) {
     this.#files = files;
     this.#directory = task_dir;
   }

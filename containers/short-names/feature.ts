@@ -7,14 +7,15 @@ import { dockerFeature } from "../docker/feature.ts";
 export const shortNamesFeature: Feature = {
   name: "short-names",
   since: "0.3.0",
-  isEnabled: (config) => config.short_names === "on" && config.dns === "on",
+  needs: [clusterFeature, dnsFeature],
+  isEnabled: (config) => config.short_names === "on",
   async start(context) {
     const { RunningShortNames } = await import("./start.ts");
     return new RunningShortNames({
       ...context,
       source: context.get(clusterFeature).source,
       dns: context.get(dnsFeature),
-      docker: context.config.docker === "on" ? context.get(dockerFeature) : undefined,
+      docker: context.find(dockerFeature),
     });
   },
   resources: async (host, log) => (await import("./resources.ts")).shortNameResources(host, log),

@@ -1,5 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
-import type { AppliedOverlay, RunningFeature } from "../../agent/feature.ts";
+import type { RunningFeature } from "../../agent/feature.ts";
+import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
 import type { DnsCompanion, RunningDns } from "../../dns/agent/start.ts";

@@ -4,15 +4,23 @@ import { readChoice, readQuery } from "../../agent/http/query.ts";
 import type { Route, RouteResponse } from "../../agent/http/route.ts";
 import { get, withoutQuery } from "../../agent/http/route-builders.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
+import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { NetError } from "../../lib/error.ts";
-import { REGISTRIES } from "./dcos-metrics.ts";
+import { HOST_METADATA_STATE } from "../agent/state.ts";
+import { listRegistryMetrics, REGISTRIES } from "./dcos-metrics.ts";
 
 /** Returns the routes that exist only for clients of the DC/OS daemon. */
 export function dcosRoutes(state: ApiState, metrics: MetricsPage): Route[] {
   const renderRegistry = async (name: string, query: URLSearchParams): Promise<RouteResponse> => {
     readQuery(query, []);
     const registry = REGISTRIES.find((each) => each === name);
-    if (registry !== undefined) return { status: 200, body: await metrics.render(registry), contentType: METRICS_TYPE };
+    if (registry !== undefined)
+      return {
+        status: 200,
+        body: await metrics.render((all) => listRegistryMetrics(all, registry)),
+        contentType: METRICS_TYPE,
+      };
     const remedy = `use one of ${REGISTRIES.join(", ")}`;
     throw new NetError("not-found", { tried: "read metrics", said: "the registry does not exist", remedy });
   };
@@ -30,7 +38,7 @@ export function dcosRoutes(state: ApiState, metrics: MetricsPage): Route[] {
 
 /** The daemon also returned the secret key, which no client uses. */
 function buildKeyBody(state: ApiState): object {
-  const clusterId = state.hostMetadata?.clusterId();
+  const clusterId = HOST_METADATA_STATE.read(state)?.clusterId();
   if (clusterId !== undefined) return { zbase32_public_key: clusterId };
   throw new NetError("not-found", {
     tried: "read the DC/OS cluster ID",
@@ -45,8 +53,8 @@ function reportApplication(state: ApiState, query: URLSearchParams): RouteRespon
     dcos_net: true,
     dcos_rest: true,
     dcos_overlay: true,
-    dcos_dns: state.dns() !== undefined,
-    dcos_l4lb: state.vips() !== undefined,
+    dcos_dns: DNS_STATE.read(state) !== undefined,
+    dcos_l4lb: VIP_STATE.read(state) !== undefined,
     lashup: state.gossip() !== undefined,
   };
   const names = Object.keys(isRunning);

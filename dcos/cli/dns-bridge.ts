@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { waitForShutdownSignal } from "../../agent/cli/daemon.ts";
+import type { App } from "../../agent/feature.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 

@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatCount, show, table } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
+import type { App } from "../../agent/feature.ts";
 import { DCOS_ROLES } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";

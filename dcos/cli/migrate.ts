@@ -1,12 +1,12 @@
 import { resolve } from "node:path";
 import { type Command, Option } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT, findConfigFile } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { CheckResult } from "../../agent/cli/preflight-check.ts";
 import { withoutPassword } from "../../agent/config/settings-status.ts";
+import type { App } from "../../agent/feature.ts";
 import { executable, requireRoot } from "../../agent/host/self.ts";
 import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
-import { findConfigFile } from "../../bin/membership/new-host.ts";
-import type { CheckResult } from "../../bin/preflight.ts";
 import { NetError } from "../../lib/error.ts";
 import { clearRefreshFailure, recordRefresh } from "../host/refresh-failure.ts";
 import type { UndoContext } from "../migrate/step.ts";
@@ -229,9 +229,11 @@ async function surveyHost(
 }
 
 async function createHost(app: App, { cniBinDir, state, mode = "auto" }: Options): Promise<MigrationHost> {
-  const { preflight, NEEDED_FOR_MIGRATION } = await import("../../bin/preflight.ts");
+  const { preflight, NEEDED_FOR_MIGRATION } = await import("../../diagnosis/preflight.ts");
   const { systemdUnits } = await import("../migrate/units.ts");
   return {
+    features: app.features,
+    schema: app.schema,
     files: app.files,
     kernel: app.kernel,
     units: systemdUnits(),

@@ -1,6 +1,11 @@
+import {
+  describeFailure,
+  type ProgramResult,
+  runSystemProgram,
+  type SystemProgramRunner,
+} from "../../agent/host/system-program.ts";
 import type { Family } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { describeFailure, type ProgramResult, runSystemProgram, type SystemProgramRunner } from "./program.ts";
 
 const PROGRAM = { 4: "iptables", 6: "ip6tables" } as const;
 /** The exit status if another process holds the xtables lock or changed the table concurrently. */

@@ -1,5 +1,5 @@
+import { describeFailure, runSystemProgram, type SystemProgramRunner } from "../../agent/host/system-program.ts";
 import { NetError } from "../../lib/error.ts";
-import { describeFailure, runSystemProgram, type SystemProgramRunner } from "./program.ts";
 
 /** IPVS and its default scheduler. Once IPVS is loaded, the kernel loads the other schedulers on demand. */
 export const IPVS_MODULES: readonly string[] = ["ip_vs", "ip_vs_wlc"];

@@ -1,5 +1,5 @@
 import { dirname } from "node:path";
-import { SCHEMA } from "../../agent/config/config.ts";
+import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../../agent/host/process.ts";
 import type { Files } from "../../lib/files.ts";
 import { DCOS_UNIT } from "../host/migration.ts";
@@ -50,7 +50,7 @@ begin Drop(S, Old), lists:foreach(fun(M) -> Add(S, M, M, []) end, New) end end,
 application:set_env(dcos_l4lb, enable_networking, true),
 application:set_env(dcos_dns, udp_server_enabled, true),
 application:set_env(dcos_dns, tcp_server_enabled, true),
-application:set_env(dcos_rest, port, ${SCHEMA.api_port.fallback}),
+application:set_env(dcos_rest, port, ${CORE_SETTINGS.api_port.fallback}),
 Start(dcos_l4lb_network_sup, dcos_l4lb_lashup_vip_listener, [dcos_l4lb_mgr, dcos_l4lb_lashup_vip_listener]),
 Start(dcos_overlay_sup, dcos_overlay_poller, [dcos_overlay_poller, dcos_overlay_lashup_kv_listener]),
 lists:foreach(fun(IP) -> Add(dcos_dns_sup, {dcos_dns_udp_server, IP}, dcos_dns_udp_server, [ IP ]),

@@ -1,7 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import { findOwnSockets, type SocketGuard } from "../../agent/host/socket-guard.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
-import { findStandby } from "../../agent/host/standby.ts";
+import { dnsBridgeLockPath, findStandby } from "../../dns/agent/standby.ts";
 import type { Endpoint } from "../../dns/endpoint.ts";
 import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
@@ -9,7 +9,6 @@ import { openLinux } from "../../kernel/linux.ts";
 import { type Ip, tryParseIp } from "../../lib/address.ts";
 import type { FileLock, Files } from "../../lib/files.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
-import { dnsBridgeLockPath } from "../host/migration.ts";
 import { PUBLISHER_API_PORT } from "../host/publisher.ts";
 import { CatchUp, MAX_CATCH_UP_MS } from "./catch-up.ts";
 import { findConvertedDaemon } from "./daemon-conversion.ts";

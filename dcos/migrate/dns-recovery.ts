@@ -1,13 +1,12 @@
 import type { Config } from "../../agent/config/config.ts";
 import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../../agent/host/process.ts";
 import { type SocketGuard, startSocketGuard } from "../../agent/host/socket-guard.ts";
-import { crashRecordsPath, findStandby } from "../../agent/host/standby.ts";
 import { readHandover } from "../../dns/agent/handover.ts";
+import { crashRecordsPath, dnsBridgeLockPath, findStandby } from "../../dns/agent/standby.ts";
 import { type Endpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import type { Files } from "../../lib/files.ts";
-import { dnsBridgeLockPath } from "../host/migration.ts";
 import type { DnsSnapshot } from "./dns-snapshot.ts";
 
 // If `migrate` is killed during a DNS handover, systemd still starts the next server. A guard then continues the

@@ -1,11 +1,12 @@
 import * as v from "valibot";
-import { type Config, SCHEMA } from "../../agent/config/config.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { DNS_SETTINGS } from "../../dns/agent/settings.ts";
 import { dcosLabel } from "../../lib/dcos-label.ts";
 import { splitWords } from "../../lib/words.ts";
 import { address, type DcosKeys, flag, mapOf, nameServer, port } from "./dcos-keys.ts";
 
-const DNS_DEVICE = SCHEMA.dns_device.fallback;
-const DNS_ADDRESSES = splitWords(SCHEMA.dns_addresses.fallback);
+const DNS_DEVICE = DNS_SETTINGS.dns_device.fallback;
+const DNS_ADDRESSES = splitWords(DNS_SETTINGS.dns_addresses.fallback);
 const PUBLIC_ADDRESS_SCRIPT = "/opt/mesosphere/bin/detect_ip_public";
 /** The daemon answers these zones before it looks at `forward_zones`. */
 const OWN_ZONES = /(^|\.)(mesos|zk|spartan|localhost|thisdcos\.directory|thisdcos\.global)\.?$/i;
@@ -30,7 +31,7 @@ function deriveServer(keys: DcosKeys): Partial<Config> {
   if (hasUdp !== hasTcp) {
     keys.mark(`dcos_dns.${hasUdp ? "tcp" : "udp"}_server_enabled`, "lost", "the agent serves both UDP and TCP");
   }
-  const udpPort = keys.carry("dcos_dns.udp_port", port, "dns_port") ?? SCHEMA.dns_port.fallback;
+  const udpPort = keys.carry("dcos_dns.udp_port", port, "dns_port") ?? DNS_SETTINGS.dns_port.fallback;
   if ((keys.carry("dcos_dns.tcp_port", port, "dns_port") ?? udpPort) !== udpPort) {
     keys.mark("dcos_dns.tcp_port", "lost", "the agent serves TCP on the UDP port");
   }
@@ -38,7 +39,7 @@ function deriveServer(keys: DcosKeys): Partial<Config> {
   keys.mark("dcos_dns.loadbalance", order === "round_robin" ? "unused" : "lost", "the agent always rotates answers");
   return {
     ...(!(isEnabled && (hasUdp || hasTcp)) && { dns: "off" }),
-    ...(udpPort !== SCHEMA.dns_port.fallback && { dns_port: udpPort }),
+    ...(udpPort !== DNS_SETTINGS.dns_port.fallback && { dns_port: udpPort }),
   };
 }
 

@@ -18,7 +18,7 @@ export function openMigration(host: UndoContext["host"], env: MigrationHost["env
     }
   };
   const parse = (values: SettingValues): Config =>
-    inspectConfig({ text: JSON.stringify(values), file: "settings.json", env }).config;
+    inspectConfig(host.schema, { text: JSON.stringify(values), file: "settings.json", env }).config;
   const journal = Journal.open(host.files, parse(readValues(host.configFile)).state_dir);
   if (journal === undefined) return undefined;
   const { configFile = host.configFile, derived, unverified } = journal.notes;

@@ -2,21 +2,21 @@ import * as v from "valibot";
 import { cleanUp, formatCleanupSteps, type ManagedResource } from "../../agent/cleanup/resource.ts";
 import { readTableOutline, tableResources } from "../../agent/cleanup/tables.ts";
 import { discardSavedView } from "../../agent/cluster/saved-view.ts";
-import { crashRecordsPath } from "../../agent/host/standby.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
-import { FEATURES } from "../../bin/features.ts";
 import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
+import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { dnsResources } from "../../dns/agent/resources.ts";
+import { crashRecordsPath } from "../../dns/agent/standby.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { releaseVipsToDcos, vipResources } from "../../l4lb/agent/resources.ts";
 import { formatPrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { createJsonLog } from "../../lib/log.ts";
-import { planCniFileChanges } from "../../overlay/cni-files.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { isOwnLink } from "../../overlay/plan.ts";
 import { releaseTunnel, restoreTunnel } from "../../overlay/release.ts";
+import { vipSetResources } from "../agent/rules/resources.ts";
 import { restoreIpvsSysctls } from "./ipvs-sysctls.ts";
 import type { Journal } from "./journal.ts";
 import type { LinkState } from "./live-state.ts";
@@ -39,9 +39,10 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
   if (journal.mode === "full") await releaseCniFiles(files, config.cni_dir, journal);
   for (const { remove } of dnsResources({ config, kernel, files })) await remove();
   // The daemon adds to the IPVS table without reading it, so it would keep dead backends forever.
-  if (hasStaleVips)
-    for (const { dataplane, remove } of vipResources({ config, kernel, files }))
-      if (dataplane === "ipvs") await remove();
+  if (hasStaleVips) {
+    const services = vipResources({ config, kernel, files }).filter(({ dataplane }) => dataplane === "ipvs");
+    for (const { remove } of [...services, ...vipSetResources({ config, kernel, files })]) await remove();
+  }
   releaseVipsToDcos({ config, kernel, files });
   restoreIpvsSysctls(kernel, journal.notes.sysctls ?? {});
   if (journal.mode === "dcos") releaseTunnel(kernel);
@@ -106,7 +107,7 @@ export async function removeAgentResources({ host, config, journal }: UndoContex
   // In the DC/OS mode, all Docker networks belong to Mesos.
   const isRemoved = (name: string): boolean =>
     !SHARED_FEATURES.has(name) && (journal.mode === "full" || name !== "docker");
-  for (const feature of FEATURES.toReversed().filter(({ name }) => isRemoved(name)))
+  for (const feature of host.features.toReversed().filter(({ name }) => isRemoved(name)))
     resources.push(...((await feature.resources?.(agentHost, log)) ?? []));
   if (journal.mode === "full") {
     const tables = OTHER_TABLES.filter((name) => readTableOutline(kernel, "inet", name) !== undefined);

@@ -1,6 +1,7 @@
 import { existsSync, realpathSync } from "node:fs";
 import { parseDocument } from "yaml";
 import { readConfig } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { readDocument, syntaxForPath } from "../../lib/document.ts";
 import type { Files } from "../../lib/files.ts";
 import { readTextFile } from "./dcos-files.ts";
@@ -15,10 +16,14 @@ const LEGACY_KEYS: readonly string[] = [
 ];
 
 /** Returns the settings in a JSON or YAML file, except those that the migration wrote. Throws if any is invalid. */
-export function readOperatorSettings(files: Files, path: string, journal: Journal | undefined): GivenSettings {
+export function readOperatorSettings(
+  { files, schema }: Pick<App, "files" | "schema">,
+  path: string,
+  journal: Journal | undefined,
+): GivenSettings {
   const text = readTextFile(files, path);
   // Validate the file so that the result contains only known settings.
-  readConfig({ text, file: path, env: {} });
+  readConfig(schema, { text, file: path, env: {} });
   const notes = journal?.isLegacy ? findLegacySettings(files, path, journal) : journal?.notes;
   return without(parseSettings(text, path), notes?.derived ?? {});
 }

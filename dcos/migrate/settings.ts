@@ -1,6 +1,8 @@
 import * as v from "valibot";
-import { type Config, type Key, SCHEMA } from "../../agent/config/config.ts";
+import type { Config } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
+import { CORE_SETTINGS, type Key } from "../../agent/config/schema.ts";
+import { VIPS_SETTINGS } from "../../l4lb/agent/settings.ts";
 import { ALL_MASTERS } from "../../lib/dcos-names.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../lib/dcos-ports.ts";
 import { ETC } from "./dcos-files.ts";
@@ -104,7 +106,7 @@ function deriveOverlay(keys: DcosKeys, { role }: DcosNode, { mode, plugins }: Mi
     ...(!isEnabled && { dcos_overlay: "off" }),
     cni_dir: path("cni_dir", "cni_dir") ?? `${ETC}/dcos/network/cni`,
     // DC/OS 1.11.0 to 1.11.3 do not set this key, so host-local uses its default directory.
-    data_dir: path("cni_data_dir", "data_dir") ?? SCHEMA.data_dir.fallback,
+    data_dir: path("cni_data_dir", "data_dir") ?? CORE_SETTINGS.data_dir.fallback,
     overlay_mtu: keys.carry("overlay.overlay_mtu", port, "overlay_mtu") ?? 1420,
     // Docker already has its own network for each overlay, with containers attached.
     docker: "off",
@@ -142,7 +144,7 @@ function isLoadBalancerEnabled(keys: DcosKeys): boolean {
 function deriveVips(keys: DcosKeys, { mode, keepsIpvs }: MigrationChoices): Partial<Config> {
   const range = (suffix: "" | "6"): string => {
     const setting = `l4lb_pool${suffix}` as const;
-    const defaults = SCHEMA[setting].fallback.split("-");
+    const defaults = VIPS_SETTINGS[setting].fallback.split("-");
     const end = (name: string, index: number) =>
       keys.carry(`dcos_l4lb.${name}_named_ip${suffix}`, address, setting) ?? defaults[index];
     return ["min", "max"].map(end).join("-");

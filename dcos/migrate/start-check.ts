@@ -1,7 +1,6 @@
 import { checkFeatures } from "../../agent/check.ts";
 import type { Config } from "../../agent/config/config.ts";
-import type { CheckContext } from "../../agent/feature.ts";
-import { FEATURES } from "../../bin/features.ts";
+import type { App } from "../../agent/feature.ts";
 import type { Log } from "../../lib/log.ts";
 import { AGENT_PATHS } from "./settings.ts";
 
@@ -13,13 +12,13 @@ export const SILENT_LOG: Log = { debug: ignore, info: ignore, warn: ignore, erro
  * the switch, each of these errors would leave the host without DNS.
  */
 export async function findStartProblems(
-  { files, kernel }: Pick<CheckContext, "files" | "kernel">,
+  { files, kernel, features }: Pick<App, "files" | "kernel" | "features">,
   settings: Config,
 ): Promise<string[]> {
   const { cluster_secret_file: secret, overlay_network_file: network } = settings;
   // The plan checks the ports itself, and a later step writes the overlay definitions.
   const config = { ...settings, gossip_port: 0, overlay_network_file: network === AGENT_PATHS.network ? "" : network };
-  const problems = await checkFeatures(FEATURES, { config, files, kernel, log: SILENT_LOG, isStatic: false });
+  const problems = await checkFeatures(features, { config, files, kernel, log: SILENT_LOG, isStatic: false });
   // The plan reports a missing secret with its own instructions.
   return files.stat(secret) === undefined ? problems.filter((problem) => !problem.includes(secret)) : problems;
 }

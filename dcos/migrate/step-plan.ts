@@ -1,8 +1,8 @@
 import { accessSync, constants, existsSync, realpathSync, statfsSync, statSync } from "node:fs";
 import { basename, dirname } from "node:path";
-import { OWN_PLUGINS } from "../../agent/host/cni-install.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
 import { findAgent } from "../../agent/run-dir.ts";
+import { OWN_PLUGINS } from "../../containers/cni-install.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { AGENT_UNIT, DCOS_UNIT, UNIT_DIRECTORY } from "../host/migration.ts";

@@ -6,7 +6,7 @@ export type Report = (text: string) => void;
 
 /** Undo uses no survey, because it must work without Mesos and with any version of the DC/OS files. */
 export interface UndoContext {
-  readonly host: Pick<MigrationHost, "files" | "kernel" | "units" | "configFile" | "plugins">;
+  readonly host: Pick<MigrationHost, "files" | "kernel" | "units" | "configFile" | "plugins" | "features" | "schema">;
   /** The settings of the migrated host. */
   readonly config: Config;
   readonly journal: Journal;

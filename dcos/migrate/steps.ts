@@ -1,14 +1,15 @@
 import { existsSync, realpathSync } from "node:fs";
-import { listContainerLinks } from "../../agent/cleanup/containers.ts";
 import type { Role } from "../../agent/config/node.ts";
-import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../../agent/host/cni-install.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
-import { type AgentHealth, assessHealth, readStatus } from "../../agent/status/status-file.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
 import { dcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import { serializeNetwork } from "../../cluster/allocation/stored.ts";
+import { isReplaceableCniFile } from "../../cni/managed-files.ts";
+import { listContainerLinks } from "../../containers/cleanup/containers.ts";
+import { installPlugins, isInstalled, OWN_PLUGINS, uninstallPlugins } from "../../containers/cni-install.ts";
+import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { isReplaceableCniFile } from "../../overlay/cni-files.ts";
 import { AGENT_UNIT } from "../host/migration.ts";
 import { importAllocations } from "./allocations.ts";
 import {

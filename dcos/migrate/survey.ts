@@ -3,6 +3,7 @@ import { type Config, inspectConfig, readConfig, type Settings } from "../../age
 import type { MigrationMode } from "../../agent/config/dcos.ts";
 import { withInheritedValues } from "../../agent/config/inherited.ts";
 import { readReleaseHistory } from "../../agent/config/release-history.ts";
+import type { App } from "../../agent/feature.ts";
 import { dcosNodeId } from "../../cluster/allocation/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../../cluster/allocation/dcos-state.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
@@ -39,7 +40,7 @@ const UNREADABLE_UNIT: PlanIssue = {
 };
 
 /** The host facilities and paths that a migration uses. */
-export interface MigrationHost {
+export interface MigrationHost extends Pick<App, "features" | "schema"> {
   readonly files: Files;
   readonly kernel: Kernel;
   readonly units: Units;
@@ -91,14 +92,14 @@ export interface Survey {
  * journal and contacts no other program.
  */
 export async function survey(host: MigrationHost, isOnline: boolean): Promise<Survey> {
-  const { files, kernel, env, configFile } = host;
+  const { files, kernel, env, configFile, schema } = host;
   const node = readDcosNode(files);
-  const current = readCurrentSettings(files, configFile);
+  const current = readCurrentSettings(host, configFile);
   const sources = (settings: GivenSettings) => ({ text: JSON.stringify(settings), file: configFile, env });
-  const currentSettings = readConfig(sources(current));
+  const currentSettings = readConfig(schema, sources(current));
   const currentConfig = currentSettings.config;
   const journal = Journal.open(files, currentConfig.state_dir);
-  const given = readOperatorSettings(files, configFile, journal);
+  const given = readOperatorSettings(host, configFile, journal);
   const { mode, reason, unmet } = decideMode(host, node, currentSettings, journal);
   // Choices that depend on the daemon's state at the time of the migration must not change afterward.
   const isSettled = journal?.isDone("settings") === true;
@@ -110,14 +111,14 @@ export async function survey(host: MigrationHost, isOnline: boolean): Promise<Su
       keepsIpvs: isSettled ? current.l4lb === "ipvs" : (liveState?.virtualIps ?? 0) > 0,
       keepsGossipPort: isLegacy && isSettled && current.gossip_port === undefined,
     });
-  const mesosConfig = inspectConfig(sources({ ...derive().settings, ...given })).config;
+  const mesosConfig = inspectConfig(schema, sources({ ...derive().settings, ...given })).config;
   const state = journal === undefined || isOnline ? await readState(host, node, mesosConfig) : journal.before.state;
   const allocations = state === undefined ? noAllocations() : parseDcosState(state, host.state ?? STATE_PATH);
   const liveState = readLiveState(kernel, files, mesosConfig, allocations.network);
   const { settings: defaults, keys } = derive(liveState);
   const settings = { ...defaults, ...given };
   const history = readReleaseHistory(files, currentConfig);
-  const { config, problems } = withInheritedValues(inspectConfig(sources(settings)), history.defaults);
+  const { config, problems } = withInheritedValues(inspectConfig(schema, sources(settings)), history.defaults);
   const overlays = allocations.network.overlays.map(({ name }) => name);
   const needsMaster = node.role === "agent" && journal === undefined;
   const masters = needsMaster ? await checkMigratedMasters(config, node) : {};
@@ -214,11 +215,11 @@ async function checkMigratedMasters(config: Config, node: DcosNode): Promise<{ o
   }
 }
 
-function readCurrentSettings(files: Files, path: string): GivenSettings {
+function readCurrentSettings({ files, schema }: MigrationHost, path: string): GivenSettings {
   const text = files.read(path);
   if (text === undefined) return {};
   // Validate the file so that the parsed document contains only known settings.
-  readConfig({ text, file: path, env: {} });
+  readConfig(schema, { text, file: path, env: {} });
   return readDocument(text, syntaxForPath(path)).value as GivenSettings;
 }
 

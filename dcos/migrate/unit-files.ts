@@ -1,5 +1,6 @@
 import { existsSync, realpathSync } from "node:fs";
-import { type Config, DEFAULT_CONFIG_FILE, SCHEMA } from "../../agent/config/config.ts";
+import { type Config, DEFAULT_CONFIG_FILE } from "../../agent/config/config.ts";
+import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import { AGENT_UNIT, DCOS_UNIT, UNIT_DIRECTORY } from "../host/migration.ts";
 import { IPVS_MODULES } from "../host/modules.ts";
 import { PUBLISHER_API_PORT, publisherOffPath } from "../host/publisher.ts";
@@ -70,7 +71,7 @@ export function findDaemonCommand(definition: readonly Directive[]): string | un
 
 /** Returns true unless the agent uses the port that the publisher needs for Erlang distribution. */
 export function leavesPublisherPort({ gossip_port: port }: Pick<Config, "gossip_port">): boolean {
-  return port !== SCHEMA.gossip_port.fallback;
+  return port !== CORE_SETTINGS.gossip_port.fallback;
 }
 
 /** Returns the executable of the agent's own unit. */

@@ -1,11 +1,11 @@
 import { listActiveNetns, netnsIdentity } from "../../agent/host/process.ts";
+import { listListeningSockets } from "../../agent/host/socket-table.ts";
 import type { Kernel, Link, Netns } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/link-netns.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
-import { type ListeningSocket, SocketDiag } from "../../kernel/socket-diag.ts";
+import type { ListeningSocket } from "../../kernel/socket-diag.ts";
 import { type Family, formatIp, formatPrefix, parseIp } from "../../lib/address.ts";
 import { isCanaryLink } from "../../lib/canary.ts";
-import { readText } from "../../lib/text-file.ts";
 
 /** Only a default route matches the dummy address (RFC 7600). Real networks do use the benchmarking range. */
 export const EXTERNAL_IPV4 = parseIp("192.0.0.8");
@@ -136,28 +136,4 @@ function inspectNamespace(
  */
 export function shellSafeLinkName({ name, index }: Pick<Link, "name" | "index">): string {
   return /^\w[\w.@-]*$/.test(name) ? name : `if${index}`;
-}
-
-/** Lists the listening sockets in the calling thread's network namespace. */
-export function listListeningSockets(): ListeningSocket[] {
-  const diag = SocketDiag.open();
-  try {
-    return discountResets(diag.listening());
-  } finally {
-    diag.close();
-  }
-}
-
-/**
- * A listener's drop counter includes handshakes that the client resets, as probes and health checks do, and
- * each connection that TCP_DEFER_ACCEPT delays. The namespace's overflow counter does not, so it is the upper limit.
- */
-function discountResets(sockets: ListeningSocket[]): ListeningSocket[] {
-  if (sockets.every(({ overflow }) => overflow === undefined)) return sockets;
-  const [names = "", values = ""] = (readText("/proc/thread-self/net/netstat") ?? "").split("\n");
-  const overflows = Number(values.split(" ")[names.split(" ").indexOf("ListenOverflows")] ?? 0);
-  return sockets.map(({ overflow, ...socket }) => {
-    if (overflow === undefined || (overflows === 0 && !overflow.isFull)) return socket;
-    return { ...socket, overflow: { ...overflow, drops: Math.min(overflow.drops, overflows) } };
-  });
 }

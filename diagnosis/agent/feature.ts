@@ -1,45 +1,62 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import type { Feature } from "../../agent/feature.ts";
-import { buildHealthBody } from "../../agent/http/health.ts";
+import { choice, live, path, since } from "../../agent/config/kinds.ts";
+import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import { watchable, withoutQuery } from "../../agent/http/route-builders.ts";
+import { FINDINGS_STATE } from "../../agent/http/state.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { wireguardFeature } from "../../overlay/encryption/agent/wireguard/feature.ts";
-import { RunningHistory } from "./history.ts";
-import { HistoryFile } from "./history-file.ts";
+import { PATH_FIELDS } from "../paths/agent/node-fields.ts";
+import { buildHealthBody } from "./health.ts";
 import { DIAGNOSIS_METRICS } from "./metrics.ts";
 import { RunningDiagnosis } from "./start.ts";
+import { PATH_STATE } from "./state.ts";
 
-/** Probes, findings and the history of recent changes. */
-export const diagnosisFeature: Feature = {
+const SETTINGS = {
+  ...since("0.3.0", {
+    cni_log_file: path(
+      "/var/log/dcos-net/cni.log",
+      "CNI call log in which the agent looks for failed ADD calls. Must match dcosNet.logFile if your networks set it.",
+    ),
+  }),
+  ...since("0.4.0", {
+    health_scope: {
+      ...live(
+        choice(
+          ["network", "all"],
+          "network",
+          "Findings that count in /health and dcos_net_findings. all includes application findings.",
+        ),
+      ),
+      inherited: { value: "all", keeps: "a failing application counts in /health and dcos_net_findings" },
+    },
+  }),
+};
+
+declare module "../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
+
+/** Probes and findings. */
+export const diagnosisFeature: Feature<RunningFeature & Pick<RunningDiagnosis, "latestFindings">> = {
   name: "diagnosis",
   since: "a5a9f4e",
+  needs: [clusterFeature, overlayFeature],
+  settings: SETTINGS,
   async start(context) {
     const { source } = context.get(clusterFeature);
     const diagnosis = new RunningDiagnosis({
       ...context,
       source,
-      encryption: () => context.find(wireguardFeature)?.routing(),
+      encryption: () => context.find(wireguardFeature)?.routing,
     });
     context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
-    const changes = new RunningHistory(
-      source,
-      context.state,
-      () => diagnosis.latestFindings(),
-      new HistoryFile(context.files, context.config.run_dir, context.log),
-    );
     return {
-      state: {
-        findings: (extent) => diagnosis.findings(extent),
-        paths: () => diagnosis.paths(),
-        history: () => changes.history,
-      },
+      state: { ...FINDINGS_STATE.provide(() => diagnosis), ...PATH_STATE.provide(() => diagnosis.paths()) },
+      latestFindings: () => diagnosis.latestFindings(),
       ready: () => diagnosis.expire(),
       overlayApplied: () => diagnosis.expire(),
-      stop() {
-        changes.stop();
-        diagnosis.stop();
-      },
+      stop: () => diagnosis.stop(),
     };
   },
   routes: (state) => [
@@ -54,4 +71,6 @@ export const diagnosisFeature: Feature = {
     }),
   ],
   metrics: DIAGNOSIS_METRICS,
+  extensions: [PATH_FIELDS],
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

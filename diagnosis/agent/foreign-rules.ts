@@ -1,4 +1,5 @@
-import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
+import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
+import { type Cluster, type ClusterNode, vtepName } from "../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { DnsSettings } from "../../dns/settings.ts";
 import { CONTAINER_LINKS } from "../../firewall/host/closed.ts";
@@ -6,8 +7,6 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { equalIp, type Family, formatIp, halves, type Prefix } from "../../lib/address.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
-import type { EncryptedRouting } from "../../overlay/encryption/routing.ts";
-import { vtepName } from "../../overlay/tunnel-devices.ts";
 import { type DnsRoute, findDnsDrops, HOST_LINK } from "../firewall/dns.ts";
 import { readForeignRules } from "../firewall/read.ts";
 import type { DropRule, Flow, Ruleset } from "../firewall/ruleset.ts";

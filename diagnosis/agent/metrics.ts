@@ -1,8 +1,9 @@
 import { SEVERITIES } from "../../agent/health/finding.ts";
-import { isInHealthScope } from "../../agent/http/health.ts";
 import { countBy, gauge, labelled, type Metric } from "../../agent/http/metric.ts";
 import type { PathObservation } from "../observations.ts";
 import { lossRatio } from "../paths/loss.ts";
+import { isInHealthScope } from "./health.ts";
+import { PATH_STATE } from "./state.ts";
 
 const STATES = ["good", "lossy", "narrow", "silent"] as const;
 /** Loss ratio at which a path counts as lossy. */
@@ -28,13 +29,13 @@ export const DIAGNOSIS_METRICS: readonly Metric[] = [
     "dcos_net_tunnel_paths",
     "state",
     "Number of tunnel paths to other nodes (narrow: full-size packets are lost; silent: all packets are lost).",
-    ({ state }) => countBy(STATES, state.paths().map(classifyPath)),
+    ({ state }) => countBy(STATES, PATH_STATE.get(state).map(classifyPath)),
   ),
   gauge("dcos_net_tunnel_loss_ratio", "Highest recent probe loss ratio of any tunnel path.", ({ state }) =>
-    maxOrZero(state.paths().map(lossRatio)),
+    maxOrZero(PATH_STATE.get(state).map(lossRatio)),
   ),
   gauge("dcos_net_tunnel_delay_seconds", "Highest smoothed round-trip time of any tunnel path.", ({ state }) =>
-    maxOrZero(state.paths().flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
+    maxOrZero(PATH_STATE.get(state).flatMap(({ delayMs }) => (delayMs === undefined ? [] : delayMs / 1000))),
   ),
 ];
 

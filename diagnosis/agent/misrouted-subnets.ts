@@ -1,9 +1,9 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
 import type { Kernel, Route } from "../../kernel/kernel.ts";
+import { DIRECT_TABLE } from "../../kernel/object-keys.ts";
 import { lookUpRoutes, type RoutedPacket, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
-import { DIRECT_TABLE } from "../../overlay/key.ts";
 import { listTunnelDevices } from "../../overlay/tunnel-devices.ts";
 import type { MisroutedSubnet } from "../observations.ts";
 

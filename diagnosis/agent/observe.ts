@@ -5,11 +5,12 @@ import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries
 import { listTroubledNodes } from "../../facts/node-queries.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";
+import { OVERLAY_STATE } from "../../overlay/agent/state.ts";
 import type { ClusterObservation, Observations, OverlayObservation, RemoteFinding } from "../observations.ts";
 import { CORE_RULES } from "../table.ts";
 
 /** The agent's state, excluding diagnosis results. */
-export type Observed = Omit<ApiState, "findings" | "paths">;
+export type Observed = Omit<ApiState, "findings">;
 
 /** Time window in which repeated repairs are counted. */
 const REPAIR_WINDOW_MS = 120_000;
@@ -51,8 +52,9 @@ function observeCore(state: Observed, problem: string | undefined, addressProble
   };
 }
 
-function observeOverlay({ overlay, facts, self, now }: Observed): OverlayObservation {
-  const { loop, failure, warnings, repaired, repairedSysctls } = overlay();
+function observeOverlay(state: Observed): OverlayObservation {
+  const { facts, self, now } = state;
+  const { loop, failure, warnings, repaired, repairedSysctls } = OVERLAY_STATE.get(state);
   const body = facts().assignments.get(self.id)?.body;
   const refusal = body?.refusal;
   const overlays = listOverlayAssignments(body);

@@ -1,4 +1,4 @@
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
 import { findCniNetns } from "../../l4lb/agent/container-netns.ts";
 import { NetError } from "../../lib/error.ts";

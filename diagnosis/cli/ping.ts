@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { type ProbeResult, probe } from "../../kernel/probe.ts";
 import { openContainerKernel } from "../../l4lb/agent/container-netns.ts";
 import type { TracedService, VipTraceBody } from "../../l4lb/api/vip-trace.ts";

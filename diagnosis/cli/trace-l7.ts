@@ -1,6 +1,6 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
 import type { L7Trace } from "../../l7lb/trace.ts";
 import { parseIp } from "../../lib/address.ts";

@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
+import type { App } from "../../agent/feature.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { fetchTraceContext } from "../trace/context.ts";

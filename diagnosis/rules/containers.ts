@@ -1,7 +1,7 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { diagnoseListener } from "../listening.ts";
-import type { ContainerFault } from "../observations.ts";
+import type { ContainerFault, Observations } from "../observations.ts";
 import { explainExhaustion } from "../source-ports.ts";
 
 function describeContainer({ container, address }: Pick<ContainerFault, "container" | "address">): string {
@@ -9,7 +9,7 @@ function describeContainer({ container, address }: Pick<ContainerFault, "contain
 }
 
 /** Rules for problems inside local containers. */
-export const CONTAINER_RULES: readonly DiagnosisRule[] = [
+export const CONTAINER_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "address-twice",
     severity: "failing",

@@ -1,5 +1,5 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
-import type { UnwritableDirectory } from "../observations.ts";
+import type { Observations, UnwritableDirectory } from "../observations.ts";
 
 const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
   full: "the disk is full",
@@ -11,7 +11,7 @@ const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
 const DESCRIPTOR_USAGE_THRESHOLD = 0.9;
 
 /** Rules for host resources. */
-export const HOST_RULES: readonly DiagnosisRule[] = [
+export const HOST_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "disk",
     severity: "failing",

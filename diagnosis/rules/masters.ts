@@ -1,8 +1,9 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import type { Observations } from "../observations.ts";
 
 /** Rules that detect missing masters, and problems that follow the replacement of a master. */
-export const MASTER_RULES: readonly DiagnosisRule[] = [
+export const MASTER_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "no-master",
     severity: "degraded",

@@ -1,5 +1,6 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import type { Observations } from "../observations.ts";
 
 const NO_OVERLAY_IMPACT = "containers on this node may fail to attach to the overlay or to reach other nodes";
 const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
@@ -7,7 +8,7 @@ const SEE_LOG = "check the agent log: `journalctl -u dcos-net-agent -n 50`";
 const MIN_REPEATED_REPAIRS = 3;
 
 /** Rules for cluster membership and the local overlay. A `failing` finding means that the node cannot participate. */
-export const NODE_RULES: readonly DiagnosisRule[] = [
+export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "node-untrusted",
     severity: "failing",

@@ -1,8 +1,9 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import { isCutOff, isHostUp, type UnreachableNode } from "../../agent/health/unreachable.ts";
 import { formatAge } from "../../lib/age.ts";
 import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
-import type { MisroutedSubnet, Observations, PathObservation, UnreachableNode } from "../observations.ts";
+import type { MisroutedSubnet, Observations, PathObservation } from "../observations.ts";
 import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
@@ -176,17 +177,6 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     },
   },
 ];
-
-/** Returns true if the cluster has other nodes, and none of their hosts responds. */
-export function isCutOff({ cluster, missing = [] }: Pick<Observations, "cluster" | "missing">): boolean {
-  return missing.length > 0 && missing.length >= (cluster?.others ?? 0) && !missing.some(isHostUp);
-}
-
-/** Returns undefined until the host has been probed. A host that filters pings can still answer on the gossip port. */
-export function isHostUp({ answersPings, port, successor }: UnreachableNode): boolean | undefined {
-  if (successor !== undefined) return false;
-  return port === "connected" || port === "ECONNREFUSED" || answersPings;
-}
 
 function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
   const { name, address, port, gossipPort, node, successor } = observation;

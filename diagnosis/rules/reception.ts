@@ -1,6 +1,7 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import { isCutOff } from "../../agent/health/unreachable.ts";
 import { quoteWord } from "../evidence/wording.ts";
-import { isCutOff } from "./paths.ts";
+import type { Observations } from "../observations.ts";
 
 /** The symptoms of a host that receives nothing. Their fixes point to other nodes and resolvers. */
 const CONSEQUENCES = [
@@ -18,7 +19,7 @@ const CONSEQUENCES = [
 const COINCIDENCE_MS = { before: 3000, after: 30_000 } as const;
 
 /** Rules for a host whose own kernel keeps it from receiving packets. */
-export const RECEPTION_RULES: readonly DiagnosisRule[] = [
+export const RECEPTION_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "local-rule-missing",
     severity: "failing",

@@ -1,4 +1,5 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import type { Observations } from "../observations.ts";
 
 const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
   docker: "check Docker with `timeout 5 docker version`; if it does not respond, run `systemctl restart docker`",
@@ -10,7 +11,7 @@ const SOURCE_REMEDIES: Readonly<Record<string, string>> = {
 const EFFECT = "DNS records and virtual IPs from this source are not updated until it recovers";
 const MESOS_AGENT_EFFECT = "tasks are not updated unless either this Mesos agent or a Mesos master reports them";
 
-export const SOURCE_RULES: readonly DiagnosisRule[] = [
+export const SOURCE_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "source-failing",
     severity: "degraded",

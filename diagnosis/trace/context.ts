@@ -1,6 +1,6 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import type { Config } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import type { Finding } from "../../agent/health/finding.ts";
 import { classifyApiError } from "../../agent/http/error-cause.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";

@@ -1,5 +1,5 @@
-import type { App } from "../../agent/cli/app.ts";
 import { formatCount } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import type { TraceContext } from "./context.ts";
 import type { TraceOrigin } from "./origin.ts";

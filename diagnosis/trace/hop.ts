@@ -1,5 +1,6 @@
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { CaptureResult } from "../evidence/model.ts";
 
 /** The minimum width of the hop name column. Most hop names fit, so that columns line up across traces. */

@@ -1,4 +1,4 @@
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { netnsIdentity } from "../../agent/host/process.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";

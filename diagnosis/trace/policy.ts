@@ -1,5 +1,5 @@
 import type { ApiOptions } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { CheckQuery } from "../../policy/api/policy-check.ts";

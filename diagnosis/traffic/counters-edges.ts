@@ -1,7 +1,8 @@
 import { formatIp, ipFromBytes } from "../../lib/address.ts";
 import { fromHex } from "../../lib/bytes.ts";
+import type { Edge } from "../../lib/edge.ts";
 import type { CounterDelta } from "./counters-baseline.ts";
-import { type Edge, type EdgeCounts, type EdgeTraffic, NO_COUNTS } from "./edge.ts";
+import { type EdgeCounts, type EdgeTraffic, NO_COUNTS } from "./edge.ts";
 import { type CounterKind, KINDS, PROTOCOLS, SAMPLING_RATES } from "./table.ts";
 
 /** The length of a padded port or of the kind field, in hexadecimal digits. */

@@ -1,9 +1,9 @@
 import type { Cancel } from "../../lib/clock.ts";
+import type { Edge } from "../../lib/edge.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import {
   type CountingReport,
   type CountingStatus,
-  type Edge,
   type EdgeTraffic,
   edgeKey,
   type FailingEdge,

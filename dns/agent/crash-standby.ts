@@ -1,6 +1,5 @@
 import type { Config } from "../../agent/config/config.ts";
 import { type SocketGuard, startSocketGuard } from "../../agent/host/socket-guard.ts";
-import { crashRecordsPath, stopStandby } from "../../agent/host/standby.ts";
 import { type Cancel, systemClock } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -10,6 +9,7 @@ import type { Log } from "../../lib/log.ts";
 import type { AgentDns, Handover } from "../agent-dns.ts";
 import { failoverEnvironment } from "./failover.ts";
 import { writeHandover } from "./handover.ts";
+import { crashRecordsPath, stopStandby } from "./standby.ts";
 
 /** Interval between heartbeats, and the minimum interval between saves. */
 const TICK_MS = 1000;

@@ -2,7 +2,6 @@ import { existsSync } from "node:fs";
 import type { Host } from "../../agent/cleanup/host.ts";
 import { type Config, environmentVariable } from "../../agent/config/config.ts";
 import { executable } from "../../agent/host/self.ts";
-import { findStandby } from "../../agent/host/standby.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -14,6 +13,7 @@ import { backupPathIn, ResolvConfFile } from "../resolv-conf-file.ts";
 import { openResolvConfHistory, restoreResolvConf } from "./resolv-conf.ts";
 import { removeDropIn } from "./resolved-drop-in.ts";
 import { unregisterLink } from "./resolved-link.ts";
+import { findStandby } from "./standby.ts";
 import { hasResolved } from "./systemd-resolved.ts";
 
 /**

@@ -1,20 +1,34 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature } from "../../agent/feature.ts";
+import { HOST_RESOLVERS } from "../../agent/host/host-lookup.ts";
+import { SETTING_CHECKS } from "../../agent/settings/checks.ts";
 import { NOTRACK_TABLE } from "../notrack.ts";
 import { parseDnsSettings } from "../settings.ts";
 import { DNS_FINDINGS } from "./findings.ts";
 import { DNS_METRICS } from "./metrics.ts";
 import { dnsRoutes } from "./routes.ts";
+import { DNS_SETTINGS } from "./settings.ts";
 import type { RunningDns } from "./start.ts";
+import { DNS_STATE } from "./state.ts";
+
+declare module "../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** The addresses of the DNS upstreams. Older releases omit this field. */
+    readonly upstreams?: readonly string[];
+  }
+}
 
 /** The DNS server. */
 export const dnsFeature: Feature<RunningDns> = {
   name: "dns",
   since: "eb7dac5",
+  needs: [clusterFeature],
+  settings: DNS_SETTINGS,
+  parseSettings: parseDnsSettings,
   isEnabled: (config) => config.dns === "on",
   async checks({ config }) {
     const { loadEmbeddedMesosDnsConfig } = await import("./agent-mesos-dns.ts");
-    return [() => parseDnsSettings(config), () => config.mesos_dns === "on" && loadEmbeddedMesosDnsConfig(config, 0)];
+    return [() => config.mesos_dns === "on" && loadEmbeddedMesosDnsConfig(config, 0)];
   },
   async start(context) {
     const { RunningDns } = await import("./start.ts");
@@ -24,5 +38,11 @@ export const dnsFeature: Feature<RunningDns> = {
   resources: async (host) => (await import("./resources.ts")).dnsResources(host),
   routes: dnsRoutes,
   metrics: DNS_METRICS,
+  status: { read: ({ state }) => ({ upstreams: DNS_STATE.read(state)?.upstreams() ?? [] }) },
   findings: DNS_FINDINGS,
+  extensions: [
+    SETTING_CHECKS.add(() => import("./upstream-check.ts")),
+    HOST_RESOLVERS.add(async (config, hostname) => (await import("./bypass.ts")).bypassOwnServer(config, hostname)),
+  ],
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

@@ -1,11 +1,12 @@
 import type { FeatureFindings, HostObservations } from "../../agent/feature.ts";
 import type { DnsReport } from "../report.ts";
 import { DNS_RULES, type DnsObservations, type ObservedDns } from "./rules.ts";
+import { DNS_STATE } from "./state.ts";
 
 export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   rules: DNS_RULES,
   observe(state, host) {
-    const dns = state.dns();
+    const dns = DNS_STATE.read(state);
     if (dns === undefined) return {};
     // During a handover, the previous server still answers on the addresses.
     const report = { ...dns.report(), ...(dns.isDeferring?.() === true && { waiting: [] }) };

@@ -1,9 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import { executable } from "../../agent/host/self.ts";
-import { findStandby } from "../../agent/host/standby.ts";
 import { findNotifySocket, moveToScope } from "../../agent/host/systemd.ts";
 import { isLocked } from "../../agent/run-dir.ts";
-import { dnsBridgeLockPath } from "../../dcos/host/migration.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -13,6 +11,7 @@ import { tryParseUpstream } from "../endpoint.ts";
 import type { DnsRecord } from "../record.ts";
 import type { Zones } from "../zones.ts";
 import { failoverEnvironment } from "./failover.ts";
+import { dnsBridgeLockPath, findStandby } from "./standby.ts";
 
 /**
  * How long a stopping agent waits for the standby responder. A busy host can take seconds to start a process. The value

@@ -2,6 +2,7 @@ import { counter, gauge, histogram, labelled, type Metric, type MetricSources } 
 import type { UpstreamStatus } from "../forward/upstream.ts";
 import type { Name } from "../name.ts";
 import type { DnsReport } from "../report.ts";
+import { DNS_STATE } from "./state.ts";
 
 /**
  * These metrics have no samples if DNS is disabled. If DC/OS has an equivalent metric, the name is `dcos_net_dns_`
@@ -28,7 +29,7 @@ export const DNS_METRICS: readonly Metric[] = [
     "dcos_net_dns_zone_records",
     "zone",
     "Number of records in each local zone. May lag by a few seconds.",
-    ({ state }) => mapZones(state.dns()?.zoneCounts(), ({ records }) => records),
+    ({ state }) => mapZones(DNS_STATE.read(state)?.zoneCounts(), ({ records }) => records),
   ),
   gauge(
     "dcos_net_dns_fast_names",
@@ -50,20 +51,20 @@ export const DNS_METRICS: readonly Metric[] = [
     "dcos_net_dns_forwarded_total",
     "outcome",
     "Number of queries for external names, by outcome.",
-    ({ state }) => Object.entries(state.dns()?.report().forwarding.counters ?? {}),
+    ({ state }) => Object.entries(DNS_STATE.read(state)?.report().forwarding.counters ?? {}),
   ),
   histogram(
     "dcos_net_dns_forwarder_requests_duration_seconds",
     "zone",
     "Response time of queries for external names, by forward zone.",
-    ({ state }) => mapZones(state.dns()?.times(), ({ durations }) => durations),
+    ({ state }) => mapZones(DNS_STATE.read(state)?.times(), ({ durations }) => durations),
   ),
   labelled(
     "counter",
     "dcos_net_dns_forwarder_failures_total",
     "zone",
     "Number of queries that no upstream resolver answered, by forward zone.",
-    ({ state }) => mapZones(state.dns()?.times(), ({ failures }) => failures),
+    ({ state }) => mapZones(DNS_STATE.read(state)?.times(), ({ failures }) => failures),
   ),
   gauge(
     "dcos_net_dns_cache_entries",
@@ -92,7 +93,7 @@ export const DNS_METRICS: readonly Metric[] = [
     help: "Number of failed queries to each upstream resolver.",
     labels: ["upstream_address", "reason"],
     *read({ state }) {
-      for (const { upstream: upstream_address, failures } of listUpstreams(state.dns()?.report())) {
+      for (const { upstream: upstream_address, failures } of listUpstreams(DNS_STATE.read(state)?.report())) {
         for (const [reason, value] of Object.entries(failures)) yield { labels: { upstream_address, reason }, value };
       }
     },
@@ -122,7 +123,7 @@ function defineUpstreamMetric(
   value: (status: UpstreamStatus) => number,
 ): Metric {
   return labelled(type, `dcos_net_dns_worker_${name}`, "upstream_address", help, ({ state }) => {
-    return listUpstreams(state.dns()?.report()).map((each) => [each.upstream, value(each)] as const);
+    return listUpstreams(DNS_STATE.read(state)?.report()).map((each) => [each.upstream, value(each)] as const);
   });
 }
 
@@ -134,7 +135,7 @@ function listUpstreams(dnsReport: DnsReport | undefined): UpstreamStatus[] {
 
 function report(value: (report: DnsReport) => number): (sources: MetricSources) => number | undefined {
   return ({ state }) => {
-    const dns = state.dns();
+    const dns = DNS_STATE.read(state);
     return dns && value(dns.report());
   };
 }

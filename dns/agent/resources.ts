@@ -1,12 +1,12 @@
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { isAlive, terminateProcesses } from "../../agent/host/process.ts";
-import { findStandby } from "../../agent/host/standby.ts";
 import { NetError } from "../../lib/error.ts";
 import { DnsReconciler } from "../apply.ts";
 import { parseDnsSettings } from "../settings.ts";
 import { resolvConfResources } from "./resolv-conf.ts";
 import { dropInResources } from "./resolved-drop-in.ts";
+import { findStandby } from "./standby.ts";
 
 /** Grace period for the standby responder to exit. */
 const GRACE_MS = 5000;

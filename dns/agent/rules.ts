@@ -1,13 +1,12 @@
 import { subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
-import type { Explanation } from "../../diagnosis/evidence/model.ts";
-import type { BoundProcess, Observations } from "../../diagnosis/observations.ts";
-import { isCutOff } from "../../diagnosis/rules/paths.ts";
+import { isCutOff, type ReachObservations } from "../../agent/health/unreachable.ts";
+import type { BoundProcess } from "../../agent/host/port-holder.ts";
 
-export interface DnsObservations extends Pick<Observations, "cluster" | "missing"> {
+export interface DnsObservations extends ReachObservations {
   readonly dns?: ObservedDns;
   /** The faults of this host that stop queries, by upstream. The canary captures them. */
-  readonly upstreamCauses?: Readonly<Record<string, Explanation>>;
+  readonly upstreamCauses?: Readonly<Record<string, { readonly cause: string; readonly remedy?: string }>>;
 }
 
 export interface ObservedDns {

@@ -1,14 +1,14 @@
 import type { Config } from "../../agent/config/config.ts";
-import type { AppliedOverlay, RunningFeature, StopReason } from "../../agent/feature.ts";
-import { findStandby, stopStandby } from "../../agent/host/standby.ts";
-import type { FeatureState } from "../../agent/http/state.ts";
+import type { RunningFeature, StopReason } from "../../agent/feature.ts";
+import type { SlotValues } from "../../agent/http/state-slot.ts";
 import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
+import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { parseVipSettings, vipRanges } from "../../cluster/networks/vip-pools.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { parseVipSettings, vipRanges } from "../../l4lb/settings.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -30,6 +30,8 @@ import { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
+import { findStandby, stopStandby } from "./standby.ts";
+import { DNS_STATE } from "./state.ts";
 
 export interface DnsDependencies {
   readonly config: Config;
@@ -59,7 +61,7 @@ const TAKEOVER_TIMEOUT_MS = 5000;
 /** Runs the agent's DNS server and coordinates handovers with the standby responder. */
 export class RunningDns implements RunningFeature {
   readonly dns: AgentDns;
-  readonly state: Pick<FeatureState, "dns">;
+  readonly state: SlotValues;
   /** Returns true while records may still be missing after the start. */
   readonly isLoading: () => boolean;
   readonly #dependencies: DnsDependencies;
@@ -107,7 +109,7 @@ export class RunningDns implements RunningFeature {
     });
     this.#hostResolver = new HostResolver({ config, kernel, files, log, settings, dns: this.dns });
     const state = this.dns.state();
-    this.state = { dns: () => state };
+    this.state = { ...DNS_STATE.provide(() => state) };
     this.#unsubscribeMasters = masters?.subscribe(() => this.dns.updateMasters());
     mesosDns?.start();
     const mirrorsMesosDns = mesosDns === undefined && config.migration_mode !== "none";

@@ -1,5 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
+import { DNS_STATE } from "../agent/state.ts";
 import type { Alias } from "../answer.ts";
 import { formatRcode, formatRecordType, TYPE } from "../codes.ts";
 import type { ForwardExplanation } from "../forward/forwarder.ts";
@@ -27,8 +28,8 @@ export interface ServiceEntry {
 }
 
 /** Returns the DNS server's state. Throws a NetError `unavailable` if DNS is disabled. */
-export function requireDns({ dns }: Pick<ApiState, "dns">): DnsState {
-  const found = dns();
+export function requireDns(api: ApiState): DnsState {
+  const found = DNS_STATE.read(api);
   if (found !== undefined) return found;
   const [tried, reason] = ["query this node's DNS server", "DNS is disabled"];
   throw new NetError("unavailable", { tried, said: reason, remedy: "set dns to on and restart the agent" });

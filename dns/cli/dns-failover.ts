@@ -1,7 +1,8 @@
 import type { Command } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { createDaemonLog } from "../../agent/cli/daemon.ts";
 import { type Config, inspectConfig } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { failOver } from "../agent/failover.ts";
 
@@ -26,6 +27,6 @@ export function readUsableSettings(app: App): Config {
   try {
     return app.inspectSettings().config;
   } catch {
-    return inspectConfig({ text: undefined, file: "", env: app.env }).config;
+    return inspectConfig(app.schema, { text: undefined, file: "", env: app.env }).config;
   }
 }

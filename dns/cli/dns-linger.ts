@@ -1,17 +1,17 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.ts";
 import { readConfigFromEnv } from "../../agent/config/config.ts";
+import type { App } from "../../agent/feature.ts";
 import { identifyProcess } from "../../agent/host/process.ts";
 import { findOwnSockets } from "../../agent/host/socket-guard.ts";
-import { crashRecordsPath, findStandby, standbyPath } from "../../agent/host/standby.ts";
 import { clearRollbackMarker } from "../../agent/rollback/marker.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import { readHandover } from "../agent/handover.ts";
+import { crashRecordsPath, findStandby, standbyPath } from "../agent/standby.ts";
 import { TABLE_BYTES } from "../agent-dns.ts";
 import { startForwarder } from "../forwarding.ts";
 import { startStandbyResolver } from "../sandbox/handover.ts";
@@ -46,7 +46,7 @@ export function addDnsLinger(dns: Command, app: App): void {
 
 async function runStandby(app: App, runDir: string): Promise<void> {
   // Do not read the configuration file, because it may have become invalid since the agent read it.
-  const config = { ...readConfigFromEnv(app.env), run_dir: runDir };
+  const config = { ...readConfigFromEnv(app.schema, app.env), run_dir: runDir };
   const log = createDaemonLog(config, "dns-linger");
   const parent = process.ppid;
   // A signal must not end the process before it has answered its pending queries and removed its redirects.

@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { ShortNameEntry, ShortNamePage } from "../api/short-names.ts";
 
 interface Options extends ApiOptions {

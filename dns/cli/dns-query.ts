@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { OriginEntry, QueryBody, TracedEntry, ZonesBody } from "../api/dns.ts";
 import type { ForwardExplanation } from "../forward/forwarder.ts";
 import type { UpstreamStatus } from "../forward/upstream.ts";

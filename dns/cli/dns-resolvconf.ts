@@ -1,9 +1,10 @@
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { cleanUp, formatCleanupSteps, isClean } from "../../agent/cleanup/resource.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { formatIp } from "../../lib/address.ts";
 import { restoreResolvConf } from "../agent/resolv-conf.ts";

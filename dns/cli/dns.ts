@@ -1,12 +1,11 @@
 import { hostname } from "node:os";
 import { resolve } from "node:path";
 import { type Command, InvalidArgumentError } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../../agent/cli/checked.ts";
 import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.ts";
+import type { App } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { createTaskView } from "../../cluster/task-view.ts";
-import { addDnsBridge } from "../../dcos/cli/dns-bridge.ts";
 import { formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
@@ -68,7 +67,6 @@ The server logs JSON lines to standard output and stops on SIGTERM or SIGINT.`,
   addDnsNames(dns, app);
   addDnsHost(dns, app);
   addDnsLinger(dns, app);
-  addDnsBridge(dns, app);
   addDnsFailover(dns, app);
 }
 

@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.ts";
+import type { App } from "../../agent/feature.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { findDuplicateKeys } from "../../lib/document.ts";
 import { NetError } from "../../lib/error.ts";

@@ -10,7 +10,7 @@ export const cniDnsOptOutFeature: Feature = {
   isEnabled: (config) => config.l4lb_cni_dns === "off",
   async start({ config, files, retries }) {
     await retries.attempt("apply l4lb_cni_dns", () => createMarker(files, noDnsLinkMarker(config.l4lb_cni_dir)));
-    return { stop() {} };
+    return {};
   },
   async resources({ config, files }) {
     const path = noDnsLinkMarker(config.l4lb_cni_dir);

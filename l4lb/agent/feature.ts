@@ -1,20 +1,32 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { dnsFeature } from "../../dns/agent/feature.ts";
-import { isolationFeature } from "../../overlay/agent/isolation/feature.ts";
+import { IPVS_USERS, NAT_USERS } from "../../overlay/agent/inputs.ts";
 import { IPVS_TABLE, L4LB_TABLE } from "../dataplanes/table-names.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import { bindingsFeature } from "./bindings/feature.ts";
 import { VIP_FINDINGS } from "./findings.ts";
+import { isolationFeature } from "./isolation/feature.ts";
 import { VIP_METRICS } from "./metrics.ts";
 import { vipRoutes } from "./routes.ts";
+import { VIPS_SETTINGS } from "./settings.ts";
 import type { RunningVips } from "./start.ts";
-import { buildVipStatus } from "./status.ts";
+import { VIP_STATE } from "./state.ts";
+import { buildVipStatus, formatVipStatus, type VipStatus } from "./status.ts";
+
+declare module "../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** Absent if virtual IPs are disabled. */
+    readonly vips?: VipStatus | undefined;
+  }
+}
 
 /** The layer 4 load balancer (virtual IPs). */
 export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalService">> = {
   name: "l4lb",
   since: "eb7dac5",
+  needs: [isolationFeature, bindingsFeature, clusterFeature],
+  settings: VIPS_SETTINGS,
   isEnabled: (config) => config.l4lb !== "off",
   async start(context) {
     const dns = context.find(dnsFeature);
@@ -32,7 +44,7 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
     return {
-      state: { vips: () => vips },
+      state: VIP_STATE.provide(() => vips),
       usesTable: (name) => vips.mayUse(name === IPVS_TABLE ? "ipvs" : "nftables"),
       reload: (config) => vips.reload(config),
       setLocalService: (service) => vips.setLocalService(service),
@@ -48,10 +60,22 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
   tables: [L4LB_TABLE, IPVS_TABLE],
   resources: async (host) => (await import("./resources.ts")).vipResources(host),
   routes: vipRoutes,
-  status({ state }) {
-    const vips = state.vips();
-    return { vips: vips && buildVipStatus(vips) };
+  status: {
+    read({ state }) {
+      const vips = VIP_STATE.read(state);
+      return { vips: vips && buildVipStatus(vips) };
+    },
+    format: ({ vips }, { now }) => (vips === undefined ? [] : formatVipStatus(vips, now)),
   },
   metrics: VIP_METRICS,
   findings: VIP_FINDINGS,
+  extensions: [
+    NAT_USERS.add((state) => VIP_STATE.read(state)?.current()?.dataplane.kind === "nftables"),
+    // The record also covers `auto`, and services that remain after a change to another data plane.
+    IPVS_USERS.add(
+      ({ config, files }) =>
+        config.l4lb === "ipvs" || new UsedDataplanes(files, config.state_dir).others(undefined).includes("ipvs"),
+    ),
+  ],
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

@@ -1,8 +1,10 @@
 import type { FeatureFindings } from "../../agent/feature.ts";
+import { OVERLAY_STATE } from "../../overlay/agent/state.ts";
 import type { VipState } from "../report.ts";
 import type { VipRow } from "../row.ts";
 import { backendName } from "../service.ts";
 import { type IdleVip, type ObservedVips, VIP_RULES, type VipObservations } from "./rules/vips.ts";
+import { VIP_STATE } from "./state.ts";
 
 const MAX_LABEL_PROBLEMS = 5;
 const MAX_IDLE_VIPS = 20;
@@ -10,8 +12,8 @@ const MAX_IDLE_VIPS = 20;
 export const VIP_FINDINGS: FeatureFindings<VipObservations> = {
   rules: VIP_RULES,
   observe(state) {
-    const vips = state.vips();
-    return vips === undefined ? {} : { vips: observeVips(vips, state.overlay().hasClosedOverlay === true) };
+    const vips = VIP_STATE.read(state);
+    return vips === undefined ? {} : { vips: observeVips(vips, OVERLAY_STATE.get(state).hasClosedOverlay === true) };
   },
 };
 

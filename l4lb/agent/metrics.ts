@@ -5,6 +5,7 @@ import type { ServiceCounters } from "../dataplane.ts";
 import type { VipMetrics } from "../metric.ts";
 import type { VipReport } from "../report.ts";
 import { serviceName } from "../service.ts";
+import { VIP_STATE } from "./state.ts";
 
 const DATAPLANES = ["nftables", "socket", "ipvs"] as const;
 const CAUSES = ["killing", "unhealthy", "drained"] as const;
@@ -19,15 +20,15 @@ export const VIP_METRICS: readonly Metric[] = [
     "dataplane",
     "1 for the data plane in use, otherwise 0.",
     ({ state }) => {
-      const kind = state.vips()?.current()?.dataplane.kind;
+      const kind = VIP_STATE.read(state)?.current()?.dataplane.kind;
       return countBy(DATAPLANES, kind === undefined ? [] : [kind]);
     },
   ),
   gauge("dcos_net_l4lb_enabled", "1 if the layer 4 load balancer is enabled, otherwise 0.", ({ state }) =>
-    state.vips() === undefined ? 0 : 1,
+    VIP_STATE.read(state) === undefined ? 0 : 1,
   ),
   gauge("dcos_net_l4lb_up", "1 if all services are in sync with the kernel, otherwise 0.", ({ state }) => {
-    const running = state.vips();
+    const running = VIP_STATE.read(state);
     return running?.current()?.isSettled === true && running.problem() === undefined ? 1 : 0;
   }),
   gauge(
@@ -61,7 +62,7 @@ export const VIP_METRICS: readonly Metric[] = [
     fromReport(({ totals }) => totals.localBackends),
   ),
   labelled("gauge", "dcos_net_l4lb_drained_backends", "cause", "Number of drained backends.", ({ state }) =>
-    CAUSES.map((cause) => [cause, state.vips()?.current()?.totals.drained[cause] ?? 0]),
+    CAUSES.map((cause) => [cause, VIP_STATE.read(state)?.current()?.totals.drained[cause] ?? 0]),
   ),
   gauge(
     "dcos_net_l4lb_problems",
@@ -137,7 +138,7 @@ export const VIP_METRICS: readonly Metric[] = [
       countConnections,
     ),
     prepare({ state }) {
-      const vips = state.vips()?.current();
+      const vips = VIP_STATE.read(state)?.current();
       // An earlier read would cache an incomplete list of services.
       return vips?.isSettled === true ? vips.refreshCounters() : undefined;
     },
@@ -146,7 +147,7 @@ export const VIP_METRICS: readonly Metric[] = [
 
 function fromReport(value: (vips: VipReport) => number) {
   return ({ state }: MetricSources): number => {
-    const vips = state.vips()?.current();
+    const vips = VIP_STATE.read(state)?.current();
     return vips === undefined ? 0 : value(vips);
   };
 }
@@ -156,7 +157,7 @@ function fromMetrics(value: (metrics: VipMetrics) => number) {
 }
 
 function countConnections({ state }: MetricSources): [string, number][] {
-  const vips = state.vips()?.current();
+  const vips = VIP_STATE.read(state)?.current();
   if (vips === undefined || !vips.isSettled) return [];
   return selectBusiest(vips.cachedCounters());
 }

@@ -1,7 +1,6 @@
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { readTableOutline } from "../../agent/cleanup/tables.ts";
-import { vipSetResources } from "../../dcos/agent/rules/resources.ts";
 import { NetError } from "../../lib/error.ts";
 import type { DataplaneKind } from "../dataplane.ts";
 import { createIpvsFirewall } from "../dataplanes/ipvs-firewall.ts";
@@ -23,7 +22,7 @@ export function vipResources({
     ipvs: () => config.migration_mode !== "dcos" && readTableOutline(kernel, "inet", IPVS_TABLE) !== undefined,
     socket: () => files.stat(config.l4lb_bpf_dir) !== undefined,
   };
-  const dataplanes = [...createDataplaneFactories(config).keys()]
+  return [...createDataplaneFactories(config).keys()]
     .filter((kind) => hasKernelObjects[kind]() || used.others(undefined).includes(kind))
     .map((kind) => ({
       dataplane: kind,
@@ -34,8 +33,6 @@ export function vipResources({
         used.delete(kind);
       },
     }));
-  const sets = vipSetResources({ config, kernel, files }).map((set) => ({ ...set, dataplane: "ipvs" as const }));
-  return [...dataplanes, ...sets];
 }
 
 /** Hands the IPVS data plane to the DC/OS daemon. Call after the agent has stopped and before the daemon starts. */

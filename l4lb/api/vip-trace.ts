@@ -1,9 +1,11 @@
 import { readChoice, readNumber, readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { Task } from "../../facts/task.ts";
 import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos-names.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
+import { VIP_STATE } from "../agent/state.ts";
 import { collectBackends } from "../row.ts";
 import { isSharedBackend } from "../shared-backend.ts";
 import type { TraceHop, VipTrace, VipTraceQuery } from "../trace-types.ts";
@@ -83,12 +85,12 @@ export function buildVipTraceBody(state: ApiState, query: URLSearchParams): VipT
 
 /** Throws a NetError `unavailable` if the load balancer is not running. */
 export function buildVipTrace(state: ApiState, query: VipTraceQuery): VipTrace {
-  const vips = requireVips(state.vips());
+  const vips = requireVips(VIP_STATE.read(state));
   const snapshot = state.facts();
   return vips.trace(query, {
     tasks: [...snapshot.tasks.values(), ...snapshot.lostTasks.values()],
     nodeOf: (id) => snapshot.nodes.get(id),
-    hasDns: state.dns() !== undefined,
+    hasDns: DNS_STATE.read(state) !== undefined,
     suggest: (word, among) => findClosestMatch(word, among),
     now: state.now(),
   });

@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { type Binding, describeBinding } from "../../lib/bindings.ts";
 import type { BindingChange } from "../api/bindings.ts";
 

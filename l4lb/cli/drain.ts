@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import { resolveNodeId } from "../../agent/cli/arguments.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
-import { resolveNodeId } from "../../bin/commands/node.ts";
 import { type TaskRef, taskKey } from "../../facts/task.ts";
 import { NetError } from "../../lib/error.ts";
 

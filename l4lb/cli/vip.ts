@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 import type { VipAddressEntry, VipBackendEntry, VipEntry } from "../api/vips.ts";

@@ -2,17 +2,22 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { keepsResources } from "../../agent/config/node.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bindingsFeature } from "../../l4lb/agent/bindings/feature.ts";
+import { SHARED_CLAIMS } from "../../l4lb/agent/state.ts";
 import { L7_FINDINGS } from "./findings.ts";
 import { L7_METRICS } from "./metrics.ts";
 import { servePoolResults } from "./pool-rpc.ts";
 import { balancerResources, removeObsoleteBalancers } from "./resources.ts";
 import { l7Routes } from "./routes.ts";
+import { L7_SETTINGS } from "./schema/l7.ts";
+import { L7_STATE, TLS_STATE } from "./state.ts";
 import { TLS_METRICS } from "./tls-metrics.ts";
 
 /** The layer 7 load balancers: one HAProxy for task labels, one per pool definition, and one for the Admin Router. */
 export const l7lbFeature: Feature = {
   name: "l7",
   since: "a5a9f4e",
+  needs: [clusterFeature, bindingsFeature],
+  settings: L7_SETTINGS,
   isEnabled: (config) => config.l7 === "on" || config.l7_admin_router === "on",
   checks: async (context) => (await import("./checks.ts")).listL7Checks(context),
   async start(context) {
@@ -32,7 +37,7 @@ export const l7lbFeature: Feature = {
       stopServingResults();
       return l7.stop();
     };
-    return { state: { l7: () => l7, tls: () => l7.tls() }, stop };
+    return { state: { ...L7_STATE.provide(() => l7), ...TLS_STATE.provide(() => l7.tls()) }, stop };
   },
   async disable(context) {
     context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);
@@ -43,4 +48,18 @@ export const l7lbFeature: Feature = {
   metrics: [...TLS_METRICS, ...L7_METRICS],
   findings: L7_FINDINGS,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+  extensions: [
+    SHARED_CLAIMS.add((state) =>
+      [...(L7_STATE.read(state)?.pools() ?? [])].flatMap((pool) => pool.sharedClaims?.() ?? []),
+    ),
+  ],
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
+};
+
+/** The placement of pools and the exchange of certificate keys, which came with the cluster definition. */
+export const l7SharingFeature: Feature = {
+  name: "l7-sharing",
+  since: "0.3.0",
+  start: async () => ({}),
+  rollback: async (context) => (await import("./rollback.ts")).listDefinitionLosses(context),
 };

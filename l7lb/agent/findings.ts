@@ -5,6 +5,7 @@ import { explainOutage, listBackendEntries, type PoolReport } from "../report.ts
 import { BALANCER_RULES, type BalancerObservations, type ObservedBalancer } from "./rules/balancers.ts";
 import { CERTIFICATE_RULES, type TlsObservations } from "./rules/certificates.ts";
 import { POOL_RULES, type PoolObservations } from "./rules/pools.ts";
+import { L7_STATE, TLS_STATE } from "./state.ts";
 
 const MAX_PROBLEMS_PER_POOL = 5;
 const MAX_HOSTNAMES = 20;
@@ -12,10 +13,14 @@ const MAX_HOSTNAMES = 20;
 export const L7_FINDINGS: FeatureFindings<TlsObservations & BalancerObservations & PoolObservations> = {
   rules: [...CERTIFICATE_RULES, ...BALANCER_RULES, ...POOL_RULES],
   observe(state) {
-    const tls = state.tls();
-    const checksPlacement = state.l7() !== undefined && state.isSettled();
+    const tls = TLS_STATE.read(state);
+    const checksPlacement = L7_STATE.read(state) !== undefined && state.isSettled();
     const unplacedPools = checksPlacement ? listUnplacedPools(state.facts(), state.pools()) : [];
-    return { ...(tls && { tls }), unplacedPools, balancers: [...(state.l7()?.pools() ?? [])].map(observeBalancer) };
+    return {
+      ...(tls && { tls }),
+      unplacedPools,
+      balancers: [...(L7_STATE.read(state)?.pools() ?? [])].map(observeBalancer),
+    };
   },
 };
 

@@ -1,6 +1,6 @@
 import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
-import { SCHEMA } from "../../agent/config/config.ts";
+import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../../agent/host/process.ts";
 import { runProgram } from "../../agent/host/run-program.ts";
 import { childEnvironment } from "../../agent/host/systemd.ts";
@@ -73,7 +73,7 @@ export function createHaproxyHost(
 /** Stops the HAProxy that has the runtime directory `directory`, whether systemd or the agent started it. */
 export async function stopHaproxy(directory: string): Promise<void> {
   const pool = basename(directory);
-  if (directory === `${SCHEMA.run_dir.fallback}/l7/${pool}`) await disableUnit(`dcos-net-l7@${pool}`);
+  if (directory === `${CORE_SETTINGS.run_dir.fallback}/l7/${pool}`) await disableUnit(`dcos-net-l7@${pool}`);
   // A hung worker would outlive its master and keep the ports.
   const processes = findMaster(`${directory}/haproxy.pid`).flatMap((master) => [master, ...listChildren(master)]);
   if (await terminateProcesses(() => processes.filter(isAlive), GRACE_MS)) return;

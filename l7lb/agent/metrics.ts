@@ -1,5 +1,6 @@
 import { counter, gauge, type Metric, type MetricSources } from "../../agent/http/metric.ts";
 import type { BalancerMetrics } from "../metric.ts";
+import { L7_STATE } from "./state.ts";
 
 /** These metrics are zero if layer 7 is disabled. HAProxy exports its own metrics (see `l7_statistics`). */
 export const L7_METRICS: readonly Metric[] = [
@@ -37,7 +38,7 @@ export const L7_METRICS: readonly Metric[] = [
 ];
 
 function listPoolReports({ state }: MetricSources) {
-  return [...(state.l7()?.pools() ?? [])];
+  return [...(L7_STATE.read(state)?.pools() ?? [])];
 }
 
 function sumOverPools(name: keyof BalancerMetrics) {

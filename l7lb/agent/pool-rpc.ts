@@ -56,8 +56,17 @@ export function servePoolResults(source: ClusterSource, l7: L7State): Cancel {
   };
 }
 
-export function createPoolQuery(source: () => ClusterSource): ApiState["queryPool"] {
-  return async (node, query, waits) => (await source().rpc.call(node, waits ? AWAIT_RESULT : GET_RESULT, query)).result;
+/**
+ * Returns another node's result for the pool definition with the timestamp `at`, or undefined if that node does not
+ * serve the pool. If `waits` is true, the node first waits for its final result. Rejects with a NetError.
+ */
+export async function queryPool(
+  { rpc }: Pick<ApiState, "rpc">,
+  node: string,
+  query: { readonly name: string; readonly at: number },
+  waits: boolean,
+): Promise<DefinitionResult | undefined> {
+  return (await rpc().call(node, waits ? AWAIT_RESULT : GET_RESULT, query)).result;
 }
 
 function toResponse(result: DefinitionResult | undefined): v.InferOutput<typeof response> {

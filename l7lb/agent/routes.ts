@@ -24,7 +24,7 @@ export function l7Routes(state: ApiState): Route[] {
       withoutQuery(() => listDocumentEntries(state)),
     ),
     post("/v1/pools", async (body) => {
-      const onlyStores = state.responseSettings?.().l7_pool_errors === "warn";
+      const onlyStores = state.config.l7_pool_errors === "warn";
       const written = await writePool(state, body, onlyStores);
       if (onlyStores || written.did === "nothing") return { ...written, results: [] };
       return { ...written, results: await collectResults(state, written.name, systemClock) };

@@ -1,5 +1,6 @@
 import { readdirSync } from "node:fs";
-import { type Config, SCHEMA } from "../../agent/config/config.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -20,6 +21,7 @@ import { validatePool } from "../validate.ts";
 import { checkConfigFile, createHaproxyHost, findWorkerUser } from "./haproxy.ts";
 import { acceptsSharedNames } from "./haproxy-version.ts";
 import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
+import { L7_SETTINGS } from "./schema/l7.ts";
 import { parseTrustedProxies } from "./settings.ts";
 
 export interface EnvironmentOptions {
@@ -54,7 +56,7 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
   const environment = buildEnvironment(options);
   // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
   const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
-    (key) => config[key] === SCHEMA[key].fallback,
+    (key) => config[key] === { ...CORE_SETTINGS, ...L7_SETTINGS }[key].fallback,
   );
   const sendCommand = createSocketSender(systemClock);
   const directory = `${config.state_dir}/l7/${name}`;

@@ -1,4 +1,5 @@
 import { gauge, labelled, type Metric } from "../../agent/http/metric.ts";
+import { TLS_STATE } from "./state.ts";
 
 /** Only the certificates that expire first are reported, to bound the number of series. */
 const MAX_CERTIFICATE_SERIES = 100;
@@ -11,7 +12,7 @@ export const TLS_METRICS: readonly Metric[] = [
     "file",
     "Expiry of each served certificate as Unix time. Limited to the 100 that expire first.",
     ({ state }) =>
-      [...(state.tls()?.certificates ?? [])]
+      [...(TLS_STATE.read(state)?.certificates ?? [])]
         .sort((a, b) => a.until - b.until)
         .slice(0, MAX_CERTIFICATE_SERIES)
         .map(({ file, until }) => [file, until / 1000]),
@@ -20,7 +21,7 @@ export const TLS_METRICS: readonly Metric[] = [
     "dcos_net_l7_certificate_problems",
     "Number of unusable or expiring certificate files, plus hostnames for which ACME issuance failed.",
     ({ state }) => {
-      const tls = state.tls();
+      const tls = TLS_STATE.read(state);
       return tls === undefined ? 0 : tls.problems.filter(({ isNotice }) => !isNotice).length + tls.refusals.length;
     },
   ),

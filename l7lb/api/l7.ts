@@ -2,6 +2,7 @@ import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
+import { L7_STATE } from "../agent/state.ts";
 import type { BalancerMetrics } from "../metric.ts";
 import { type BackendEntry, listBackendEntries, type PoolProblem } from "../report.ts";
 import { type L7Trace, traceUrl } from "../trace.ts";
@@ -21,13 +22,13 @@ export interface PoolEntry {
 }
 
 /** Reads the current state of each local HAProxy. Waits for at most one second. */
-export async function refreshPools({ l7 }: ApiState): Promise<void> {
-  await Promise.all([...(l7()?.pools() ?? [])].map(({ balancer }) => balancer()?.refresh()));
+export async function refreshPools(api: ApiState): Promise<void> {
+  await Promise.all([...(L7_STATE.read(api)?.pools() ?? [])].map(({ balancer }) => balancer()?.refresh()));
 }
 
 /** Returns the local load balancers and their HAProxy state. The list is empty if layer 7 is disabled. */
-export function listPoolEntries({ l7, now }: ApiState): PoolEntry[] {
-  return [...(l7()?.pools() ?? [])].map((report) => {
+export function listPoolEntries(api: ApiState): PoolEntry[] {
+  return [...(L7_STATE.read(api)?.pools() ?? [])].map((report) => {
     const balancer = report.balancer();
     const { failure, newestAt, listeners } = balancer ?? {};
     const open = new Set(listeners?.map(({ port }) => port));
@@ -35,7 +36,7 @@ export function listPoolEntries({ l7, now }: ApiState): PoolEntry[] {
     return {
       name: report.name,
       ...(failure !== undefined && { failure }),
-      ...(newestAt !== undefined && { newestEvent: Math.max(0, Math.round((now() - newestAt) / 1000)) }),
+      ...(newestAt !== undefined && { newestEvent: Math.max(0, Math.round((api.now() - newestAt) / 1000)) }),
       counters: balancer?.metrics ?? ZERO_METRICS,
       ...(blockedPorts.length > 0 && { blockedPorts }),
       backends: listBackendEntries(report),
@@ -57,9 +58,9 @@ const ZERO_METRICS: BalancerMetrics = {
 const EMPTY_REQUEST = { isTls: false, host: "", port: 80, path: "/" };
 
 /** Handles `GET /v1/l7/trace`, which traces `url` through the local load balancers. */
-export function buildL7TraceBody({ l7 }: ApiState, query: URLSearchParams): L7Trace {
+export function buildL7TraceBody(api: ApiState, query: URLSearchParams): L7Trace {
   const { url: text = "" } = readQuery(query, ["url"]);
-  const state = l7();
+  const state = L7_STATE.read(api);
   if (state === undefined)
     return traceUrl(EMPTY_REQUEST, { pools: [], certificates: new Map(), suggest: () => undefined });
   const url = URL.parse(/^https?:\/\//.test(text) ? text : `http://${text}`);

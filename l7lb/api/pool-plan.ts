@@ -3,6 +3,7 @@ import type { Snapshot } from "../../facts/view.ts";
 import { truncateList } from "../../lib/log.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { ADMIN_ROUTER } from "../admin-router.ts";
+import { L7_STATE } from "../agent/state.ts";
 import { type CompiledPool, compile, NODE_INDEPENDENT_OPTIONS } from "../edge-lb/compile.ts";
 import { readDocument } from "../edge-lb/document.ts";
 import {
@@ -20,7 +21,7 @@ import { findPlacementProblem, findPublishedPorts, isAssigned, toPoolNode } from
 
 const MAX_NAMES_SHOWN = 10;
 
-export type PlanState = Pick<ApiState, "pools" | "facts" | "l7" | "self">;
+export type PlanState = Pick<ApiState, "pools" | "facts" | "self">;
 
 /** The effect that a definition would have on the cluster. */
 export interface PoolPlan {
@@ -159,7 +160,7 @@ export function findSharedPorts(listeners: readonly Listener[], others: readonly
 export function explainReservedName(state: PlanState, name: string): string | undefined {
   if (name === ADMIN_ROUTER) return `the name ${name} is reserved for the Admin Router pool`;
   const isLabelPool =
-    [...(state.l7()?.pools() ?? [])].some((report) => report.name === name && !isDocumentReport(report)) ||
+    [...(L7_STATE.read(state)?.pools() ?? [])].some((report) => report.name === name && !isDocumentReport(report)) ||
     [...state.facts().nodes.values()].some(({ fact }) => fact.body.l7?.labelPool === name) ||
     listLegacyLabelPools(state).some(({ pool }) => pool === name);
   return isLabelPool ? `the name ${name} is reserved for the pool that serves task labels (l7_groups)` : undefined;
@@ -182,7 +183,7 @@ function findLabelConflicts(state: PlanState, listeners: readonly Listener[], ta
   const labelPools = listLegacyLabelPools(state);
   const found = targets.flatMap((node) => {
     if (node.id === state.self.id) {
-      const local = [...(state.l7()?.pools() ?? [])].filter((report) => !isDocumentReport(report));
+      const local = [...(L7_STATE.read(state)?.pools() ?? [])].filter((report) => !isDocumentReport(report));
       const used = local.flatMap(({ pool }) => listUsedFrontends(pool()));
       return findSharedPorts(listeners, used).map((port) => ({ node, text: `task labels use port ${port}` }));
     }

@@ -1,6 +1,8 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { queryPool } from "../agent/pool-rpc.ts";
+import { L7_STATE } from "../agent/state.ts";
 import { formatRemark } from "../edge-lb/remark.ts";
 import { type DefinitionResult, findDocumentReport } from "../edge-lb/report.ts";
 import { reviewDefinition } from "../edge-lb/review.ts";
@@ -47,7 +49,7 @@ export interface NodeResult extends Omit<DefinitionResult, "state"> {
   readonly state: DefinitionResult["state"] | "unknown";
 }
 
-type StatusState = PlanState & Pick<ApiState, "queryPool">;
+type StatusState = PlanState & Pick<ApiState, "rpc">;
 type LocalState = Omit<PlanState, "self"> & { readonly self: { readonly id: string } };
 
 /** Throws a NetError `not-found` for an unknown pool. */
@@ -84,7 +86,7 @@ export async function buildPoolStatus(state: StatusState, name: string): Promise
 /** Returns the pool's HAProxy configuration on this node, without secrets. Throws a NetError if there is none. */
 export function readPoolConfig(state: PlanState, name: string): string {
   const stored = getDefinition(state, name);
-  const config = findDocumentReport(state.l7(), name)?.readConfig();
+  const config = findDocumentReport(L7_STATE.read(state), name)?.readConfig();
   if (config !== undefined) return config;
   const serving = listPoolNodes(state.facts(), name, stored).find((node) => node.state === "serving");
   throw new NetError("unavailable", {
@@ -99,7 +101,7 @@ export function readPoolConfig(state: PlanState, name: string): string {
  * has applied or rejected the latest change.
  */
 export async function collectResults(state: StatusState, name: string, clock?: Clock): Promise<NodeResult[]> {
-  const { self, facts, pools, queryPool } = state;
+  const { self, facts, pools } = state;
   const stored = pools().get(name) ?? { at: 0 };
   const { at } = stored;
   const assigned = stored.document === undefined ? [] : listPoolNodes(facts(), name, stored);
@@ -107,7 +109,7 @@ export async function collectResults(state: StatusState, name: string, clock?: C
   const queryOther = async ({ id, name: node, state: reach }: PoolNodeEntry, index: number): Promise<NodeResult[]> => {
     const unknown: NodeResult[] = [{ node, state: "unknown", problems: [] }];
     if (reach === "unreachable" || index >= MAX_QUERIED_NODES) return unknown;
-    const query = queryPool(id, { name, at }, clock !== undefined);
+    const query = queryPool(state, id, { name, at }, clock !== undefined);
     return query.then(
       (result) => (result === undefined ? [] : [{ node, ...result }]),
       () => unknown,
@@ -134,8 +136,8 @@ export async function awaitLocalResult(
     const now = clock.monotonic();
     if (result === undefined || result.state === "rejected" || now >= deadline) return result;
     if (result.state === "applied") {
-      const closed = listClosedPorts(state.l7(), name);
-      if (closedSince === undefined || isBeingReleased(state.l7(), closed)) closedSince = now;
+      const closed = listClosedPorts(L7_STATE.read(state), name);
+      if (closedSince === undefined || isBeingReleased(L7_STATE.read(state), closed)) closedSince = now;
       if (closed.length === 0 || now - closedSince >= HANDOVER_MS) return result;
     }
     await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
@@ -166,7 +168,7 @@ export async function inspectLocalResult(
   name: string,
   at: number,
 ): Promise<DefinitionResult | undefined> {
-  const report = findDocumentReport(state.l7(), name);
+  const report = findDocumentReport(L7_STATE.read(state), name);
   await report?.balancer()?.refresh();
   const result = getLocalResult(state, name, at);
   if (result === undefined || report === undefined) return result;
@@ -179,11 +181,11 @@ export async function inspectLocalResult(
 
 /** Returns undefined if this node has the change with the timestamp `at` and does not serve the pool. */
 function getLocalResult(state: LocalState, name: string, at: number): DefinitionResult | undefined {
-  const { l7, pools, facts, self } = state;
+  const { pools, facts, self } = state;
   const stored = pools().get(name);
   const pending = { state: "pending", problems: [] } as const;
   if (stored === undefined || stored.at < at) return pending;
-  const report = findDocumentReport(l7(), name);
+  const report = findDocumentReport(L7_STATE.read(state), name);
   if (report === undefined) {
     const node = facts().nodes.get(self.id);
     return node !== undefined && isAssigned(stored, toPoolNode(node)) ? pending : undefined;

@@ -40,7 +40,7 @@ export interface WrittenPool extends DocumentDifference {
   readonly notes: readonly string[];
 }
 
-export type WriteState = PlanState & Pick<ApiState, "writePool" | "responseSettings">;
+export type WriteState = PlanState & Pick<ApiState, "writePool" | "config">;
 
 /** Clients in other languages send these values for a flag that is not set. */
 const UNSET: readonly unknown[] = [null, 0, "", "0", "false", "False", "no", "off"];
@@ -103,9 +103,9 @@ export function poolNotFoundError(tried: string): NetError {
   return new NetError("not-found", { tried, said: "the pool does not exist", remedy: "see `dcos-net pool list`" });
 }
 
-function review({ facts, responseSettings }: WriteState, pool: unknown) {
+function review({ facts, config }: WriteState, pool: unknown) {
   const templates = [...facts().nodes.values()].some(({ fact }) => fact.body.l7?.templates === true);
-  const options = { templates, ...(responseSettings && { ignored: readIgnoredInputs(responseSettings()) }) };
+  const options = { templates, ignored: readIgnoredInputs(config) };
   const { document, errors, warnings, notes } = reviewDefinition(pool, options);
   if (document !== undefined) return { document, warnings: warnings.map(formatRemark), notes: notes.map(formatRemark) };
   const reason = errors.map(formatRemark).join("; ");

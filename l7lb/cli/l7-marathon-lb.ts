@@ -1,6 +1,6 @@
 import type { Command } from "commander";
-import type { App } from "../../agent/cli/app.ts";
 import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.ts";
+import type { App } from "../../agent/feature.ts";
 import { requireRoot } from "../../agent/host/self.ts";
 import { NetError } from "../../lib/error.ts";
 import { createJsonLog } from "../../lib/log.ts";

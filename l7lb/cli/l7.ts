@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { PoolEntry } from "../api/l7.ts";
 import { endpointOf } from "../pool.ts";
 import { type BackendEntry, explainOutage, explainServer, isInService } from "../report.ts";

@@ -1,7 +1,8 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { parseFileContent } from "../../lib/document.ts";
 import { NetError } from "../../lib/error.ts";
 import { readField } from "../../lib/shape.ts";

@@ -1,8 +1,9 @@
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show, table } from "../../agent/cli/output.ts";
 import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
+import type { App } from "../../agent/feature.ts";
 import type { TaskPage } from "../../agent/http/tasks.ts";
 import { NetError } from "../../lib/error.ts";
 import type { PoolEntry } from "../api/l7.ts";

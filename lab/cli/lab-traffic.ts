@@ -1,6 +1,7 @@
 import { type Command, InvalidArgumentError } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange, withUsageErrors } from "../../agent/cli/checked.ts";
+import type { App } from "../../agent/feature.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { readText } from "../../lib/text-file.ts";
 import { type FetchResult, fetchOnce, formatFetchResult, replaceHostname, resolveUrl } from "../fetch.ts";

@@ -1,8 +1,9 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { integerInRange, repeatable, withUsageErrors } from "../../agent/cli/checked.ts";
 import { formatCount, show } from "../../agent/cli/output.ts";
 import { NODE_SETTINGS } from "../../agent/config/node.ts";
+import type { App } from "../../agent/feature.ts";
 import { executable, requireRoot } from "../../agent/host/self.ts";
 import { NetError } from "../../lib/error.ts";
 import { runContainer, stopContainer } from "../container.ts";

@@ -1,11 +1,11 @@
 import type { Config } from "../../agent/config/config.ts";
-import { listUsableNameServers } from "../../agent/config/name-servers.ts";
-import { listServiceRanges } from "../../containers/docker/service-ranges.ts";
 import { recordDirectory } from "../../lib/container-records.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { mesosTaskDnsPath } from "../../lib/mesos-task-dns.ts";
 import type { ContainerServices } from "../cni-config.ts";
+import { listUsableNameServers } from "./name-servers.ts";
+import { listServiceRanges } from "./service-ranges.ts";
 
 /** Returns a function that describes the node's services for the CNI files and the isolation rules. */
 export function followContainerServices(config: Config): () => ContainerServices {

@@ -1,38 +1,43 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
+import { SETTING_CHECKS } from "../../agent/settings/checks.ts";
 import { wireguardFeature } from "../encryption/agent/wireguard/feature.ts";
 import { ISOLATION_TABLE } from "../filter-commands.ts";
 import { guardFeature } from "../guard/agent/feature.ts";
 import { releasePreviousCniDirs } from "./cni-dir.ts";
-import { isolationFeature } from "./isolation/feature.ts";
+import { SERVICE_SETS_STATE } from "./inputs.ts";
 import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
 import { overlayRoutes } from "./routes.ts";
+import { OVERLAY_SETTINGS } from "./settings.ts";
 import { RunningOverlay } from "./start.ts";
 
 /** The tunnel, bridges, routes and CNI configuration files. */
 export const overlayFeature: Feature<RunningOverlay> = {
   name: "overlay",
   since: "eb7dac5",
+  needs: [guardFeature, clusterFeature],
+  settings: OVERLAY_SETTINGS,
   async start(context) {
     const { config, files, retries } = context;
     if (!isDcosMode(config)) {
       await retries.attempt("clean up the previous cni_dir", () => releasePreviousCniDirs(config, files));
     }
-    const serviceSets = context.get(isolationFeature).services.sets;
+    const serviceSets = SERVICE_SETS_STATE.get(context.state);
     const guard = context.get(guardFeature);
     return new RunningOverlay({
       ...context,
       serviceSets,
-      wireguard: context.find(wireguardFeature),
+      wireguard: () => context.find(wireguardFeature),
       source: context.get(clusterFeature).source,
       guards: () => guard.requests(),
       beforePass: () => guard.beforeOverlayPass(),
-      upstreams: () => context.state.dns()?.upstreams() ?? [],
     });
   },
   tables: [ISOLATION_TABLE],
   resources: async (host) => (await import("./resources.ts")).overlayResources(host),
   routes: overlayRoutes,
   metrics: [...OVERLAY_METRICS, ...LEADER_METRICS],
+  extensions: [SETTING_CHECKS.add(() => import("./setting-checks.ts"))],
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

@@ -1,5 +1,6 @@
 import { countBy, counter, gauge, labelled, type Metric, type MetricSources } from "../../agent/http/metric.ts";
 import { poolUsage } from "../../cluster/allocation/state-json.ts";
+import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
 
 const STATES = ["configuring", "ok", "failed"] as const;
 
@@ -63,17 +64,17 @@ export const OVERLAY_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_overlay_failures_in_a_row",
     "Number of overlay reconciliation failures since the last success.",
-    ({ state }) => state.overlay().loop.failuresInARow,
+    ({ state }) => OVERLAY_STATE.get(state).loop.failuresInARow,
   ),
   gauge(
     "dcos_net_overlay_last_success_timestamp_seconds",
     "Unix time of the last successful overlay reconciliation, or 0 if none has succeeded.",
-    ({ state }) => (state.overlay().loop.lastSuccess ?? 0) / 1000,
+    ({ state }) => (OVERLAY_STATE.get(state).loop.lastSuccess ?? 0) / 1000,
   ),
   gauge(
     "dcos_net_overlay_last_pass_seconds",
     "Duration of the last overlay reconciliation pass.",
-    ({ state }) => (state.overlay().loop.lastDurationMs ?? 0) / 1000,
+    ({ state }) => (OVERLAY_STATE.get(state).loop.lastDurationMs ?? 0) / 1000,
   ),
   labelled(
     "gauge",
@@ -120,8 +121,8 @@ export const LEADER_METRICS: readonly Metric[] = [
   ),
 ];
 
-function fromMetrics(value: (metrics: ReturnType<MetricSources["state"]["overlay"]>["metrics"]) => number) {
-  return ({ state }: MetricSources): number => value(state.overlay().metrics);
+function fromMetrics(value: (metrics: OwnOverlayState["metrics"]) => number) {
+  return ({ state }: MetricSources): number => value(OVERLAY_STATE.get(state).metrics);
 }
 
 function listPoolUsage({ state }: MetricSources): ReturnType<typeof poolUsage> {

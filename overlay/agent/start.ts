@@ -2,8 +2,10 @@ import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { DirectoryChanges } from "../../agent/directory-changes.ts";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import { type ErrorSummary, summarizeError } from "../../agent/health/error-summary.ts";
-import type { FeatureState, OwnOverlayState } from "../../agent/http/state.ts";
+import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
+import { RECONCILIATION_STATUS, type ReconciliationStatus } from "../../agent/status/writer.ts";
+import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import type { ClusterSource, KnownCluster } from "../../cluster/source.ts";
 import { describeOperation } from "../../kernel/encode.ts";
@@ -15,13 +17,13 @@ import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../apply.ts";
-import type { RunningWireguard } from "../encryption/agent/wireguard/feature.ts";
-import type { EncryptedRouting } from "../encryption/routing.ts";
+import { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
 import type { GuardRequest } from "../guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../metric.ts";
 import type { ServiceSets } from "../service-sets.ts";
 import { ContainerMtus } from "./container-mtu.ts";
 import { followContainerServices } from "./container-services.ts";
+import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
 
 /**
  * Minimum time between reconciliation passes. Passes need a rate limit, because links and routes change constantly on a
@@ -63,23 +65,20 @@ export interface OverlayOptions
     | "notifyStateChanged"
   > {
   readonly source: ClusterSource;
-  readonly wireguard?: Pick<RunningWireguard, "routing" | "preserveConnections"> | undefined;
+  readonly wireguard?: () => Pick<EncryptedTunnel, "routing" | "preserveConnections"> | undefined;
   readonly serviceSets?: ServiceSets;
   /** Returns the same object until a request changes. */
   readonly guards?: () => readonly GuardRequest[];
   /** Installs the protections that must exist before the pass creates links. */
   readonly beforePass?: () => void;
-  readonly upstreams?: () => readonly string[];
 }
-
-type OverlayStatus = Pick<
-  AgentStatus,
-  "lastSuccess" | "failure" | "failuresInARow" | "warnings" | "mtu" | "overlays" | "counts" | "repaired" | "upstreams"
->;
 
 /** Reconciles the kernel and the CNI configuration files with the cluster's overlays. */
 export class RunningOverlay implements RunningFeature {
-  readonly state: Pick<FeatureState, "overlay"> = { overlay: () => this.#buildState() };
+  readonly state: SlotValues = {
+    ...OVERLAY_STATE.provide(() => this.#buildState()),
+    ...RECONCILIATION_STATUS.provide(() => this.#buildStatus()),
+  };
   readonly #dependencies: OverlayOptions;
   readonly #metrics: OverlayMetrics = newOverlayMetrics();
   readonly #reconciler: OverlayReconciler;
@@ -124,8 +123,8 @@ export class RunningOverlay implements RunningFeature {
       services,
       narrow: () => this.#pathMtus(),
       scope: () => overlayScopeOf(config),
-      encryption: () => dependencies.wireguard?.routing(),
-      onTunnelSwitch: (destinations) => dependencies.wireguard?.preserveConnections(destinations),
+      encryption: () => dependencies.wireguard?.()?.routing,
+      onTunnelSwitch: (destinations) => dependencies.wireguard?.()?.preserveConnections(destinations),
       ...(dependencies.serviceSets && { serviceSets: dependencies.serviceSets }),
       guards: () => dependencies.guards?.() ?? [],
       allocated: this.#savedAllocated,
@@ -171,7 +170,7 @@ export class RunningOverlay implements RunningFeature {
 
   /** Only the switch of single peers in a large cluster can wait, because their old routes still work. */
   #followRouting(nodes: number): void {
-    const [next, previous] = [this.#dependencies.wireguard?.routing(), this.#lastSeenRouting];
+    const [next, previous] = [this.#dependencies.wireguard?.()?.routing, this.#lastSeenRouting];
     if (next === previous) return;
     this.#lastSeenRouting = next;
     const canWait =
@@ -202,7 +201,7 @@ export class RunningOverlay implements RunningFeature {
     this.#reconciler.releaseTable();
   }
 
-  status(): OverlayStatus {
+  #buildStatus(): ReconciliationStatus {
     const { loop, warnings, repaired } = this.#buildState();
     const { peers, passes, changes, files } = this.#metrics;
     const mtu = this.#report?.desired.mtu;
@@ -215,7 +214,6 @@ export class RunningOverlay implements RunningFeature {
       overlays: (this.#dependencies.source.current()?.cluster.overlays ?? []).map(({ name }) => name),
       counts: { peers, passes, changes: changes + files, repairs: this.#repairs },
       repaired,
-      upstreams: this.#dependencies.upstreams?.() ?? [],
     };
   }
 

@@ -1,7 +1,7 @@
 import * as v from "valibot";
-import type { NetworkObservation } from "../../agent/health/rules/settings.ts";
 import { MAX_STATIC_ADDRESSES } from "../../cluster/networks/flat.ts";
 import { strictObject } from "../../lib/schema.ts";
+import type { NetworkObservation } from "../agent/networks/rules.ts";
 
 const name = v.pipe(v.string(), v.maxLength(200));
 const address = v.pipe(v.string(), v.maxLength(64));

@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import { validateBody } from "../../agent/http/body.ts";
+import { formatNames, requireSettled } from "../../agent/http/forget.ts";
 import { HttpError } from "../../agent/http/http-error.ts";
 import { staticClusterError } from "../../agent/http/masters.ts";
 import { findLeader, mayBeAlive } from "../../agent/http/nodes.ts";
@@ -14,13 +15,11 @@ import {
   buildMasterState,
   type StatusOf,
 } from "../../cluster/allocation/state-json.ts";
-import { isNodeId } from "../../cluster/allocation/types.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/schema.ts";
+import { OVERLAY_STATE } from "../agent/state.ts";
 
-const NAMES_SHOWN = 5;
-const MAX_FORGOTTEN = 1000;
 /** An upper bound on cluster size. */
 const MAX_AGENTS = 65_536;
 
@@ -28,9 +27,7 @@ const ipv4 = v.pipe(
   v.string(),
   v.check((text) => tryParseIp(text)?.family === 4, "expected an IPv4 address"),
 );
-const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));
 const deleteRequest = strictObject({ agents: v.pipe(v.array(ipv4), v.maxLength(MAX_AGENTS)) });
-const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)) });
 
 /** Handles `GET /overlay-master/state`. */
 export function overlayMasterState(state: ApiState): object {
@@ -49,7 +46,7 @@ export function overlayMasterState(state: ApiState): object {
  */
 export function overlayAgentOverlay(state: ApiState): object {
   const { self } = state;
-  const { attempts } = state.overlay();
+  const { attempts } = OVERLAY_STATE.get(state);
   const body = state.facts().assignments.get(self.id)?.body;
   const network = body && networkFromBody(body)?.network;
   if (body === undefined || network === undefined) {
@@ -79,28 +76,6 @@ export async function deleteAgents(state: ApiState, body: unknown): Promise<obje
   return overlayMasterState(state);
 }
 
-/** Handles `POST /v1/nodes/forget`, which removes nodes by ID. */
-export async function forgetNodes(state: ApiState, body: unknown): Promise<{ readonly forgotten: readonly string[] }> {
-  const tried = "forget nodes";
-  const { nodes } = validateBody(forgetRequest, body, tried, '{"nodes": ["ID"]} with IDs from GET /v1/nodes');
-  const ids = [...new Set(nodes)];
-  if (state.gossip() === undefined) throw staticClusterError(tried);
-  requireSettled(state, tried);
-  const unknown = ids.filter((id) => !isKnown(state, id));
-  if (unknown.length > 0) {
-    const remedy = "use GET /v1/nodes to list the IDs; no nodes were removed";
-    throw new NetError("not-found", { tried, said: `unknown node ID ${formatNames(unknown)}`, remedy });
-  }
-  const alive = ids.filter((id) => mayBeAlive(state, id));
-  if (alive.length > 0) {
-    const reason = `${formatNames(alive)} may be alive and still using the allocated addresses`;
-    const remedy = "stop the node's agent and wait until the node is unreachable; no nodes were removed";
-    throw new NetError("busy", { tried, said: reason, remedy });
-  }
-  await state.forget(ids);
-  return { forgotten: ids };
-}
-
 function requireMaster(state: ApiState, tried: string): MasterState {
   const master = state.master();
   if (master !== undefined) return master;
@@ -122,15 +97,6 @@ function requireLeaderRegistry(state: ApiState, tried: string): Registry {
   return leading.registry;
 }
 
-function requireSettled(state: ApiState, tried: string): void {
-  if (state.isSettled()) return;
-  throw new NetError("unavailable", {
-    tried,
-    said: "the agent has just started and is still discovering other nodes",
-    remedy: "retry in 30 seconds",
-  });
-}
-
 /**
  * Returns an error that names the leader. A redirect would not work, because the leader's API listens on the leader's
  * loopback address.
@@ -143,17 +109,4 @@ function notLeaderError(state: ApiState, tried: string, problem: string | undefi
     said: leader === undefined ? noLeader : `the overlay leader is ${leader.name}, not this master`,
     remedy: leader === undefined ? "retry after a leader is elected" : `retry on ${leader.name} (${leader.address})`,
   });
-}
-
-function isKnown(state: ApiState, id: string): boolean {
-  const { nodes, assignments } = state.facts();
-  if (nodes.has(id) || assignments.has(id) || state.masters?.()?.allocatedNodes().has(id)) return true;
-  if (state.master()?.leading?.registry.records.has(id)) return true;
-  for (const member of state.members()) if (member.id === id && member.status !== "forgotten") return true;
-  return false;
-}
-
-function formatNames(names: readonly string[]): string {
-  const more = names.length > NAMES_SHOWN ? ` and ${names.length - NAMES_SHOWN} more` : "";
-  return `${names.slice(0, NAMES_SHOWN).join(", ")}${more}`;
 }

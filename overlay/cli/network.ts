@@ -1,8 +1,8 @@
 import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
 import { truncateList } from "../../lib/log.ts";
 import type { NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";

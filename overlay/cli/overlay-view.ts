@@ -1,14 +1,15 @@
+import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import { listRanges } from "../../cluster/networks/ranges.ts";
 import type { OverlayScope } from "../../cluster/networks/scope.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { fdbKey, neighborKey, prefixKey, routeKey } from "../../kernel/object-keys.ts";
 import { formatIp, formatPrefix, type Prefix } from "../../lib/address.ts";
 import { covers } from "../../lib/address-runs.ts";
 import { WIREGUARD_DEVICE } from "../encryption/model.ts";
 import { createPrefixLister } from "../encryption/peers.ts";
-import { type EncryptedRouting, inferEncryption, isEncryptedPeer } from "../encryption/routing.ts";
+import { inferEncryption, isEncryptedPeer } from "../encryption/routing.ts";
 import { ISOLATION_TABLE } from "../isolation.ts";
-import { fdbKey, neighborKey, prefixKey, routeKey } from "../key.ts";
 import { observe, readHostNetwork } from "../observe.ts";
 import { type Plan, planOverlay } from "../plan.ts";
 import { computeDesiredState, type DesiredState } from "../table.ts";

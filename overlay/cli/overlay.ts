@@ -2,15 +2,15 @@ import { hostname } from "node:os";
 import { resolve } from "node:path";
 import type { Command } from "commander";
 import { queryAgentPages } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
 import { formatCount, show, table } from "../../agent/cli/output.ts";
 import { readEffectiveSettings } from "../../agent/config/effective-settings.ts";
+import type { App } from "../../agent/feature.ts";
 import type { FactPage } from "../../agent/http/facts.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
-import { addBackupCommands } from "../../bin/commands/backup.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
-import type { ClusterNode, Overlay } from "../../cluster/networks/cluster.ts";
+import { type ClusterNode, type Overlay, vtepName } from "../../cluster/networks/cluster.ts";
 import { overlayScopeOf } from "../../cluster/networks/scope.ts";
 import { bridgeName, overlayRange } from "../../cluster/networks/subnet.ts";
 import { readCluster } from "../../cluster/nodes.ts";
@@ -24,7 +24,6 @@ import { WIREGUARD_DEVICE } from "../encryption/model.ts";
 import { isEmpty, type Plan } from "../plan.ts";
 import { subnetGateway } from "../table.ts";
 import { type TraceStep, traceAddress } from "../trace.ts";
-import { vtepName } from "../tunnel-devices.ts";
 import { buildOverlayView, buildPeerViews, type OverlayView, withoutRangeRejections } from "./overlay-view.ts";
 
 interface Options {
@@ -53,7 +52,6 @@ export function addOverlay(program: Command, app: App): void {
     .description("show an address's owner and the kernel objects on its path; exits 1 if an object is missing")
     .argument("<address>", "an IPv4 or IPv6 address", withUsageErrors(parseIp))
     .action((address: Ip, options: Options) => explain(app, address, options));
-  addBackupCommands(overlay, app);
 }
 
 async function loadView(app: App, options: Options): Promise<OverlayView> {

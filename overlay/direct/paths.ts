@@ -1,6 +1,6 @@
 import type { ClusterNode } from "../../cluster/networks/cluster.ts";
+import { ipKey, prefixKey } from "../../kernel/object-keys.ts";
 import { contains, equalIp, type Family, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
-import { ipKey, prefixKey } from "../key.ts";
 import { describeOwnObstacle, describePeerObstacle, findUplinkObstacle, type UplinkObstacle } from "./obstacles.ts";
 import { type DirectRange, findProbeAddress, findSubnet } from "./ranges.ts";
 

@@ -1,7 +1,7 @@
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
+import { DIRECT_TABLE, ipKey, routeKey, ruleKey } from "../../kernel/object-keys.ts";
 import { halves, hostPrefix, offsetIp } from "../../lib/address.ts";
-import { DIRECT_TABLE, ipKey, routeKey, ruleKey } from "../key.ts";
 import { KERNEL_PROTOCOL, ROUTE_PROTOCOL, RULE_PRIORITY } from "../table.ts";
 import type { DirectPath } from "./paths.ts";
 import { type DirectRange, needsProbeRoute } from "./ranges.ts";

@@ -1,3 +1,4 @@
+import type { TunnelMode } from "../../cluster/networks/applied.ts";
 import type { Link } from "../../kernel/kernel.ts";
 import type { WireguardImplementation } from "../../kernel/wireguard.ts";
 
@@ -9,12 +10,6 @@ export const ENCRYPTION_TABLE = "dcos_encryption";
 export function isWireguardLink({ kind }: Pick<Link, "kind">): boolean {
   return kind === "wireguard" || kind === "tun";
 }
-
-/**
- * `standby` accepts both tunnels and sends through VXLAN. `preferred` accepts both and sends through WireGuard where it
- * works. `required` has no VXLAN device.
- */
-export type TunnelMode = "standby" | "preferred" | "required";
 
 /** The input of the WireGuard data path. */
 export interface EncryptionInput {

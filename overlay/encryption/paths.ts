@@ -1,5 +1,5 @@
+import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import type { TunnelKind } from "./model.ts";
-import type { EncryptedRouting } from "./routing.ts";
 
 /** The interval between calls of {@link PeerPaths.takeProbes}. */
 export const PROBE_TICK_MS = 500;

@@ -1,4 +1,5 @@
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
+import { prefixKey } from "../../kernel/object-keys.ts";
 import type {
   WireguardChange,
   WireguardEndpoint,
@@ -8,7 +9,6 @@ import type {
   WireguardState,
 } from "../../kernel/wireguard.ts";
 import { equalIp, hostPrefix, type Prefix, parseIp } from "../../lib/address.ts";
-import { prefixKey } from "../key.ts";
 import { listRoutedPrefixes, remoteEndpoint } from "../table.ts";
 import { listTunnelAddresses, listUnderlayAddresses } from "./routing.ts";
 

@@ -1,26 +1,8 @@
+import type { EncryptedRouting, EncryptionSetup } from "../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import type { Link, Route } from "../../kernel/kernel.ts";
 import { hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
-import { isWireguardLink, type TunnelMode, WIREGUARD_DEVICE } from "./model.ts";
-
-/** The choice of tunnels that the overlay applies. Immutable, so that callers can detect changes by identity. */
-export interface EncryptedRouting {
-  /** `off` means that the device remains until no peer needs it. */
-  readonly mode: TunnelMode | "off";
-  readonly port: number | undefined;
-  /** The index of the link through which `peers` were probed. */
-  readonly linkIndex: number | undefined;
-  /** The nodes that are routed through WireGuard. In the `required` mode, all nodes are. */
-  readonly peers: ReadonlySet<string>;
-  /** The nodes that get no route. */
-  readonly revoked: ReadonlySet<string>;
-}
-
-/** The routing together with the state of the device. */
-export interface EncryptionSetup extends EncryptedRouting {
-  /** True if the device can carry routes. */
-  readonly hasDevice: boolean;
-}
+import { isWireguardLink, WIREGUARD_DEVICE } from "./model.ts";
 
 /** Drops the probe results if they are those of an earlier device. */
 export function matchRoutingToLinks(routing: EncryptedRouting, links: readonly Link[]): EncryptionSetup {

@@ -1,5 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTrace } from "../../l4lb/api/vip-trace.ts";
 import { collectBackends } from "../../l4lb/row.ts";
 import { isSharedBackend } from "../../l4lb/shared-backend.ts";
@@ -106,7 +107,7 @@ function findHolder({ state, index, topology }: Directory, address: string): Par
 function findBackends(directory: Directory, name: string, port: ProbedPort): Target[] {
   const { state } = directory;
   const { protocol } = port;
-  if (!("port" in port) || state.vips()?.current() === undefined) return [];
+  if (!("port" in port) || VIP_STATE.read(state)?.current() === undefined) return [];
   const { rows } = buildVipTrace(state, { name, port: port.port, protocol });
   return rows.flatMap((row) =>
     collectBackends(row).map((backend) => ({

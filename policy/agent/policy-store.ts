@@ -1,11 +1,16 @@
-import { gunzipSync, gzipSync } from "node:zlib";
-import * as v from "valibot";
+import { gzipSync } from "node:zlib";
 import type { ClusterDefinition } from "../../cluster/definition/definition.ts";
 import { policyKind, type StoredPolicies } from "../../cluster/definition/kinds/policy.ts";
+import {
+  type DecodedRecord,
+  decodeRecord,
+  type Entry,
+  MAX_DECODED_BYTES,
+  mergeEntries,
+} from "../../cluster/definition/policy-documents.ts";
 import { hashText, MAX_RECORD_BYTES } from "../../cluster/definition/record.ts";
-import type { DefinitionReader } from "../../cluster/definition/record-set.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import { POLICY_NAME, parsePolicy, salvagePolicy } from "../document.ts";
+import { parsePolicy, salvagePolicy } from "../document.ts";
 import { POLICY_LIMIT } from "../fields.ts";
 import { toDocument } from "../format.ts";
 import { NO_POLICIES, type Policy, type PolicySet } from "../model.ts";
@@ -15,29 +20,12 @@ import { NO_POLICIES, type Policy, type PolicySet } from "../model.ts";
 // Each node that makes a change therefore writes all policies into its own record, and readers merge the records by
 // policy name. The latest version of a policy wins.
 
-const MAX_DECODED_BYTES = 4 * 1024 * 1024;
 /** Leaves room for the record's metadata. */
 const MAX_ENCODED_BYTES = MAX_RECORD_BYTES - 1024;
 /** A write removes all but this many records, because the new record includes the older ones. */
 const MAX_RECORDS = 8;
 /** The latest removals are kept, so that a backup or a partitioned node does not bring a removed policy back. */
 const MAX_REMOVALS = 2000;
-
-const entriesSchema = v.array(
-  v.object({
-    name: v.pipe(v.string(), v.regex(POLICY_NAME)),
-    at: v.pipe(v.number(), v.safeInteger(), v.minValue(0)),
-    /** JSON text. Absent if the policy was removed. */
-    document: v.exactOptional(v.pipe(v.string(), v.maxLength(POLICY_LIMIT.documentBytes))),
-  }),
-);
-type Entry = v.InferOutput<typeof entriesSchema>[number];
-
-interface DecodedRecord {
-  readonly value: StoredPolicies | undefined;
-  readonly entries: readonly Entry[];
-  readonly problem?: string;
-}
 
 interface ParsedDocument {
   readonly policy: Policy | undefined;
@@ -149,43 +137,6 @@ export class PolicyStore {
     if (revision === this.#set.revision) return;
     this.#set = { revision, policies: [...parsed.values()].flatMap(({ policy }) => policy ?? []) };
   }
-}
-
-/** Returns the names of the policies in `saved` that `current` has changed or removed. */
-export function listSupersededPolicies(saved: DefinitionReader, current: DefinitionReader): string[] {
-  const latest = readPolicyDocuments(current);
-  return [...readPolicyDocuments(saved)].flatMap(([name, document]) => (document === latest.get(name) ? [] : name));
-}
-
-/** Returns the JSON text of each stored policy by name. */
-export function readPolicyDocuments(definition: DefinitionReader): Map<string, string> {
-  const entries = [...definition.list(policyKind)].flatMap(([key, value]) => decodeRecord(key, value).entries);
-  return new Map(
-    [...mergeEntries(entries)].flatMap(([name, { document }]) => (document === undefined ? [] : [[name, document]])),
-  );
-}
-
-/** If a record becomes unreadable, its previous entries stay in effect, because losing them would open tasks. */
-function decodeRecord(key: string, value: StoredPolicies | undefined, previous?: DecodedRecord): DecodedRecord {
-  if (previous !== undefined && previous.value === value) return previous;
-  try {
-    const json = gunzipSync(Buffer.from(value?.entries ?? "", "base64"), { maxOutputLength: MAX_DECODED_BYTES });
-    return { value, entries: v.parse(entriesSchema, JSON.parse(json.toString())) };
-  } catch {
-    const problem = `this release cannot read the policies that node ${key} stored`;
-    return { value, entries: previous?.entries ?? [], problem };
-  }
-}
-
-/** Returns the latest entry of each policy, sorted by name. */
-function mergeEntries(entries: readonly Entry[]): Map<string, Entry> {
-  const latest = new Map<string, Entry>();
-  for (const entry of entries) {
-    const known = latest.get(entry.name);
-    const order = known === undefined ? 1 : entry.at - known.at;
-    if (order > 0 || (order === 0 && (entry.document ?? "") > (known?.document ?? ""))) latest.set(entry.name, entry);
-  }
-  return new Map([...latest].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
 function parseStored(name: string, document: string): ParsedDocument {

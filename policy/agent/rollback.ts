@@ -1,8 +1,8 @@
 import { hasTable } from "../../agent/cleanup/feature-tables.ts";
 import type { RollbackContext, RollbackEffect } from "../../agent/rollback/effects.ts";
+import { readPolicyDocuments } from "../../cluster/definition/policy-documents.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import { pinIdentities } from "../table/pin-identities.ts";
-import { readPolicyDocuments } from "./policy-store.ts";
 
 export function listRollbackEffects({ definition }: RollbackContext): RollbackEffect[] {
   const names = [...readPolicyDocuments(definition).keys()];

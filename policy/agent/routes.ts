@@ -4,7 +4,7 @@ import type { Route } from "../../agent/http/route.ts";
 import { coalesceRequests, get, ok, post } from "../../agent/http/route-builders.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
-import { type PolicyOperations, type PolicyRequest, policyRequest } from "../api/policies.ts";
+import { POLICY_STATE, type PolicyOperations, type PolicyRequest, policyRequest } from "../api/policies.ts";
 
 const EXAMPLE = '{"apply": [{"name": "db", "tasks": {"name": "db"}, "ingress": []}]} or {"remove": ["db"]}';
 
@@ -12,7 +12,7 @@ export function policyRoutes(state: ApiState): Route[] {
   const read = (answer: (policies: PolicyOperations) => object | Promise<object>): Route["answer"] =>
     coalesceRequests(async (query) => {
       readQuery(query, []);
-      return ok(await answer(await state.policy().load()));
+      return ok(await answer(await POLICY_STATE.get(state).load()));
     });
   return [
     get(
@@ -21,14 +21,14 @@ export function policyRoutes(state: ApiState): Route[] {
     ),
     post("/v1/policies", async (body) => {
       const request = readPolicyRequest(body);
-      return (await state.policy().load()).change(request);
+      return (await POLICY_STATE.get(state).load()).change(request);
     }),
     get("/v1/policy/check", async ({ query }) => {
       const { from, to, port } = readQuery(query, ["from", "to", "port"]);
       if (!from || !to || !port) {
         throw new NetError("invalid", { tried: "check the connection", said: "from, to and port are required" });
       }
-      return ok(await (await state.policy().load()).check({ from, to, port }));
+      return ok(await (await POLICY_STATE.get(state).load()).check({ from, to, port }));
     }),
     get(
       "/v1/policy/nodes",

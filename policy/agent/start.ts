@@ -1,6 +1,8 @@
 import type { Config } from "../../agent/config/config.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import type { AppliedOverlay, FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
+import type { FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
+import { policyKind } from "../../cluster/definition/kinds/policy.ts";
+import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import { LIMIT } from "../../facts/limit.ts";
@@ -44,8 +46,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   readonly #changeContext: ChangeContext;
   readonly #listeners = new Set<() => void>();
   readonly #listEnforcement = memoLast(listEnforcement);
-  readonly #cancelSyncWatch: Cancel;
-  /** Started with the first stored policy. It keeps running after the last policy is removed, to remove the rules. */
+  readonly #cancels: readonly Cancel[];
+  /** Keeps running after the last policy is removed, to remove the rules. */
   #enforcer: RunningFeature | undefined;
   #enforcement: Enforcement = { revision: "" };
   /** The monotonic time at which each node fell behind. */
@@ -59,11 +61,20 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     this.workloads = new SharedWorkloads(context, source);
     this.audit = new PolicyAudit(context, source, this);
     this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };
-    this.#cancelSyncWatch = source.definition.onSyncState(() => this.#notifyListeners());
+    const update = () => void context.retries.attempt("load the network policies", () => this.#update());
+    this.#cancels = [
+      source.definition.onSyncState(() => this.#notifyListeners()),
+      source.definition.subscribe(policyKind, update),
+    ];
+    update();
   }
 
-  /** Call this at start-up if policy records exist, and after each change to them. */
-  update(): void {
+  /** Other nodes can ask for denials and the enforcement state at any later time. */
+  isBusy(): boolean {
+    return true;
+  }
+
+  #update(): void {
     if (!isDcosMode(this.#context.config)) this.#enforcer ??= this.#startEnforcer();
     this.#notifyListeners();
     this.#publish();
@@ -139,7 +150,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   }
 
   usesTable(name: string): boolean {
-    return this.#enforcer?.usesTable?.(name) === true;
+    // The rules of the previous run must stay if the policies cannot be loaded.
+    return this.#enforcer?.usesTable?.(name) !== false;
   }
 
   reload(config: Config): void {
@@ -156,7 +168,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   }
 
   async stop(reason: StopReason): Promise<void> {
-    this.#cancelSyncWatch();
+    for (const cancel of this.#cancels) cancel();
     this.workloads.stop();
     await this.audit.stop();
     await this.#enforcer?.stop?.(reason);
@@ -189,7 +201,9 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const problem = this.#enforcement.problem ?? (unreadable === undefined ? undefined : { cause: unreadable, remedy });
     const limit = (text: string): string => text.slice(0, LIMIT.text);
     const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
-    this.#source.publishEnforcement(revision === "" && problem === undefined ? undefined : { revision, ...published });
+    this.#source.publishFields({
+      policy: revision === "" && problem === undefined ? undefined : { revision, ...published },
+    });
   }
 }
 

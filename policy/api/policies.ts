@@ -1,6 +1,9 @@
 import * as v from "valibot";
+import { ExtensionPoint } from "../../agent/extension-point.ts";
+import { StateSlot } from "../../agent/http/state-slot.ts";
 import { strictObject } from "../../lib/schema.ts";
 import type { PolicyObservation } from "../agent/rules/policy.ts";
+import type { Denial } from "../denials/denial.ts";
 import { POLICY_LIMIT } from "../fields.ts";
 import type { PolicyDocument } from "../format.ts";
 import type { TestResult } from "../tests.ts";
@@ -86,3 +89,8 @@ export interface PolicyState {
   /** Loads the implementation, which a cluster without policies does not need. */
   load(): Promise<PolicyOperations>;
 }
+
+export const POLICY_STATE = new StateSlot<PolicyState>("policy");
+
+/** Receives newly refused packets. */
+export const DENIAL_LISTENERS = new ExtensionPoint<(state: object, denial: Denial) => void>();

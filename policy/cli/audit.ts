@@ -1,6 +1,7 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { formatAge, formatCount, show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { truncateList } from "../../lib/log.ts";
 import type { AuditCoverage, DenialEntry, DenialsBody, SuggestionsBody } from "../api/policy-audit.ts";
 import { formatDeniedPort, formatParty } from "../denials/denial.ts";

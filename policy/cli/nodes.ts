@@ -1,5 +1,5 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import type { App } from "../../agent/feature.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { formatCount } from "../../lib/count.ts";
 import { truncateList } from "../../lib/log.ts";

@@ -1,8 +1,8 @@
 import { type Command, Option } from "commander";
 import { withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
+import { parseDuration } from "../../agent/cli/arguments.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
-import { parseDuration } from "../../bin/commands/token.ts";
+import type { App } from "../../agent/feature.ts";
 import type { DeniedOptions, SuggestOptions } from "./audit.ts";
 
 const SINCE_HELP = "only traffic that was last seen within this time, such as 30m, 2h or 1d";

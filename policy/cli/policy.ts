@@ -1,7 +1,7 @@
 import type { Command } from "commander";
 import { type ApiOptions, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { integerInRange } from "../../agent/cli/checked.ts";
+import type { App } from "../../agent/feature.ts";
 import type { TestOptions } from "./read.ts";
 import type { WriteOptions } from "./write.ts";
 

@@ -1,7 +1,8 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import { show, table } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { DEFAULT_NETWORK } from "../../cluster/allocation/network.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";

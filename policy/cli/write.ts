@@ -1,6 +1,7 @@
 import { type ApiOptions, queryAgent } from "../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../agent/cli/app.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import type { ChangedPolicy, PolicyChangeBody, PolicyRequest } from "../api/policies.ts";
 import { toDocument } from "../format.ts";
 import type { SourcePolicy } from "./files.ts";

@@ -1,7 +1,8 @@
 import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { assessHealth, readStatus } from "../../agent/status/status-file.ts";
+import { readStatus } from "../../agent/status/status-file.ts";
+import { assessHealth } from "../../diagnosis/assess.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
 import { EXECUTABLE } from "../support/lab.ts";

@@ -1,6 +1,6 @@
 import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import type { HealthBody } from "../../agent/http/health.ts";
+import type { HealthBody } from "../../diagnosis/agent/health.ts";
 import type { VipEntry } from "../../l4lb/api/vips.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

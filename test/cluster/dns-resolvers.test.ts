@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { stopStandby } from "../../agent/host/standby.ts";
+import { stopStandby } from "../../dns/agent/standby.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";

@@ -1,7 +1,8 @@
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { INHERITED_ORIGIN, INHERITED_SETTINGS } from "../../agent/config/inherited.ts";
+import { INHERITED_ORIGIN, listInheritedSettings } from "../../agent/config/inherited.ts";
+import { SCHEMA } from "../../bin/features.ts";
 import type { UpgradeResult } from "../../bin/upgrade/report.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, sweepLabs } from "../support/lab.ts";
@@ -102,7 +103,7 @@ describeLab(`a host that is upgraded from ${RELEASE}`, function () {
     const { exitCode, results } = await preflight(1);
     expect(results.filter(({ works }) => !works)).to.deep.equal([]);
     expect(results.flatMap(({ setting }) => setting?.key ?? [])).to.have.members(
-      INHERITED_SETTINGS.map(({ key }) => key),
+      listInheritedSettings(SCHEMA).map(({ key }) => key),
     );
     expect(exitCode).to.equal(0);
   });

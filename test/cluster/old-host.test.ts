@@ -2,7 +2,7 @@ import { mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { CheckResult } from "../../bin/preflight.ts";
+import type { CheckResult } from "../../agent/cli/preflight-check.ts";
 import type { MigrationPlan } from "../../dcos/migrate/plan.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
 import { MASTER_FILES, withDaemonKeys } from "../support/dcos-files.ts";

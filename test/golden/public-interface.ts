@@ -1,12 +1,11 @@
 import type { Command } from "commander";
 import { createApp } from "../../agent/cli/app.ts";
-import { KEYS, SCHEMA } from "../../agent/config/config.ts";
+import { FEATURES, KEYS, SCHEMA } from "../../bin/features.ts";
 import type { Events } from "../../agent/http/events.ts";
 import type { MetricsPage } from "../../agent/http/metrics.ts";
 import { routes } from "../../agent/http/routes.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { buildCommandTree } from "../../bin/cli.ts";
-import { FEATURES } from "../../bin/features.ts";
 
 /** The public interface that external programs may rely on. */
 export interface PublicInterface {
@@ -22,7 +21,7 @@ export interface PublicInterface {
 
 /** Extracts the public interface from the current code. */
 export function currentPublicInterface(): PublicInterface {
-  const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const program = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
   const settings = KEYS.map((key) => {
     const { fallback, type } = SCHEMA[key];
     return [key, { fallback, words: /^one of ([^(]*)/.exec(type)?.[1]?.trim().split(", ") ?? [] }];

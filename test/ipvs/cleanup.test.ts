@@ -3,7 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { cleanUp, isClean } from "../../agent/cleanup/resource.ts";
-import { readConfig } from "../../agent/config/config.ts";
+import { readConfig } from "../support/settings.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { vipResources } from "../../l4lb/agent/resources.ts";
 import { createDataplaneFactories } from "../../l4lb/dataplanes/openers.ts";

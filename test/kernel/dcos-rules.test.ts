@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { cleanUp, isClean } from "../../agent/cleanup/resource.ts";
+import type { SystemProgramRunner } from "../../agent/host/system-program.ts";
 import { dcosRuleResources, vipSetResources } from "../../dcos/agent/rules/resources.ts";
 import { Iptables } from "../../dcos/host/iptables.ts";
-import type { SystemProgramRunner } from "../../dcos/host/program.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { IpvsSets } from "../../l4lb/dataplanes/ipvs-sets.ts";

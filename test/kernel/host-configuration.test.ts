@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { trackUnmanagedRoutes } from "../../agent/cleanup/routes.ts";
 import { TrialNetwork } from "../../agent/host/trial-network.ts";
 import { ensureGateways } from "../../cni/bridge-device.ts";
+import { trackUnmanagedRoutes } from "../../containers/cleanup/routes.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { listListeningSockets } from "../../diagnosis/agent/containers.ts";
+import { listListeningSockets } from "../../agent/host/socket-table.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { parseIp } from "../../lib/address.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { preflight } from "../../bin/preflight.ts";
+import { preflight } from "../../diagnosis/preflight.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";

@@ -2,7 +2,6 @@ import { cpSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
-import { readConfig } from "../../agent/config/config.ts";
 import { readStatus } from "../../agent/status/status-file.ts";
 import { readMembership } from "../../bin/membership/settings-file.ts";
 import { serializeBackup } from "../../cluster/allocation/backup.ts";
@@ -11,6 +10,7 @@ import { serializeNetwork, serializeRecord } from "../../cluster/allocation/stor
 import { parseClusterBackup } from "../../cluster/backup/format.ts";
 import { formatDefinitionFile, loadDefinitionFile, readDefinition } from "../../cluster/definition/file.ts";
 import { identityKind } from "../../cluster/definition/kinds/identity.ts";
+import { readPolicyDocuments } from "../../cluster/definition/policy-documents.ts";
 import type { RecordKind } from "../../cluster/definition/record.ts";
 import { readSavedEncryption } from "../../cluster/encryption/saved-mode.ts";
 import { loadTunnelKey, signTunnelKey } from "../../cluster/encryption/tunnel-key.ts";
@@ -34,11 +34,11 @@ import { findIdentities } from "../../l7lb/tls/identities.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { Retries } from "../../lib/retries.ts";
 import { readDenialLog, writeDenialLog } from "../../policy/agent/audit/saved-log.ts";
-import { readPolicyDocuments } from "../../policy/agent/policy-store.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import { toDocument } from "../../policy/format.ts";
 import { runCommand } from "../support/command-line.ts";
 import { fakeClock } from "../support/fake-clock.ts";
+import { readConfig } from "../support/settings.ts";
 import type { JoinCapture } from "./record-wire.ts";
 import { Recording, setCurrentBootId } from "./recording.ts";
 

@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { isKey, SCHEMA } from "../../agent/config/config.ts";
+import { isKey } from "../../agent/config/schema.ts";
+import { SCHEMA } from "../../bin/features.ts";
 import { Recording } from "./recording.ts";
 import { currentSurface, type Surface } from "./surface.ts";
 
@@ -30,7 +31,7 @@ for (const recording of Recording.containing("surface.json")) {
 
     it("keeps every setting with its default and its enumerated values", () => {
       for (const [key, { fallback, words }] of Object.entries(released.settings)) {
-        if (!isKey(key)) throw new Error(`the setting ${key} was removed`);
+        if (!isKey(SCHEMA, key)) throw new Error(`the setting ${key} was removed`);
         expect(SCHEMA[key].fallback, key).to.equal(fallback);
         for (const word of words) expect(SCHEMA[key].accept(word), `${key} ${word}`).to.equal(word);
       }

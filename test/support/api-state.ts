@@ -1,15 +1,28 @@
+import { DEFINITION_STATE } from "../../agent/definition/state.ts";
 import { diagnose } from "../../agent/health/diagnose.ts";
 import type { Access } from "../../agent/http/access.ts";
+import { SHARED_SETTINGS_STATE } from "../../agent/http/settings.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../agent/http/state.ts";
-import { History } from "../../diagnosis/history.ts";
+import { LISTENER_STATE } from "../../agent/listeners/feature.ts";
+import { CNI_SERVER_STATE } from "../../containers/cni-server/feature.ts";
+import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../../dcos/agent/state.ts";
+import { CAPTURE_STATE, PATH_STATE } from "../../diagnosis/agent/state.ts";
+import { SERVICE_MAP_STATE } from "../../diagnosis/traffic/api/service-map.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";
 import { FactView } from "../../facts/view.ts";
+import { BINDINGS_STATE, VIP_STATE } from "../../l4lb/agent/state.ts";
 import type { VipState } from "../../l4lb/report.ts";
+import { L7_STATE, TLS_STATE } from "../../l7lb/agent/state.ts";
 import type { TlsReport } from "../../l7lb/tls/report.ts";
 import type { LoopStatus } from "../../lib/loop.ts";
 import type { PendingRetry } from "../../lib/retries.ts";
+import { NETWORKS_STATE, OVERLAY_STATE } from "../../overlay/agent/state.ts";
+import { ENCRYPTION_STATE } from "../../overlay/encryption/api/encryption.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
+import { POLICY_STATE } from "../../policy/api/policies.ts";
+import { HISTORY_STATE, History } from "../../web/agent/history.ts";
 import { drainFact, nodeFact } from "./facts.ts";
 import { observeState, RULES } from "./features.ts";
 import { SAMPLE_POLICY_STATE } from "./policy-state.ts";
@@ -73,11 +86,15 @@ export function sampleState(): SampleState {
     state: {
       self: { id: "m1", name: "m1.example", role: "master", address: "10.0.0.1", startedAt: NOW - 60_000 },
       now: () => NOW,
-      countUdpFlows: async () => ({ targets: [], hasListener: false }),
-      probeFromPeer: async () => ({ result: "connected", milliseconds: 1 }),
-      policy: () => SAMPLE_POLICY_STATE,
-      serviceMap: { report: async () => NO_TRAFFIC, recordDenial: () => {} },
-      bindings: () => ({
+      features: FEATURES,
+      config: readConfigFromEnv({}),
+      ...PEER_PROBE_STATE.provide(() => ({
+        countUdpFlows: async () => ({ targets: [], hasListener: false }),
+        probeFromPeer: async () => ({ result: "connected", milliseconds: 1 }),
+      })),
+      ...POLICY_STATE.provide(() => SAMPLE_POLICY_STATE),
+      ...SERVICE_MAP_STATE.provide(() => ({ report: async () => NO_TRAFFIC, recordDenial: () => {} })),
+      ...BINDINGS_STATE.provide(() => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({
           target: "shop.example.com",
@@ -86,8 +103,8 @@ export function sampleState(): SampleState {
           pendingOn: [],
           unsupportedOn: [],
         }),
-      }),
-      settings: () => ({
+      })),
+      ...SHARED_SETTINGS_STATE.provide(() => ({
         observe: () => ({}),
         change: async ({ key, dryRun }) => ({
           key,
@@ -98,18 +115,18 @@ export function sampleState(): SampleState {
           restartOn: [],
           pendingOn: [],
         }),
-      }),
-      networks: () => ({
+      })),
+      ...NETWORKS_STATE.provide(() => ({
         observe: () => ({}),
         checkStaticAddress: async () => {},
         list: () => [],
         inspect: async (name) => ({ name, state: "active", nodeCount: 0, containers: 0, nodes: [] }),
         change: async ({ name }) => ({ network: { name }, dryRun: false, pendingOn: [] }),
-      }),
-      dcosCluster: () => ({
+      })),
+      ...DCOS_CLUSTER_STATE.provide(() => ({
         status: async () => ({ publishers: "on", hosts: [], problems: [] }),
         change: async ({ publishers }) => ({ publishers, hosts: [], problems: [] }),
-      }),
+      })),
       isSettled: () => sample.settled,
       members: () => sample.members,
       facts: () => view.snapshot(),
@@ -119,13 +136,13 @@ export function sampleState(): SampleState {
         if (body === undefined) return undefined;
         return { node, overlay, status: "STATUS_OK", error: undefined, containers: body.containers ?? 0 };
       },
-      overlay: () => ({
+      ...OVERLAY_STATE.provide(() => ({
         attempts: 3,
         metrics: { ...newOverlayMetrics(), passes: 7, peers: 2, mtu: 1450, conflicts: sample.conflicts },
         loop: sample.loop,
         warnings: sample.conflicts === 0 ? [] : [`${sample.conflicts} kernel objects stand in the way`],
         repaired: [],
-      }),
+      })),
       gossip: () => ({
         counts: {
           sentDatagrams: 11,
@@ -146,22 +163,24 @@ export function sampleState(): SampleState {
         nameConflicts: sample.nameConflicts,
         hasNameConflict: sample.hasNameConflict,
       }),
-      dns: () => sample.dns,
-      vips: () => sample.vips,
-      tls: () => sample.tls,
-      l7: () => undefined,
+      ...DNS_STATE.provide(() => sample.dns),
+      ...VIP_STATE.provide(() => sample.vips),
+      ...TLS_STATE.provide(() => sample.tls),
+      ...L7_STATE.provide(() => undefined),
       pools: () => new Map(),
-      backUp: async () => ({ format: 1 }),
-      restore: async () => ({ nodes: 0, records: 0, skipped: [] }),
+      ...BACKUP_STATE.provide(() => ({
+        backUp: async () => ({ format: 1 }),
+        restore: async () => ({ nodes: 0, records: 0, skipped: [] }),
+      })),
       writePool: async () => {},
-      queryPool: async () => undefined,
-      definition: () => ({
+      rpc: () => ({ call: async () => ({}) as never }),
+      ...DEFINITION_STATE.provide(() => ({
         records: 3,
         bytes: 400,
         digest: 7,
         exchanges: { succeeded: 2, failed: 0 },
         failingPeers: [],
-      }),
+      })),
       drain(target, id) {
         const fact = drainFact("m1", target, id, NOW);
         learn(fact);
@@ -171,29 +190,29 @@ export function sampleState(): SampleState {
         const key = `${target}/${id}`;
         view.apply([{ type: "remove", owner: "m1", name: `drain/${key}` }]);
       },
-      history: () => sample.history,
+      ...HISTORY_STATE.provide(() => sample.history),
       unfinished: () => sample.unfinished,
       sources: () => sample.sources,
-      publisher: () => undefined,
-      migration: () => undefined,
-      cniServer: () => undefined,
-      listeners: () => [],
-      paths: () => [],
-      captures: () => ({
+      ...PUBLISHER_STATE.provide(() => undefined),
+      ...MIGRATION_STATE.provide(() => undefined),
+      ...CNI_SERVER_STATE.provide(() => undefined),
+      ...LISTENER_STATE.provide(() => []),
+      ...PATH_STATE.provide(() => []),
+      ...CAPTURE_STATE.provide(() => ({
         start: async () => ({ id: "capture-1" }),
         finish: async () => ({
           evidence: { flow: { protocol: "tcp", source: "9.0.0.2", sourcePort: 40_000 }, nodes: [] },
           explanation: { kind: "unseen", cause: "no node could capture the flow", notes: [] },
         }),
-      }),
+      })),
       findings: () => diagnose(observeState(sample.state), () => NOW, RULES),
-      encryption: {
+      ...ENCRYPTION_STATE.provide(() => ({
         status: () => undefined,
         observe: () => undefined,
         describe: async () => ({ mode: "off", port: 64_001, appliedMode: "off", nodes: [] }),
         setMode: async ({ mode }) => ({ mode, port: 64_001, appliedMode: "off", nodes: [] }),
         rotate: async ({ node }) => ({ node, publicKey: "", pendingOn: [] }),
-      },
+      })),
       trust: {
         report: () => ({ generation: 0, newest: "0a7357ec", rotating: false, nodes: [] }),
         rejection: () => undefined,

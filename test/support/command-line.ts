@@ -1,5 +1,6 @@
 import { createApp } from "../../agent/cli/app.ts";
 import { runCommandLine } from "../../bin/cli.ts";
+import { FEATURES } from "../../bin/features.ts";
 
 export interface Outcome {
   readonly status: number;
@@ -17,6 +18,6 @@ export async function runCommand(
   const lines: string[] = [];
   const notes: string[] = [];
   const out = { line: (text: string) => void lines.push(text), note: (text: string) => void notes.push(text) };
-  const status = await runCommandLine(args, createApp(out, env));
+  const status = await runCommandLine(args, createApp(FEATURES, out, env));
   return { status, output: lines.join("\n"), notes: notes.join("\n") };
 }

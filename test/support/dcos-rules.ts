@@ -1,8 +1,9 @@
-import { type Config, readConfig } from "../../agent/config/config.ts";
+import type { Config } from "../../agent/config/config.ts";
+import { runSystemProgram, type SystemProgramRunner } from "../../agent/host/system-program.ts";
 import { DcosRules } from "../../dcos/agent/rules/reconciler.ts";
-import { runSystemProgram, type SystemProgramRunner } from "../../dcos/host/program.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { Log } from "../../lib/log.ts";
+import { readConfig } from "./settings.ts";
 
 const ignore = (): void => {};
 const silentLog: Log = { debug: ignore, info: ignore, warn: ignore, error: ignore };

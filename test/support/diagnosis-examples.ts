@@ -1,26 +1,22 @@
 import type { DefinitionObservations } from "../../agent/health/rules/definition.ts";
 import type { ListenerObservations } from "../../agent/health/rules/listeners.ts";
-import type { NetworkObservations, SettingsObservations } from "../../agent/health/rules/settings.ts";
+import type { SettingsObservations } from "../../agent/health/rules/settings.ts";
+import type { UnreachableNode } from "../../agent/health/unreachable.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../containers/cni-server/rules.ts";
 import type { MigrationObservations } from "../../dcos/agent/findings.ts";
-import type {
-  BlockingRule,
-  DnsBlockingRule,
-  Observations,
-  PathObservation,
-  UnreachableNode,
-} from "../../diagnosis/observations.ts";
+import type { BlockingRule, DnsBlockingRule, Observations, PathObservation } from "../../diagnosis/observations.ts";
 import type { CanaryObservations } from "../../diagnosis/rules/canary.ts";
 import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
-import type { MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
 import type { DnsObservations } from "../../dns/agent/rules.ts";
+import type { MesosContainerObservations } from "../../l4lb/agent/isolation/executor-rules.ts";
+import type { IsolationObservations } from "../../l4lb/agent/isolation/rules.ts";
 import type { SharingObservations } from "../../l4lb/agent/rules/sharing.ts";
 import type { VipObservations } from "../../l4lb/agent/rules/vips.ts";
 import type { BalancerObservations } from "../../l7lb/agent/rules/balancers.ts";
 import type { TlsObservations } from "../../l7lb/agent/rules/certificates.ts";
 import type { PoolObservations } from "../../l7lb/agent/rules/pools.ts";
-import type { IsolationObservations } from "../../overlay/agent/isolation/rules.ts";
+import type { NetworkObservations } from "../../overlay/agent/networks/rules.ts";
 import type { EncryptionObservations } from "../../overlay/encryption/agent/rules.ts";
 import type { TunnelFilterObservations } from "../../overlay/guard/agent/rules.ts";
 import type { PolicyObservations } from "../../policy/agent/rules/policy.ts";

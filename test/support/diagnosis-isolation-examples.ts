@@ -1,5 +1,5 @@
-import type { MesosContainerObservations } from "../../diagnosis/rules/mesos-containers.ts";
-import type { IsolationObservations } from "../../overlay/agent/isolation/rules.ts";
+import type { MesosContainerObservations } from "../../l4lb/agent/isolation/executor-rules.ts";
+import type { IsolationObservations } from "../../l4lb/agent/isolation/rules.ts";
 
 /** The examples for the findings about isolation and Mesos containers, by kind. */
 export const ISOLATION_EXAMPLES = {
@@ -27,4 +27,4 @@ export const ISOLATION_EXAMPLES = {
   "isolation-mixed-vip": [
     { isolation: { olderNodes: [], dcosNodes: [], mixedVips: [{ vip: "tcp db.shop:5432", overlays: ["payments"] }] } },
   ],
-} satisfies Record<string, readonly (IsolationObservations & MesosContainerObservations)[]>;
+} satisfies Record<string, readonly (IsolationObservations & MesosContainerObservations & MesosTaskDnsObservations)[]>;

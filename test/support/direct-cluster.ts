@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import { DIRECT_TABLE } from "../../kernel/object-keys.ts";
 import { formatIp } from "../../lib/address.ts";
 import type { DirectReport } from "../../overlay/direct/report.ts";
-import { DIRECT_TABLE } from "../../overlay/key.ts";
 import { EncryptionCluster } from "./encryption-cluster.ts";
 import type { VipContainer } from "./vip-lab.ts";
 import { REPLY_SECONDS, retry } from "./wait.ts";

@@ -1,6 +1,7 @@
 import { FindingTracker } from "../../agent/health/journal.ts";
 import type { ApiState } from "../../agent/http/state.ts";
-import { RunningHistory } from "../../diagnosis/agent/history.ts";
+import { PATH_STATE } from "../../diagnosis/agent/state.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
 import { resolveLocalRecords } from "../../dns/answer.ts";
 import { DCOS_RANGES, Names } from "../../dns/names.ts";
 import { buildDomainAliases } from "../../dns/naming.ts";
@@ -9,10 +10,13 @@ import { traceName } from "../../dns/trace.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
 import { type Health, keyOfTask, type Task } from "../../facts/task.ts";
 import { type FactChange, FactView } from "../../facts/view.ts";
+import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
+import { HISTORY_STATE } from "../../web/agent/history.ts";
+import { RunningHistory } from "../../web/agent/recorder.ts";
 import { sampleState } from "./api-state.ts";
 import { REPORT } from "./dns-state.ts";
 import { statusFact, taskFact, vipFact } from "./facts.ts";
@@ -110,14 +114,14 @@ export class PageCluster {
       facts,
       findings,
       now: () => Date.now(),
-      dns: () => dns,
-      vips: () => vips,
+      ...DNS_STATE.provide(() => dns),
+      ...VIP_STATE.provide(() => vips),
       members: () =>
         [...view.snapshot().nodes].map(([id, { fact, liveness }]) => {
           return { id, address: `${fact.body.addresses[0]}:62501`, status: liveness, since: fact.observedAt };
         }),
-      history: () => this.#history.history,
-      paths: () =>
+      ...HISTORY_STATE.provide(() => this.#history.history),
+      ...PATH_STATE.provide(() =>
         [...view.snapshot().nodes]
           .filter(([id]) => id !== "m1")
           .map(([node, { fact, liveness }], index) => {
@@ -125,6 +129,7 @@ export class PageCluster {
             const seen = { node, name: fact.body.name, endpoint, sent: 20, lost: 0, delayMs: 0.3 + (index % 5) / 10 };
             return liveness === "alive" ? seen : { ...seen, lost: 20, silentMs: 40_000 };
           }),
+      ),
     };
     this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state, () =>
       this.state.findings(),

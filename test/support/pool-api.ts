@@ -4,6 +4,7 @@ import { startApi } from "../../agent/http/server.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { FEATURES } from "../../bin/features.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
+import { L7_STATE } from "../../l7lb/agent/state.ts";
 import type { L7State } from "../../l7lb/report.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { ANYONE, sampleState } from "./api-state.ts";
@@ -16,7 +17,7 @@ export function createPoolState(source: ClusterSource, l7: () => L7State | undef
   const { state } = sampleState();
   return {
     ...state,
-    l7,
+    ...L7_STATE.provide(l7),
     self: { ...state.self, id: source.self.id },
     facts: () => source.facts.view.snapshot(),
     pools: () => source.pools.latest(),

@@ -6,9 +6,9 @@ import { buildAddCommands, type FirewallEntry } from "../../firewall/commands.ts
 import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../firewall/portmap-rules.ts";
 import { probe } from "../../kernel/probe.ts";
+import { IsolationServices } from "../../l4lb/agent/isolation/services.ts";
 import { type Prefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { IsolationServices } from "../../overlay/agent/isolation/services.ts";
 import type { IsolationOptions } from "../../overlay/isolated.ts";
 import { buildRestrictedCluster, ClosedNetwork, type Restrictions } from "./closed-network.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";

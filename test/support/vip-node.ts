@@ -1,9 +1,9 @@
+import type { VipSettings } from "../../cluster/networks/vip-pools.ts";
 import type { ViewReadiness } from "../../cluster/view-readiness.ts";
 import { type FactChange, FactView } from "../../facts/view.ts";
 import { vipKey } from "../../facts/vip-key.ts";
 import type { ClaimUpdate } from "../../l4lb/own-claims.ts";
 import type { VipState } from "../../l4lb/report.ts";
-import type { VipSettings } from "../../l4lb/settings.ts";
 import { Vips } from "../../l4lb/vips.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
 import { createJsonLog } from "../../lib/log.ts";

@@ -1,9 +1,11 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { OverlayEntry } from "../../cluster/allocation/overlay-entries.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { contains, equalIp, formatIp, halves, type Ip, offsetIp, parsePrefix, tryParseIp } from "../../lib/address.ts";
+import { HISTORY_STATE } from "../agent/history.ts";
 import { buildLink } from "./link.ts";
 import { listOverlays } from "./overlays.ts";
 import type { SearchResult } from "./shape.ts";
@@ -39,10 +41,10 @@ export function listAddressOwners(state: ApiState, vips: readonly ListedVip[], q
   for (const vip of onPort.length > 0 ? onPort : served)
     results.push({ kind: "vip", name: vip.name, text: `${address}, ${vip.state}`, link: linkVip(vip) });
   results.push(...matchNodes(address, snapshot));
-  const listening = state.dns()?.report().listening ?? [];
+  const listening = DNS_STATE.read(state)?.report().listening ?? [];
   if (listening.some((endpoint) => parseEndpoint(endpoint).host === address))
     results.push({ kind: "dns", name: address, text: "this node's DNS server", link: "names" });
-  for (const { key, name, addresses, where, at } of state.history().endedTasks())
+  for (const { key, name, addresses, where, at } of HISTORY_STATE.get(state).endedTasks())
     if (addresses.includes(address))
       results.push({ kind: "ended", name, text: `had ${address} on ${where}`, link: buildLink("tasks", key), at });
   return [...results, ...matchOverlays(query.ip, snapshot)];

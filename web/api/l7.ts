@@ -1,6 +1,7 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { TaskFact } from "../../facts/fact.ts";
+import { L7_STATE, TLS_STATE } from "../../l7lb/agent/state.ts";
 import { buildL7TraceBody } from "../../l7lb/api/l7.ts";
 import { endpointOf } from "../../l7lb/pool.ts";
 import {
@@ -46,7 +47,7 @@ interface Application {
 
 /** Lists the local layer 7 backends, failing ones first. */
 export function listApplications(state: ApiState, verdicts: Verdicts): Application[] {
-  return [...(state.l7()?.pools() ?? [])]
+  return [...(L7_STATE.read(state)?.pools() ?? [])]
     .flatMap((pool) => listBackendEntries(pool).map((backend) => toApplication(pool, backend, state, verdicts)))
     .sort((a, b) => rankCondition(a.row) - rankCondition(b.row) || compareText(a.row.backend, b.row.backend));
 }
@@ -69,8 +70,8 @@ export function l7View(state: ApiState, query: URLSearchParams): L7View {
     servers: ({ row }) => row.ready,
     pool: ({ row }) => row.pool,
   });
-  const tls = state.tls();
-  const pools = [...(state.l7()?.pools() ?? [])];
+  const tls = TLS_STATE.read(state);
+  const pools = [...(L7_STATE.read(state)?.pools() ?? [])];
   return {
     ...paginateRows(sorted, window, ({ row }) => row),
     certificates: (tls?.certificates ?? [])
@@ -129,7 +130,7 @@ function traceRoute(state: ApiState, url: string): ReturnType<typeof buildL7Trac
   const trace = (target: string) => buildL7TraceBody(state, new URLSearchParams({ url: target }));
   const [, host, path = ""] = /^([^:/]+)(\/.*)?$/.exec(url) ?? [];
   if (host === undefined) return trace(url);
-  const traces = [...(state.l7()?.pools() ?? [])]
+  const traces = [...(L7_STATE.read(state)?.pools() ?? [])]
     .flatMap(({ pool }) => pool().frontends.filter(({ by }) => by === "routes" || by === "rules"))
     .map(({ tls, port }) => trace(`${tls === undefined ? "http" : "https"}://${host}:${port}${path}`));
   return traces.find(({ backend }) => backend !== undefined) ?? traces[0] ?? trace(url);

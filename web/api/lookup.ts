@@ -6,6 +6,7 @@ import type { DnsState } from "../../dns/report.ts";
 import { dcosLabel } from "../../lib/dcos-label.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
+import { HISTORY_STATE } from "../agent/history.ts";
 import { buildLink } from "./link.ts";
 import type { Link, LookupView } from "./shape.ts";
 import { getTaskIndex } from "./task-index.ts";
@@ -65,7 +66,7 @@ function listAbsentTasks(state: ApiState, name: Name): Link[] {
     const text = `Task ${task} ${lost ? "is on an unreachable node" : "is not running"}`;
     links.push({ text, link: buildLink("tasks", fact.key) });
   }
-  const ended = state.history().endedTasks();
+  const ended = HISTORY_STATE.get(state).endedTasks();
   const last = ended.find((task) => dcosLabel(task.name) === label);
   if (last !== undefined) links.push({ text: `Task ${last.name} has ended`, link: buildLink("tasks", last.key) });
   return links.slice(0, MAX_SUGGESTIONS);

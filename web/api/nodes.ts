@@ -6,6 +6,7 @@ import type { PathObservation } from "../../diagnosis/observations.ts";
 import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { compareText } from "../../lib/compare-text.ts";
+import { ENCRYPTION_STATE } from "../../overlay/encryption/api/encryption.ts";
 import { indexTunnels, type PeerEncryption } from "../../overlay/encryption/status.ts";
 import { assessSubnet } from "./networks.ts";
 import { listPools } from "./pools.ts";
@@ -154,7 +155,7 @@ function createRowBuilder(state: ApiState, verdicts: Verdicts): (node: ListedNod
   const taskIndex = getTaskIndex(state);
   const members = indexMembers(state);
   const leader = findLeader(state)?.id;
-  const tunnels = indexTunnels(state.encryption?.status());
+  const tunnels = indexTunnels(ENCRYPTION_STATE.read(state)?.status());
   return ({ id, name, state: membership, assessment }) => {
     const fact = snapshot.nodes.get(id)?.fact;
     const assignment = snapshot.assignments.get(id);

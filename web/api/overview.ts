@@ -1,8 +1,12 @@
 import { findLeader } from "../../agent/http/nodes.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
+import { VIP_STATE } from "../../l4lb/agent/state.ts";
+import { L7_STATE } from "../../l7lb/agent/state.ts";
 import { formatCount } from "../../lib/count.ts";
 import { VERSION } from "../../lib/version.ts";
+import { HISTORY_STATE } from "../agent/history.ts";
 import { listApplications } from "./l7.ts";
 import { buildLink } from "./link.ts";
 import { listNetworks } from "./networks.ts";
@@ -30,7 +34,7 @@ export function frame(state: ApiState, query: URLSearchParams): Frame {
     version: VERSION,
     failing: countFindings("failing"),
     degraded: countFindings("degraded"),
-    hasL7: [...(state.l7()?.pools() ?? [])].length > 0,
+    hasL7: [...(L7_STATE.read(state)?.pools() ?? [])].length > 0,
     heartbeat: Math.floor(state.now() / HEARTBEAT_MS),
   };
 }
@@ -60,9 +64,9 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
     }),
     ...groupFailingTasks(tasks, verdicts),
   ].filter(({ condition }) => condition !== "ok");
-  const history = state.history();
-  const dns = state.dns()?.report();
-  const names = [...(state.dns()?.zoneCounts().values() ?? [])].reduce((sum, zone) => sum + zone.names, 0);
+  const history = HISTORY_STATE.get(state);
+  const dns = DNS_STATE.read(state)?.report();
+  const names = [...(DNS_STATE.read(state)?.zoneCounts().values() ?? [])].reduce((sum, zone) => sum + zone.names, 0);
   const { entries } = history.view(undefined, CHANGES_SHOWN, () => true);
   return {
     problems: toProblems(state.findings(), state),
@@ -72,7 +76,7 @@ export function overviewView(state: ApiState, query: URLSearchParams): OverviewV
     attentionItems: items.sort((a, b) => rankCondition(a) - rankCondition(b)).slice(0, MAX_ATTENTION_ITEMS),
     ...(leader && { leader }),
     tasks: countConditions(tasks),
-    ...(state.vips()?.current() && { vips: countConditions(vips) }),
+    ...(VIP_STATE.read(state)?.current() && { vips: countConditions(vips) }),
     ...(dns && { dns: { names, listening: dns.listening.length, waiting: dns.waiting.length } }),
     networks: countConditions(networks),
     sources: Array.from(state.sources(), ({ name, tasks, problem }) => {

@@ -1,6 +1,7 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { formatCount } from "../../lib/count.ts";
+import { HISTORY_STATE } from "../agent/history.ts";
 import { listAddressOwners, parseAddressQuery } from "./address-owners.ts";
 import { listApplications } from "./l7.ts";
 import { buildLink } from "./link.ts";
@@ -77,7 +78,7 @@ function* listTaskCandidates(state: ApiState, verdicts: Verdicts): Generator<Can
       () => ({ kind: "task", name: body.name, text: describe(), link: buildLink("tasks", key) }),
     ];
   }
-  for (const { key, name, id, addresses, where, at } of state.history().endedTasks()) {
+  for (const { key, name, id, addresses, where, at } of HISTORY_STATE.get(state).endedTasks()) {
     const text = `${addresses[0] ?? "host network"} on ${where}`;
     yield [[name, id, ...addresses], () => ({ kind: "ended", name, text, link: buildLink("tasks", key), at })];
   }

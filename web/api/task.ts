@@ -1,9 +1,11 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { DNS_STATE } from "../../dns/agent/state.ts";
 import { TYPE } from "../../dns/codes.ts";
 import { generateRecords } from "../../dns/naming.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import { withoutSecrets } from "../../facts/l7-labels.ts";
+import { HISTORY_STATE } from "../agent/history.ts";
 import { listApplications } from "./l7.ts";
 import { buildLink } from "./link.ts";
 import { toProblems } from "./problems.ts";
@@ -19,7 +21,7 @@ const CHANGES_SHOWN = 20;
 /** Returns the details of the task selected by `key`, or its last known state if it has ended. */
 export function taskView(state: ApiState, query: URLSearchParams): TaskView {
   const { key = "" } = readQuery(query, ["key"]);
-  const history = state.history();
+  const history = HISTORY_STATE.get(state);
   const link = buildLink("tasks", key);
   const { entries: changes } = history.view(undefined, CHANGES_SHOWN, (entry) => entry.link === link);
   const task = getTaskIndex(state).sorted.find(({ fact }) => fact.key === key);
@@ -59,7 +61,9 @@ function listServices({ key }: TaskFact, state: ApiState, verdicts: Verdicts): S
 }
 
 /** Lists the names under which this node's DNS server publishes the task's addresses. */
-function listNames({ body: task }: TaskFact, { dns }: ApiState): string[] {
+function listNames({ body: task }: TaskFact, state: ApiState): string[] {
   const names = generateRecords({ kind: "task", task }).flatMap(({ name, data }) => ("address" in data ? name : []));
-  return [...new Set(names)].filter((name) => [TYPE.A, TYPE.AAAA].some((type) => dns()?.answers(name, type).length));
+  return [...new Set(names)].filter((name) =>
+    [TYPE.A, TYPE.AAAA].some((type) => DNS_STATE.read(state)?.answers(name, type).length),
+  );
 }

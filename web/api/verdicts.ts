@@ -1,5 +1,6 @@
 import type { Finding, Subject } from "../../agent/health/finding.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { PATH_STATE } from "../../diagnosis/agent/state.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
@@ -69,19 +70,19 @@ export class Verdicts {
   readonly #silentPeers = new Set<string>();
   /** The other nodes that have more failing tasks than they name. */
   readonly #partlyReported: ReadonlySet<string>;
-  readonly #readPaths: ApiState["paths"];
+  readonly #readPaths: () => readonly PathObservation[];
   /** Built on demand, because only the node views show the probe results. */
   #paths: ReadonlyMap<string, PathObservation> | undefined;
   readonly #byPeer = new Map<string, Assessment>();
   readonly #self: string;
   readonly #nodes: Snapshot["nodes"];
 
-  constructor(state: Pick<ApiState, "findings" | "paths" | "self" | "facts">) {
+  constructor(state: Pick<ApiState, "findings" | "self" | "facts">) {
     this.#findings = state.findings("all");
     this.#self = state.self.id;
     this.#nodes = state.facts().nodes;
-    this.#readPaths = () => state.paths();
-    for (const path of state.paths()) if (isSilent(path)) this.#silentPeers.add(path.node);
+    this.#readPaths = () => PATH_STATE.get(state);
+    for (const path of PATH_STATE.get(state)) if (isSilent(path)) this.#silentPeers.add(path.node);
     for (const finding of this.#findings)
       for (const { type, id } of finding.subjects) {
         const byId = this.#bySubject.getOrInsertComputed(type, () => new Map());

@@ -1,6 +1,7 @@
 import { readNumber, readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
+import { HISTORY_STATE } from "../agent/history.ts";
 import { l7RouteView, l7View } from "./l7.ts";
 import { namesView, nameView } from "./names.ts";
 import { networksView, networkView } from "./networks.ts";
@@ -51,7 +52,7 @@ function historyView(state: ApiState, query: URLSearchParams): HistoryView {
   const { until, ...params } = readQuery(query, [...WINDOW_KEYS, "until"]);
   const { words, limit } = readWindow(params);
   const seconds = readNumber("until", until, { min: 0, max: MAX_UNIX_SECONDS, fallback: MAX_UNIX_SECONDS });
-  return state
-    .history()
-    .view(seconds * 1000, limit, ({ object, text, where = "" }) => hasWords(words, [object, text, where]));
+  return HISTORY_STATE.get(state).view(seconds * 1000, limit, ({ object, text, where = "" }) =>
+    hasWords(words, [object, text, where]),
+  );
 }

@@ -1,4 +1,5 @@
 import type { ApiState } from "../../agent/http/state.ts";
+import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { vipName } from "../../l4lb/api/vips.ts";
 import type { VipReport } from "../../l4lb/report.ts";
 import { collectBackends, type Member, type VipRow } from "../../l4lb/row.ts";
@@ -46,7 +47,7 @@ const groupsByRow = new WeakMap<VipRow, Group>();
 
 /** Lists all virtual IPs, failing ones first. The list is empty if no data plane is running. */
 export function listLocalVips(state: ApiState, verdicts: Verdicts): ListedVip[] {
-  const vips = state.vips()?.current();
+  const vips = VIP_STATE.read(state)?.current();
   if (vips === undefined) return [];
   const found = assessFindings(verdicts.ofKind("vips-failing"));
   // After a data plane error, a virtual IP that is still in the kernel may work.

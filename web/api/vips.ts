@@ -1,6 +1,7 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
+import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { requireVips } from "../../l4lb/api/vips.ts";
 import type { BackendCounters, ServiceCounters } from "../../l4lb/dataplane.ts";
@@ -37,7 +38,7 @@ export function countConditions(rows: readonly { readonly condition: Condition }
 
 export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
   const window = readWindow(readQuery(query, WINDOW_KEYS));
-  const vips = requireVips(state.vips());
+  const vips = requireVips(VIP_STATE.read(state));
   const verdicts = new Verdicts(state);
   const all = listLocalVips(state, verdicts);
   const listSearchTerms = (vip: ListedVip): string[] => [
@@ -67,7 +68,7 @@ export function vipsView(state: ApiState, query: URLSearchParams): VipsView {
 /** Returns the details and trace of the virtual IP selected by `vip` and `protocol`. */
 export function vipView(state: ApiState, query: URLSearchParams): VipView {
   const { vip = "", protocol = "tcp" } = readQuery(query, ["vip", "protocol"]);
-  const vips = requireVips(state.vips());
+  const vips = requireVips(VIP_STATE.read(state));
   const verdicts = new Verdicts(state);
   const group = listLocalVips(state, verdicts).find((each) => each.name === vip && each.protocol === protocol);
   const { host: name, port } = parseEndpoint(vip);

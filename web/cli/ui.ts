@@ -1,8 +1,8 @@
 import { hostname } from "node:os";
 import type { Command } from "commander";
 import { type ApiOptions, queryAgent, resolveApiAddress, withApi } from "../../agent/cli/api-option.ts";
-import type { App } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
+import type { App } from "../../agent/feature.ts";
 import { formatHost } from "../../lib/endpoint.ts";
 import { splitWords } from "../../lib/words.ts";
 

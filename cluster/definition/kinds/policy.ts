@@ -17,3 +17,7 @@ export const policyKind: RecordKind<StoredPolicies> = {
   schema: v.object({ at: v.pipe(v.number(), v.safeInteger(), v.minValue(0)), entries: v.string() }),
   rank: ({ at }) => [at],
 };
+
+export const POLICY_NAME = /^[a-z0-9](?:[a-z0-9._-]{0,61}[a-z0-9])?$/;
+
+export const MAX_POLICY_BYTES = 65_536;

@@ -3,7 +3,10 @@ import type { Feature } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
 import { readQuery } from "../../../agent/http/query.ts";
 import { get, ok, post } from "../../../agent/http/route-builders.ts";
+import { dcosRoutes } from "../../api/dcos-routes.ts";
 import { migrationRequest } from "../../api/migration.ts";
+import { DCOS_SETTINGS } from "../settings.ts";
+import { DCOS_CLUSTER_STATE } from "../state.ts";
 
 const EXAMPLE = '{"publishers": "on" or "off"}';
 
@@ -11,18 +14,21 @@ const EXAMPLE = '{"publishers": "on" or "off"}';
 export const dcosClusterFeature: Feature = {
   name: "dcos-cluster",
   since: "0.3.0",
+  needs: [clusterFeature],
+  settings: DCOS_SETTINGS,
   async start(context) {
     const { Migration } = await import("./start.ts");
     return new Migration({ ...context, source: context.get(clusterFeature).source });
   },
-  routes: (state) => [
+  routes: (state, metrics) => [
+    ...dcosRoutes(state, metrics),
     get("/v1/migration", async ({ query }) => {
       readQuery(query, []);
-      return ok(await state.dcosCluster().status());
+      return ok(await DCOS_CLUSTER_STATE.get(state).status());
     }),
     post("/v1/migration", async (body) => {
       const request = validateBody(migrationRequest, body, "start or stop the publishers", EXAMPLE);
-      return state.dcosCluster().change(request);
+      return DCOS_CLUSTER_STATE.get(state).change(request);
     }),
   ],
 };

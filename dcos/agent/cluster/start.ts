@@ -1,5 +1,5 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
-import type { FeatureState } from "../../../agent/http/state.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { dcosNodeId, isDcosNodeId } from "../../../cluster/allocation/dcos-id.ts";
 import { requireSynced } from "../../../cluster/change-support.ts";
 import { findCoordinator } from "../../../cluster/dcos/coordinator.ts";
@@ -17,6 +17,7 @@ import { truncateList } from "../../../lib/log.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import type { MigrationRequest, MigrationStatus } from "../../api/migration.ts";
 import { describeRefreshFailure } from "../findings.ts";
+import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../state.ts";
 import { watchDepartures } from "./departures.ts";
 import { LIST_HOSTS, readAgents, readInventory } from "./inventory.ts";
 import { buildMigrationStatus } from "./status.ts";
@@ -30,7 +31,7 @@ export type MigrationOptions = Pick<FeatureContext, "config" | "state" | "clock"
 
 /** Serves `migrate status` and `migrate finish`, and shares this host's part of the status. */
 export class Migration implements RunningFeature {
-  readonly state: Pick<FeatureState, "dcosCluster"> = { dcosCluster: () => this };
+  readonly state: SlotValues = { ...DCOS_CLUSTER_STATE.provide(() => this) };
   readonly #options: MigrationOptions;
   readonly #cancels: Cancel[] = [];
   readonly #hostsWithLostTasks = memoLast(
@@ -119,9 +120,9 @@ export class Migration implements RunningFeature {
 
   #poll(): void {
     const { state, source, retries } = this.#options;
-    const publisher = state.publisher();
+    const publisher = PUBLISHER_STATE.read(state);
     if (publisher !== undefined) source.dcos?.publishPublisherState(publisher.state);
-    const failure = state.migration()?.refreshFailure;
+    const failure = MIGRATION_STATE.read(state)?.refreshFailure;
     source.dcos?.publishRefreshFailure(failure && describeRefreshFailure(failure));
     const hosts = truncateList(this.#listCutOffHosts(), MAX_HOSTS_SHOWN).join(", ");
     const problem =

@@ -1,8 +1,8 @@
 import { existsSync, realpathSync } from "node:fs";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
-import { isInstalled, listMissingPlugins, uninstallPlugins } from "../../../agent/host/cni-install.ts";
 import { runProgram } from "../../../agent/host/run-program.ts";
 import { executable } from "../../../agent/host/self.ts";
+import { isInstalled, listMissingPlugins, uninstallPlugins } from "../../../containers/cni-install.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { startLoop } from "../../../lib/loop.ts";
 import { PathHistory } from "../../../lib/path-history.ts";

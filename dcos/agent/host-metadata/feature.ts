@@ -1,12 +1,15 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature } from "../../../agent/feature.ts";
+import { HOST_SOURCES } from "../../../agent/http/nodes.ts";
 import { dnsFeature } from "../../../dns/agent/feature.ts";
+import { addUnmigratedHosts } from "../../api/unmigrated-hosts.ts";
 import { clusterIdResources } from "./cluster-id-file.ts";
 
 /** The host's public addresses, the DC/OS cluster ID and the list of unmigrated hosts. */
 export const hostMetadataFeature: Feature = {
   name: "host-metadata",
   since: "0.3.0",
+  needs: [clusterFeature],
   isEnabled: (config) =>
     config.migration_mode !== "none" ||
     [config.dns_public_addresses, config.dns_public_command, config.dns_cluster_id].some((value) => value !== ""),
@@ -16,4 +19,5 @@ export const hostMetadataFeature: Feature = {
     return new RunningHostMetadata({ ...context, source, dns: context.find(dnsFeature) });
   },
   resources: async (host) => clusterIdResources(host),
+  extensions: [HOST_SOURCES.add(addUnmigratedHosts)],
 };

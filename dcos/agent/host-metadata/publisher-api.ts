@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { exchange } from "../../../agent/http/client.ts";
-import type { DaemonHost } from "../../../agent/http/state.ts";
 import { validateJson } from "../../../lib/schema.ts";
+import type { DaemonHost } from "../state.ts";
 import { isClusterId } from "./cluster-id-file.ts";
 
 const TIMEOUT_MS = 5000;

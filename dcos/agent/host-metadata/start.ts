@@ -1,6 +1,6 @@
 import type { Config } from "../../../agent/config/config.ts";
 import type { RunningFeature } from "../../../agent/feature.ts";
-import type { DaemonHost, FeatureState } from "../../../agent/http/state.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { AgentDns } from "../../../dns/agent-dns.ts";
 import { parseName } from "../../../dns/name.ts";
@@ -13,6 +13,7 @@ import type { Retries } from "../../../lib/retries.ts";
 import { withTimeLimit } from "../../../lib/time-limit.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { PUBLISHER_API_PORT } from "../../host/publisher.ts";
+import { type DaemonHost, HOST_METADATA_STATE } from "../state.ts";
 import { isClusterId, readClusterId, saveClusterId } from "./cluster-id-file.ts";
 import { detectPublicAddresses, parseAddresses } from "./public-addresses.ts";
 import { fetchClusterId, fetchHosts } from "./publisher-api.ts";
@@ -35,7 +36,7 @@ export interface HostMetadataOptions {
   readonly clock: Clock;
   readonly random: () => number;
   readonly retries: Pick<Retries, "attempt">;
-  readonly source: Pick<ClusterSource, "publishMetadata"> & { readonly facts: Pick<ClusterSource["facts"], "view"> };
+  readonly source: Pick<ClusterSource, "publishFields"> & { readonly facts: Pick<ClusterSource["facts"], "view"> };
   /** Undefined if DNS is disabled. */
   readonly dns:
     | {
@@ -48,7 +49,7 @@ export interface HostMetadataOptions {
 
 /** Discovers the host's metadata and passes it to DNS, the API and the other nodes. */
 export class RunningHostMetadata implements RunningFeature {
-  readonly state: Pick<FeatureState, "hostMetadata">;
+  readonly state: SlotValues;
   readonly #options: HostMetadataOptions;
   readonly #publisherPort: number;
   readonly #loops: Loop[] = [];
@@ -62,7 +63,12 @@ export class RunningHostMetadata implements RunningFeature {
     const { config, dns, publisherPort = PUBLISHER_API_PORT } = options;
     this.#options = options;
     this.#publisherPort = publisherPort;
-    this.state = { hostMetadata: { clusterId: () => this.#clusterId, daemonHosts: () => this.#listDaemonHosts() } };
+    this.state = {
+      ...HOST_METADATA_STATE.provide(() => ({
+        clusterId: () => this.#clusterId,
+        daemonHosts: () => this.#listDaemonHosts(),
+      })),
+    };
     const detects = config.dns_public_addresses === "" && config.dns_public_command !== "";
     this.#publicAddresses = parseAddresses(splitWords(config.dns_public_addresses));
     const isMigrated = config.migration_mode !== "none";
@@ -97,10 +103,7 @@ export class RunningHostMetadata implements RunningFeature {
   #publish(): void {
     const { source, dns } = this.#options;
     const [publicAddresses, dcosClusterId] = [this.#publicAddresses, this.#clusterId];
-    source.publishMetadata({
-      ...(publicAddresses.length > 0 && { publicAddresses }),
-      ...(dcosClusterId !== undefined && { dcosClusterId }),
-    });
+    source.publishFields({ publicAddresses: publicAddresses.length > 0 ? publicAddresses : undefined, dcosClusterId });
     dns?.dns.setPublicAddresses(publicAddresses);
     if (dcosClusterId !== undefined) dns?.dns.setClusterId(dcosClusterId);
   }

@@ -1,4 +1,5 @@
 import type { Config } from "../../../agent/config/config.ts";
+import type { SystemProgramRunner } from "../../../agent/host/system-program.ts";
 import { Ipsets } from "../../../kernel/ipset.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { VIP_SETS } from "../../../l4lb/dataplanes/ipvs-sets.ts";
@@ -8,7 +9,6 @@ import type { Log } from "../../../lib/log.ts";
 import type { Retries } from "../../../lib/retries.ts";
 import { Iptables } from "../../host/iptables.ts";
 import { IPVS_MODULES, loadModules } from "../../host/modules.ts";
-import type { SystemProgramRunner } from "../../host/program.ts";
 import {
   buildExemptionRules,
   buildMasqueradeRules,

@@ -1,6 +1,7 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import { runSystemProgram } from "../../../agent/host/system-program.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { startLoop } from "../../../lib/loop.ts";
-import { runSystemProgram } from "../../host/program.ts";
 import { DcosRules } from "./reconciler.ts";
 
 const FIRST_RETRY_MS = 1000;
@@ -11,7 +12,7 @@ export async function startDcosRules(context: FeatureContext): Promise<RunningFe
     ...context,
     run: runSystemProgram,
     hasIpv6Vips: () =>
-      Iterator.from(state.vips()?.current()?.rows() ?? []).some(({ service }) => service.ip.family === 6),
+      Iterator.from(VIP_STATE.read(state)?.current()?.rows() ?? []).some(({ service }) => service.ip.family === 6),
   });
   // The data plane opens next. The rules do not delay startup, because iptables can wait for its lock.
   await rules.loadIpvs();

@@ -2,10 +2,11 @@ import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { hasLegacyJournal } from "../../host/migration.ts";
 import { readRefreshFailure } from "../../host/refresh-failure.ts";
 import { MIGRATION_RULES, type MigrationObservations } from "../findings.ts";
+import { MIGRATION_STATE, PUBLISHER_STATE } from "../state.ts";
 
 const FINDINGS: FeatureFindings<MigrationObservations> = {
   rules: MIGRATION_RULES,
-  observe: (state) => ({ publisher: state.publisher(), migration: state.migration() }),
+  observe: (state) => ({ publisher: PUBLISHER_STATE.read(state), migration: MIGRATION_STATE.read(state) }),
 };
 
 /**
@@ -17,17 +18,18 @@ export const dcosUnitsFeature: Feature = {
   since: "0.3.0",
   async start({ config, files, clock, retries }) {
     const migration = { isOutdated: hasLegacyJournal(files, config.state_dir) };
-    if (config.migration_mode === "none" && !migration.isOutdated) return { stop() {} };
+    if (config.migration_mode === "none" && !migration.isOutdated) return {};
     const { PublisherSupervisor, runSystemctl } = await import("./publisher.ts");
     const supervisor = new PublisherSupervisor({ config, files, clock, retries, systemctl: runSystemctl });
     return {
       state: {
-        publisher: () => supervisor.report(),
-        migration: () => ({ ...migration, refreshFailure: readRefreshFailure(files) }),
+        ...PUBLISHER_STATE.provide(() => supervisor.report()),
+        ...MIGRATION_STATE.provide(() => ({ ...migration, refreshFailure: readRefreshFailure(files) })),
       },
       reload: () => supervisor.reload(),
       stop: () => supervisor.stop(),
     };
   },
   findings: FINDINGS,
+  commands: () => require("../../cli/commands.ts") as typeof import("../../cli/commands.ts"),
 };

@@ -1,13 +1,16 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import { DNS_STATE } from "../../../dns/agent/state.ts";
 import { type Endpoint, tryParseUpstream } from "../../../dns/endpoint.ts";
 import { lookUpRoutes } from "../../../kernel/route-lookup.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { Service } from "../../../l4lb/service.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { type CanaryPlacement, isOpenOverlay } from "../../../overlay/canary.ts";
+import { POLICY_STATE } from "../../../policy/api/policies.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import type { Explanation } from "../../evidence/model.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
@@ -99,7 +102,7 @@ export class CanaryChecks {
 
   #selectDns(): Selection {
     const { config, state } = this.#context;
-    const dns = state.dns();
+    const dns = DNS_STATE.read(state);
     if (dns === undefined) return "dns is off";
     const { listening } = dns.report();
     const endpoint = splitWords(config.dns_addresses)
@@ -119,11 +122,10 @@ export class CanaryChecks {
   /** A direct query is the only traffic that leaves the cluster, so it also tests forwarding to the uplink. */
   #selectUpstream(): Selection {
     const { state, kernel, clock, random } = this.#context;
-    if (state.dns() === undefined) return "dns is off";
+    if (DNS_STATE.read(state) === undefined) return "dns is off";
     if (this.#isSealed()) return "the network has no access to the outside";
     const upstreams =
-      state
-        .dns()
+      DNS_STATE.read(state)
         ?.report()
         .forwarding.zones.find(({ zone }) => zone === "")?.upstreams ?? [];
     const endpoint = upstreams
@@ -185,7 +187,7 @@ export class CanaryChecks {
   }
 
   #selectVip(): Selection {
-    const vips = this.#context.state.vips();
+    const vips = VIP_STATE.read(this.#context.state);
     if (vips === undefined) return "l4lb is off";
     const { v4 } = this.#site;
     const service = buildCanaryService(v4);
@@ -232,8 +234,8 @@ export class CanaryChecks {
 
   #selectBackends(): Selection {
     const { state, find } = this.#context;
-    const vips = state.vips()?.current();
-    if (vips === undefined) return state.vips() === undefined ? "l4lb is off" : "the data plane is not ready";
+    const vips = VIP_STATE.read(state)?.current();
+    if (vips === undefined) return VIP_STATE.read(state) === undefined ? "l4lb is off" : "the data plane is not ready";
     if (vips.serviceCount === 0) return "the cluster has no virtual IP";
     // A policy would refuse the canary, or an audit would record it.
     if (this.#hasPolicies()) return "the canary does not contact tasks while a network policy exists";
@@ -299,7 +301,7 @@ export class CanaryChecks {
   }
 
   #hasPolicies(): boolean {
-    return this.#context.state.policy().observeAudit() !== undefined;
+    return POLICY_STATE.get(this.#context.state).observeAudit() !== undefined;
   }
 }
 

@@ -1,6 +1,9 @@
-import type { AppliedOverlay, FeatureContext } from "../../../agent/feature.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { overlayRange } from "../../../cluster/networks/subnet.ts";
+import { DNS_STATE } from "../../../dns/agent/state.ts";
 import type { DroppedPath, DropWatch } from "../../../kernel/trace/drop-watch.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { contains, formatIp, parseIp } from "../../../lib/address.ts";
 import { isCanaryLink } from "../../../lib/canary.ts";
 import type { Cancel } from "../../../lib/clock.ts";
@@ -102,7 +105,7 @@ export class ClientWatch {
 
   /** Failures from before a repair of the virtual IPs say nothing about the repaired rules. */
   followRepairs(): void {
-    const vips = this.#context.state.vips()?.current();
+    const vips = VIP_STATE.read(this.#context.state)?.current();
     if (vips === undefined || vips.repairs[0] === this.#lastRepair) return;
     this.#lastRepair = vips.repairs[0];
     const addresses = new Set(Array.from(vips.rows(), ({ service }) => formatIp(service.ip)));
@@ -184,8 +187,8 @@ export class ClientWatch {
       cluster: overlay.cluster,
       self: overlay.node,
       local: this.#local(overlay),
-      dns: state.dns() === undefined ? [] : splitWords(config.dns_addresses).map(parseIp),
-      vips: state.vips()?.current()?.rows() ?? [],
+      dns: DNS_STATE.read(state) === undefined ? [] : splitWords(config.dns_addresses).map(parseIp),
+      vips: VIP_STATE.read(state)?.current()?.rows() ?? [],
     });
     if (plan === undefined || (plan.node !== undefined && this.#scope.isUnreachable(plan.node))) return undefined;
     return () => this.#capture(path, plan);

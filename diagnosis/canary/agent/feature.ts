@@ -1,11 +1,28 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import { choice, clusterDefault, since } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { listCanaryResources } from "../../../agent/probe/resources.ts";
 import type { DnsObservations } from "../../../dns/agent/rules.ts";
+import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../rules/canary.ts";
-import { reportNothingChecked } from "../report.ts";
+import { trafficFeature } from "../../traffic/agent/feature.ts";
+import { type CanaryReport, formatCanaryReport, reportNothingChecked } from "../report.ts";
 import { CANARY_METRICS } from "./metrics.ts";
 import { CANARY } from "./state.ts";
+
+const SETTINGS = since("0.3.0", {
+  canary: {
+    ...clusterDefault(
+      choice(["on", "off"], "on", "Verify the paths of containers with traffic from a test namespace."),
+    ),
+    inherited: { value: "off", keeps: "the agent adds no test container or NAT rules, and sends no probes from it" },
+  },
+});
+
+declare module "../../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
 
 const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upstreamCauses">> = {
   rules: CANARY_RULES,
@@ -20,21 +37,36 @@ const findings: FeatureFindings<CanaryObservations & Pick<DnsObservations, "upst
   },
 };
 
+declare module "../../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** The paths that traffic has verified. Older releases omit this field. */
+    readonly canary?: CanaryReport;
+  }
+}
+
 /** Verifies the paths of containers with real traffic. */
 export const canaryFeature: Feature = {
   name: "canary",
   since: "0.3.0",
-  isEnabled: (config) => config.canary !== "off" && !isDcosMode(config),
+  needs: [clusterFeature, evidenceFeature, trafficFeature, "nftables"],
+  settings: SETTINGS,
+  isEnabled: (config) => config.canary !== "off",
   isOptional: true,
   start: async (context) => new (await import("./start.ts")).RunningCanary(context),
   resources: async (host) => listCanaryResources(host),
   metrics: CANARY_METRICS,
   findings,
-  status({ config, state }) {
-    const canary = CANARY.read(state);
-    if (canary !== undefined)
-      return { canary: markContradictions(canary.report(), state.findings(), canary.clientFailures()) };
-    if (isDcosMode(config)) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
-    return { canary: reportNothingChecked(config.canary === "off" ? "canary is off" : "the canary has not started") };
+  status: {
+    read({ config, state }) {
+      const canary = CANARY.read(state);
+      if (canary !== undefined)
+        return { canary: markContradictions(canary.report(), state.findings(), canary.clientFailures()) };
+      if (isDcosMode(config)) return { canary: reportNothingChecked("the DC/OS mode has no canary") };
+      return { canary: reportNothingChecked(config.canary === "off" ? "canary is off" : "the canary has not started") };
+    },
+    format({ canary }, { now, isInactive }) {
+      if (canary === undefined) return [];
+      return formatCanaryReport(isInactive ? reportNothingChecked("the agent is not working") : canary, now);
+    },
   },
 };

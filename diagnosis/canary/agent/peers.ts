@@ -1,11 +1,12 @@
 import * as v from "valibot";
 import type { Cluster, ClusterNode } from "../../../cluster/networks/cluster.ts";
+import { CANARY_FEATURE } from "../../../cluster/node-features.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { compareText } from "../../../lib/compare-text.ts";
 import { memoLast } from "../../../lib/memo.ts";
-import { CANARY_FEATURE, type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
+import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 
 /** The time until a peer without a working canary is probed again. */
 const PAUSE_MS = 20_000;

@@ -1,7 +1,9 @@
 import { release } from "node:os";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { removeCanaryFirewall } from "../../../agent/probe/resources.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { l4lbFeature } from "../../../l4lb/agent/feature.ts";
 import { MIN_CANARY_KERNEL } from "../../../lib/canary.ts";
@@ -9,6 +11,7 @@ import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
+import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
 import { CanaryMonitor } from "../monitor.ts";
@@ -29,7 +32,7 @@ const FIRST_ROUND_MS = 500;
 
 /** Keeps the canary attached and runs its checks. */
 export class RunningCanary implements CanaryState, RunningFeature {
-  readonly state: object = CANARY.provide(this);
+  readonly state: SlotValues = CANARY.provide(() => this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #monitor: CanaryMonitor;
@@ -46,7 +49,8 @@ export class RunningCanary implements CanaryState, RunningFeature {
 
   constructor(context: FeatureContext) {
     const { clock } = context;
-    const { feed, probeAddresses } = context.get(trafficFeature);
+    const { feed } = context.get(trafficFeature);
+    const { probeAddresses } = TRAFFIC_SINK.get(context.state);
     this.#context = context;
     this.#source = context.get(clusterFeature).source;
     this.#monitor = new CanaryMonitor(clock);

@@ -1,4 +1,5 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
+import { DNS_STATE } from "../../../dns/agent/state.ts";
 import { tryParseUpstream } from "../../../dns/endpoint.ts";
 import type { UpstreamStatus } from "../../../dns/forward/upstream.ts";
 import { formatIp } from "../../../lib/address.ts";
@@ -36,7 +37,7 @@ export class UpstreamWatch {
   /** Never rejects. */
   async poll(): Promise<void> {
     const { state, clock } = this.#context;
-    const zones = state.dns()?.report().forwarding.zones ?? [];
+    const zones = DNS_STATE.read(state)?.report().forwarding.zones ?? [];
     const suspects = zones.flatMap(({ upstreams }) => upstreams).filter(isSuspect);
     const now = clock.monotonic();
     this.#failing = new Map(

@@ -5,6 +5,7 @@ import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { post } from "../../../agent/http/route-builders.ts";
 import { messageOf } from "../../../lib/error.ts";
+import { CAPTURE_STATE } from "../../agent/state.ts";
 import { RunningEvidence } from "./start.ts";
 import { listTraceTables } from "./tables.ts";
 
@@ -12,6 +13,7 @@ import { listTraceTables } from "./tables.ts";
 export const evidenceFeature: Feature<RunningEvidence> = {
   name: "evidence",
   since: "0.3.0",
+  needs: [clusterFeature],
   async start(context) {
     const { log } = context;
     await removeUnused(listResources(context), log).catch((error: unknown) =>
@@ -21,8 +23,8 @@ export const evidenceFeature: Feature<RunningEvidence> = {
   },
   resources: async (host) => listResources(host),
   routes: (state) => [
-    post("/v1/captures", (body) => state.captures().start(body)),
-    post("/v1/captures/result", (body) => state.captures().finish(body)),
+    post("/v1/captures", (body) => CAPTURE_STATE.get(state).start(body)),
+    post("/v1/captures/result", (body) => CAPTURE_STATE.get(state).finish(body)),
   ],
 };
 

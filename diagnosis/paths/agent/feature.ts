@@ -6,7 +6,7 @@ import { post } from "../../../agent/http/route-builders.ts";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { PROBE_PORTS } from "../../../lib/probe-ports.ts";
 import { strictObject } from "../../../lib/schema.ts";
-import { MAX_FLOW_TARGETS } from "./peer-probe.ts";
+import { MAX_FLOW_TARGETS, PEER_PROBE_STATE } from "./peer-probe.ts";
 
 const MAX_CONCURRENT_PROBES = 16;
 const MAX_CONCURRENT_COUNTS = 4;
@@ -49,6 +49,7 @@ const COUNT_FLOWS = defineMethod({
 export const peerProbeFeature: Feature = {
   name: "peer-probe",
   since: "0.3.0",
+  needs: [clusterFeature],
   async start(context) {
     const { rpc } = context.get(clusterFeature).source;
     const slots = { free: MAX_CONCURRENT_PROBES };
@@ -60,10 +61,10 @@ export const peerProbeFeature: Feature = {
       (await import("./udp-flows.ts")).countUdpFlows(context.kernel, countSlots, destination),
     );
     return {
-      state: {
+      state: PEER_PROBE_STATE.provide(() => ({
         probeFromPeer: ({ node, ...target }) => rpc.call(node, CONNECT_BACK, target),
         countUdpFlows: ({ node, ...destination }) => rpc.call(node, COUNT_FLOWS, destination),
-      },
+      })),
       stop() {
         stopProbes();
         stopCounts();
@@ -72,10 +73,12 @@ export const peerProbeFeature: Feature = {
   },
   routes: (state) => [
     post("/v1/probes", async (body) =>
-      state.probeFromPeer(validateBody(probeRequest, body, "probe this node from another node", EXAMPLE)),
+      PEER_PROBE_STATE.get(state).probeFromPeer(
+        validateBody(probeRequest, body, "probe this node from another node", EXAMPLE),
+      ),
     ),
     post("/v1/udp-flows", async (body) =>
-      state.countUdpFlows(validateBody(flowsRequest, body, "count UDP flows", EXAMPLE)),
+      PEER_PROBE_STATE.get(state).countUdpFlows(validateBody(flowsRequest, body, "count UDP flows", EXAMPLE)),
     ),
   ],
 };

@@ -1,3 +1,5 @@
+import { StateSlot } from "../../../agent/http/state-slot.ts";
+
 /** The body of `POST /v1/probes`: another node connects to an address of this node. */
 export interface PeerProbeRequest {
   /** The ID of the node that connects. */
@@ -27,3 +29,8 @@ export interface UdpFlowsBody {
   /** True if a program on the host has the port open. */
   readonly hasListener: boolean;
 }
+
+export const PEER_PROBE_STATE = new StateSlot<{
+  probeFromPeer(request: PeerProbeRequest): Promise<PeerProbeBody>;
+  countUdpFlows(request: UdpFlowsRequest): Promise<UdpFlowsBody>;
+}>("peer-probe");

@@ -1,13 +1,34 @@
+import { choice, live, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { TRAFFIC_TABLE } from "../table.ts";
 import { trafficFeature } from "./feature.ts";
 import { listTrafficResources } from "./resources.ts";
 import type { TrafficCounting } from "./start.ts";
 
+const SETTINGS = since("0.3.0", {
+  traffic_counters: {
+    ...live(
+      choice(
+        ["on", "connections", "off"],
+        "on",
+        "Count connections and bytes in the kernel for the service map. `connections` omits bytes, which costs less throughput.",
+      ),
+    ),
+    inherited: { value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
+    inDcosMode: { values: ["off"], reason: "the feature needs nftables" },
+  },
+});
+
+declare module "../../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
+
 /** The kernel's traffic counters. */
 export const trafficCountersFeature: Feature<TrafficCounting> = {
   name: "traffic-counters",
   since: "0.3.0",
+  needs: [trafficFeature],
+  settings: SETTINGS,
   isEnabled: (config) => config.traffic_counters !== "off",
   isOptional: true,
   start: async (context) => new (await import("./start.ts")).TrafficCounting(context, context.get(trafficFeature).feed),

@@ -1,15 +1,12 @@
 import type { Feature, RunningFeature } from "../../../agent/feature.ts";
 import { messageOf } from "../../../lib/error.ts";
+import { TRAFFIC_SINK, type TrafficSink } from "../../../overlay/agent/inputs.ts";
 import { TrafficFeed } from "../counters-feed.ts";
 import { TRAFFIC_METRICS } from "./metrics.ts";
 import { TRAFFIC } from "./state.ts";
 
 export interface RunningTraffic extends RunningFeature {
   readonly feed: TrafficFeed;
-  /** Clients that the feed hides. An address stays after its probes end, because its traffic is still counted. */
-  readonly probeAddresses: Set<string>;
-  /** Counts bytes that bypassed netfilter, if the setting asks for bytes. */
-  readonly addBytes: TrafficFeed["addBytes"];
 }
 
 /** Passes traffic readings to their listeners, which stay subscribed while the counters are off. */
@@ -20,13 +17,12 @@ export const trafficFeature: Feature<RunningTraffic> = {
     const feed = new TrafficFeed((error) => log.warn("traffic listener failed", { problem: messageOf(error) }));
     const probeAddresses = new Set<string>();
     feed.exclude(({ client }) => probeAddresses.has(client));
+    const addBytes: TrafficSink["addBytes"] = (edge, sentBytes, receivedBytes) => {
+      if (config.traffic_counters === "on") feed.addBytes(edge, sentBytes, receivedBytes);
+    };
     return {
       feed,
-      probeAddresses,
-      addBytes(edge, sentBytes, receivedBytes) {
-        if (config.traffic_counters === "on") feed.addBytes(edge, sentBytes, receivedBytes);
-      },
-      state: TRAFFIC.provide(feed),
+      state: { ...TRAFFIC.provide(() => feed), ...TRAFFIC_SINK.provide(() => ({ probeAddresses, addBytes })) },
     };
   },
   metrics: TRAFFIC_METRICS,

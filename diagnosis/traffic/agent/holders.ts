@@ -1,5 +1,6 @@
 import type { FactView, Snapshot } from "../../../facts/view.ts";
 import type { Cancel } from "../../../lib/clock.ts";
+import type { Edge } from "../../../lib/edge.ts";
 import { formatWorkload } from "../../../policy/selector.ts";
 import {
   buildClaims,
@@ -10,7 +11,6 @@ import {
   describeFact,
   type WorkloadFact,
 } from "../../../policy/workload-claims.ts";
-import type { Edge } from "../edge.ts";
 import { portKey, type Target } from "./targets.ts";
 
 const TABLES = ["tasks", "lostTasks", "endpoints", "lostEndpoints", "attachments"] as const;

@@ -1,5 +1,7 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature } from "../../../agent/feature.ts";
+import { DENIAL_LISTENERS } from "../../../policy/api/policies.ts";
+import { SERVICE_MAP_STATE } from "../api/service-map.ts";
 import { trafficFeature } from "./feature.ts";
 import { trafficRoutes } from "./routes.ts";
 
@@ -7,9 +9,11 @@ import { trafficRoutes } from "./routes.ts";
 export const serviceMapFeature: Feature = {
   name: "service-map",
   since: "0.3.0",
+  needs: [clusterFeature, trafficFeature],
   routes: trafficRoutes,
   async start(context) {
     const { ServiceMap } = await import("./service-map.ts");
     return new ServiceMap(context, context.get(clusterFeature).source, context.get(trafficFeature).feed);
   },
+  extensions: [DENIAL_LISTENERS.add((state, denial) => SERVICE_MAP_STATE.read(state)?.recordDenial(denial))],
 };

@@ -1,6 +1,6 @@
+import type { Edge } from "../../../lib/edge.ts";
 import type { Locator } from "../../../policy/agent/locator.ts";
 import type { Party } from "../../../policy/denials/denial.ts";
-import type { Edge } from "../edge.ts";
 import { HISTORY_MINUTES, MINUTE_MS, type Pair, type TrafficParty } from "../report.ts";
 import type { Holders } from "./holders.ts";
 import type { Target } from "./targets.ts";

@@ -1,5 +1,7 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
+import { L7_STATE } from "../../../l7lb/agent/state.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
 import { splitWords } from "../../../lib/words.ts";
@@ -107,7 +109,7 @@ export class TrafficRecorder {
 
   *#recordEdges({ edges }: TrafficReading): Generator<void> {
     const { state, clock } = this.#context;
-    const targeted = yield* addTargets(edges, state.vips()?.current()?.rows() ?? []);
+    const targeted = yield* addTargets(edges, VIP_STATE.read(state)?.current()?.rows() ?? []);
     const holders = yield* this.#holders.find(targeted);
     const named = targeted.values().map((edge) => [this.#namer.nameEdge(edge, holders), edge] as const);
     const traffic = yield* this.#outcomes.convert(named);
@@ -117,7 +119,7 @@ export class TrafficRecorder {
   async #recordRequests(now: number): Promise<void> {
     this.#isSampling = true;
     this.#sampledAt = now;
-    const traffic = await this.#requests.sample([...(this.#context.state.l7()?.pools() ?? [])]);
+    const traffic = await this.#requests.sample([...(L7_STATE.read(this.#context.state)?.pools() ?? [])]);
     this.#waiting.push(...traffic);
     this.#isSampling = false;
   }

@@ -3,6 +3,7 @@ import type { Route } from "../../../agent/http/route.ts";
 import { coalesceRequests, get, ok } from "../../../agent/http/route-builders.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
 import { NetError } from "../../../lib/error.ts";
+import { SERVICE_MAP_STATE } from "../api/service-map.ts";
 import { HISTORY_MINUTES, MAX_PAIRS } from "../report.ts";
 
 const PARAMETERS = ["service", "direction", "node", "vip", "protocol", "minutes", "limit"] as const;
@@ -24,9 +25,9 @@ export function trafficRoutes(state: ApiState): Route[] {
       minutes: readNumber("minutes", minutes, { min: 1, max: HISTORY_MINUTES, fallback: 5 }),
       limit: readNumber("limit", limit, { min: 1, max: MAX_PAIRS, fallback: 100 }),
     };
-    if (state.serviceMap === undefined)
-      throw new NetError("unavailable", { tried: TRIED, said: "the agent is starting" });
-    return ok(await state.serviceMap.report(query, node));
+    const map = SERVICE_MAP_STATE.read(state);
+    if (map === undefined) throw new NetError("unavailable", { tried: TRIED, said: "the agent is starting" });
+    return ok(await map.report(query, node));
   });
   return [get("/v1/traffic", answer)];
 }

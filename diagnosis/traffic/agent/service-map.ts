@@ -1,6 +1,7 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
@@ -79,7 +80,7 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     const answer = this.#syncRecorder()?.answer(query);
     if (answer === undefined)
       return { ...EMPTY, problem: "the setting traffic_counters is off, or the node is in the DC/OS mode" };
-    if (query.vip !== undefined && this.#context.state.vips()?.current()?.dataplane.kind === "socket")
+    if (query.vip !== undefined && VIP_STATE.read(this.#context.state)?.current()?.dataplane.kind === "socket")
       return { ...answer, problem: "the socket data plane does not reveal the virtual IP; filter by service instead" };
     if (status.state === "off") return { ...answer, problem: "the counters are starting" };
     if (status.state === "failed") return { ...answer, problem: status.problem.slice(0, 1000) };

@@ -1,4 +1,5 @@
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { TimedSetReader } from "../../../kernel/nft/timed-set.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";

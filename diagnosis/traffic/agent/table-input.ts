@@ -1,6 +1,6 @@
 import type { Config } from "../../../agent/config/config.ts";
-import type { AppliedOverlay } from "../../../agent/feature.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../../../cluster/definition/kinds/encryption.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { formatIp, hostPrefix, networkPrefix, overlaps, type Prefix, parseIp } from "../../../lib/address.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos-ports.ts";

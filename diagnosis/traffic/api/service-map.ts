@@ -1,3 +1,4 @@
+import { StateSlot } from "../../../agent/http/state-slot.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
 import type { TrafficQuery, TrafficReport } from "../report.ts";
 
@@ -7,3 +8,5 @@ export interface ServiceMapState {
   /** Adds newly refused packets to this node's history. */
   recordDenial(denial: Denial): void;
 }
+
+export const SERVICE_MAP_STATE = new StateSlot<ServiceMapState>("service-map");

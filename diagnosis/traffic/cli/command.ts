@@ -1,7 +1,7 @@
 import { type Command, Option } from "commander";
 import { withApi } from "../../../agent/cli/api-option.ts";
-import type { App } from "../../../agent/cli/app.ts";
 import { integerInRange } from "../../../agent/cli/checked.ts";
+import type { App } from "../../../agent/feature.ts";
 import { HISTORY_MINUTES, MAX_PAIRS } from "../report.ts";
 import type { TrafficOptions } from "./format.ts";
 

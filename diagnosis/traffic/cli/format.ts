@@ -1,6 +1,7 @@
 import { type ApiOptions, queryAgent } from "../../../agent/cli/api-option.ts";
-import { type App, EXIT } from "../../../agent/cli/app.ts";
+import { EXIT } from "../../../agent/cli/app.ts";
 import { formatAge, formatCount, show, table } from "../../../agent/cli/output.ts";
+import type { App } from "../../../agent/feature.ts";
 import {
   formatByteRate,
   formatBytes,

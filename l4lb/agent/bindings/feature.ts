@@ -1,12 +1,15 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import type { AppliedOverlay, Feature, FeatureFindings, RunningFeature } from "../../../agent/feature.ts";
+import type { Feature, FeatureFindings, RunningFeature } from "../../../agent/feature.ts";
 import { get, post, withoutQuery } from "../../../agent/http/route-builders.ts";
 import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { DNS_STATE } from "../../../dns/agent/state.ts";
 import type { ProbedAddresses } from "../../../facts/kinds/node.ts";
 import { type Binding, type BindingSource, Bindings } from "../../../lib/bindings.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import { SHARING_RULES, type SharingObservations } from "../rules/sharing.ts";
+import { BINDINGS_STATE, SHARED_CLAIMS, VIP_STATE } from "../state.ts";
 import { listGateways, listOverlayRanges, selectReserved } from "./reserved.ts";
 
 export interface RunningBindings extends RunningFeature {
@@ -19,8 +22,8 @@ const MAX_CLAIMS = 10;
 const findings: FeatureFindings<SharingObservations> = {
   rules: SHARING_RULES,
   observe(state) {
-    const pools = [...(state.l7()?.pools() ?? [])].flatMap((pool) => pool.sharedClaims?.() ?? []);
-    const vips = state.vips()?.current()?.sharedClaims() ?? [];
+    const pools = SHARED_CLAIMS.list(state.features).flatMap((list) => list(state));
+    const vips = VIP_STATE.read(state)?.current()?.sharedClaims() ?? [];
     return { sharedClaims: [...vips.slice(0, MAX_CLAIMS), ...pools.slice(0, MAX_CLAIMS)] };
   },
 };
@@ -33,6 +36,7 @@ function listBindings(records: ReadonlyMap<string, Omit<Binding, "target">>): Bi
 export const bindingsFeature: Feature<RunningBindings> = {
   name: "bindings",
   since: "0.3.0",
+  needs: [clusterFeature],
   async start(context) {
     const { kernel, state, retries, log } = context;
     const { source } = context.get(clusterFeature);
@@ -43,10 +47,11 @@ export const bindingsFeature: Feature<RunningBindings> = {
       const operation = "publish the addresses of this node";
       try {
         const addresses = known?.addresses ?? kernel.addresses();
-        const host = { addresses, advertised: source.self.addresses, dns: state.dns()?.report() };
+        const host = { addresses, advertised: source.self.addresses, dns: DNS_STATE.read(state)?.report() };
         const overlayRanges = listOverlayRanges(source);
         const gateways = listGateways(known?.routes ?? kernel.routes(), overlayRanges);
-        source.publishReserved({ ...selectReserved({ ...host, overlayRanges }), gateways, ...(probed && { probed }) });
+        const reserved = { ...selectReserved({ ...host, overlayRanges }), gateways, ...(probed && { probed }) };
+        source.publishFields({ reserved });
         retries.note(operation, undefined);
       } catch (error) {
         retries.note(operation, messageOf(error));
@@ -64,19 +69,18 @@ export const bindingsFeature: Feature<RunningBindings> = {
         probed = next;
         publish();
       },
-      state: { bindings: () => ({ list: () => listBindings(definition.list(bindingKind)), change }) },
+      state: BINDINGS_STATE.provide(() => ({ list: () => listBindings(definition.list(bindingKind)), change })),
       // The overlay runs a pass after every change of the host's addresses, so this feature needs no timer.
       overlayApplied: publish,
       reload: () => publish(),
-      stop() {},
     };
   },
   routes: (state) => [
     get(
       "/v1/bindings",
-      withoutQuery(() => state.bindings().list()),
+      withoutQuery(() => BINDINGS_STATE.get(state).list()),
     ),
-    post("/v1/bindings", (body) => state.bindings().change(body)),
+    post("/v1/bindings", (body) => BINDINGS_STATE.get(state).change(body)),
   ],
   findings,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),

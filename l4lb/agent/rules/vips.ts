@@ -1,12 +1,11 @@
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule, RuleMatch } from "../../../agent/health/rule.ts";
-import type { Observations, UnreachableNode } from "../../../diagnosis/observations.ts";
-import { isHostUp } from "../../../diagnosis/rules/paths.ts";
+import { isHostUp, type ReachObservations, type UnreachableNode } from "../../../agent/health/unreachable.ts";
 import { truncateList } from "../../../lib/log.ts";
 
 const MAX_NODES_SHOWN = 3;
 
-export interface VipObservations extends Pick<Observations, "missing"> {
+export interface VipObservations extends ReachObservations {
   readonly vips?: ObservedVips;
 }
 

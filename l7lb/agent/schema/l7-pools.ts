@@ -1,20 +1,26 @@
-import { choice, listOf, type Setting } from "../../../agent/config/kinds.ts";
+import { choice, listOf, live, since } from "../../../agent/config/kinds.ts";
 
 /** The settings for Edge-LB pools. */
 export const L7_POOL_SETTINGS = {
-  l7_pool_roles: listOf(
+...since("0.3.0", {
+l7_pool_roles: listOf(
     "Mesos roles",
     /^(?:\*|[\w./-]+)$/,
     "Pool roles that this node serves, such as slave_public. If set, the node applies each pool's role, constraints and count. If empty, the node serves every pool.",
   ),
-  l7_pool_attributes: listOf(
+l7_pool_attributes: listOf(
     "NAME:VALUE pairs",
     /^[\w./-]+:[\w./-]+$/,
     "Attributes of this node for pool constraints, such as zone:east.",
   ),
-  l7_pool_errors: choice(
+}),
+...since("0.4.0", {
+l7_pool_errors: {
+...live(choice(
     ["fail", "warn"],
     "fail",
     "Result of pool commands on this node if a port is in use, or if other nodes or backends fail.",
-  ),
-} as const satisfies Readonly<Record<string, Setting>>;
+  )),
+inherited: { value: "warn", keeps: "pool commands keep their exit statuses, and do not wait for other nodes" }},
+}),
+};

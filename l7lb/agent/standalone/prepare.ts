@@ -1,4 +1,5 @@
-import type { Config, Key, Settings } from "../../../agent/config/config.ts";
+import type { Config, Settings } from "../../../agent/config/config.ts";
+import type { Key } from "../../../agent/config/schema.ts";
 import { LocalFacts } from "../../../cluster/local-facts.ts";
 import type { PoolDocuments } from "../../../cluster/pool-documents.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";

@@ -1,10 +1,11 @@
 import { readdirSync, statSync } from "node:fs";
 import { type Config, DEFAULT_CONFIG_FILE, inspectConfig } from "../../../agent/config/config.ts";
+import type { Schema } from "../../../agent/config/schema.ts";
 import { readText } from "../../../lib/text-file.ts";
 
 const MAX_FILE_BYTES = 4 << 20;
 
-/** Lists the settings of the `dcos-net l7 marathon-lb` processes that use this run directory. */
+/** Lists the core and layer 7 settings of the `dcos-net l7 marathon-lb` processes that use this run directory. */
 export function listStandaloneProcesses(runDir: string): Config[] {
   return readdirSync("/proc").flatMap((name) => {
     try {
@@ -31,7 +32,8 @@ function readSettings(proc: string, words: readonly string[]): Config {
   const variables = readWords(`${proc}/environ`);
   const env: Record<string, string> = Object.fromEntries(variables.map((each) => each.split(/=(.*)/s, 2)));
   const file = readOption(words, "--config")[0] ?? env["DCOS_NET_CONFIG"] ?? DEFAULT_CONFIG_FILE;
-  return inspectConfig({ text: readText(resolveIn(proc, file), MAX_FILE_BYTES), file, env }).config;
+  const schema = buildSchema([{ settings: L7_SETTINGS }]);
+  return inspectConfig(schema, { text: readText(resolveIn(proc, file), MAX_FILE_BYTES), file, env }).config;
 }
 
 /** Returns the words between each occurrence of an option and the next option. */

@@ -1,5 +1,4 @@
 import { hasTable, listTable } from "../../../agent/cleanup/feature-tables.ts";
-import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { EGRESS_TABLE } from "../../egress.ts";
 
@@ -7,7 +6,7 @@ import { EGRESS_TABLE } from "../../egress.ts";
 export const egressFeature: Feature = {
   name: "egress",
   since: "0.4.0",
-  isEnabled: (config) => !isDcosMode(config),
+  needs: ["nftables"],
   start: async (context) => new (await import("./reconciler.ts")).EgressReconciler(context),
   tables: [EGRESS_TABLE],
   resources: async (host) => listTable(host, EGRESS_TABLE, { since: "0.4.0" }),

@@ -1,11 +1,13 @@
 import { readTableOutline } from "../../../agent/cleanup/tables.ts";
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
+import { NAT_USERS } from "../inputs.ts";
 
 const DRIFT_CHECK_INTERVAL_MS = 2000;
 const OPERATION = "masquerade traffic to external addresses in the overlay ranges";
@@ -45,7 +47,7 @@ export class EgressReconciler implements RunningFeature {
   /** A masquerade rule enables connection tracking, which this table must not be the first to do. */
   #usesNat(): boolean {
     const { kernel, state } = this.#dependencies;
-    if (state.vips()?.current()?.dataplane.kind === "nftables") return true;
+    if (NAT_USERS.list(state.features).some((usesNat) => usesNat(state))) return true;
     return Object.values(MASQUERADE).some(({ family, name }) => readTableOutline(kernel, family, name) !== undefined);
   }
 }

@@ -2,8 +2,8 @@ import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { DirectoryChanges } from "../../../agent/directory-changes.ts";
 import type { Feature, RunningFeature } from "../../../agent/feature.ts";
-import { dockerFeature } from "../../../containers/docker/feature.ts";
 import { memoUntilChange } from "../../../lib/memo.ts";
+import { CONTAINER_ENGINE } from "../inputs.ts";
 import { listPortMapperBridges } from "./mapped-bridges.ts";
 import type { HostFirewall } from "./start.ts";
 
@@ -11,11 +11,12 @@ import type { HostFirewall } from "./start.ts";
 export const hostFirewallFeature: Feature<RunningFeature & Pick<HostFirewall, "whenOpen">> = {
   name: "host_firewall",
   since: "a5a9f4e",
+  needs: [clusterFeature],
   isEnabled: (config) => config.host_firewall === "on",
   async start(context) {
     const { config, files } = context;
     const { source } = context.get(clusterFeature);
-    const docker = context.find(dockerFeature);
+    const docker = CONTAINER_ENGINE.read(context.state);
     const { startHostFirewall } = await import("./start.ts");
     const changes = new DirectoryChanges(context, config.cni_dir);
     const listMappedBridges = memoUntilChange(changes, () => listPortMapperBridges(files, config.cni_dir));

@@ -1,4 +1,5 @@
 import type { Config } from "../../../agent/config/config.ts";
+import type { LocalNetwork } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
 import { firewalldMarkerDir, hasFirewalld, openFirewalld } from "../../../firewall/host/firewalld.ts";
@@ -16,7 +17,6 @@ import { startLoop } from "../../../lib/loop.ts";
 import { memoUntilChange } from "../../../lib/memo.ts";
 import type { Retries } from "../../../lib/retries.ts";
 import { splitWords } from "../../../lib/words.ts";
-import type { LocalNetwork } from "../../cni-config.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
 
 const OPERATION = "allow overlay traffic through the host firewall";

@@ -1,7 +1,7 @@
-import type { AppliedOverlay } from "../../../agent/feature.ts";
 import { findOverlayAssignment } from "../../../cluster/allocation/overlay-entries.ts";
 import type { ChangeSource } from "../../../cluster/change-support.ts";
 import { toSpecs } from "../../../cluster/desired-network.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { OverlayRange } from "../../../cluster/networks/cluster.ts";
 import { formatPrefix } from "../../../lib/address.ts";
 import type { Clock } from "../../../lib/clock.ts";
@@ -9,9 +9,7 @@ import { NetError } from "../../../lib/error.ts";
 import { pollUntil } from "../../../lib/poll.ts";
 import { withTimeLimit } from "../../../lib/time-limit.ts";
 import type { EnsureRequest, NetworkResult, NetworkSpec } from "../../api/networks.ts";
-
 import { findFlatMismatch } from "./flat-plan.ts";
-
 import { networkInEffect } from "./report.ts";
 
 /** Shorter than the 30 seconds for which Docker waits for a plugin. */

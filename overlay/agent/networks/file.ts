@@ -1,5 +1,4 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import type { NetworkObservation } from "../../../agent/health/rules/settings.ts";
 import type { OverlayNetwork } from "../../../cluster/allocation/network.ts";
 import { requireNoObstacles } from "../../../cluster/allocation/reconfigure.ts";
 import type { Registry } from "../../../cluster/allocation/registry.ts";
@@ -21,6 +20,7 @@ import { every } from "../../../lib/every.ts";
 import { publishedCount } from "./changes.ts";
 import { changesAccess } from "./plan.ts";
 import { networkInEffect } from "./report.ts";
+import type { NetworkObservation } from "./rules.ts";
 import { requireUnusedAddresses } from "./static-addresses.ts";
 
 const POLL_MS = 500;

@@ -1,6 +1,6 @@
-import type { AppliedOverlay } from "../../../agent/feature.ts";
 import type { ChangeSource } from "../../../cluster/change-support.ts";
 import { supportsDefinition } from "../../../cluster/definition/support.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { NetworkDelay } from "../../../cnm-driver/reconcile.ts";
 import type { Family } from "../../../lib/address.ts";
 import type { Clock } from "../../../lib/clock.ts";

@@ -1,14 +1,16 @@
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import { NO_LEADER_REMEDY, nodeName, requireLeader, requireSynced } from "../../../cluster/change-support.ts";
 import { ContainerCounter } from "../../../cluster/containers.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { listUsedRanges } from "../../../cluster/networks/free-range.ts";
 import { NoResponseError } from "../../../cluster/rpc/rpc.ts";
-import type { DockerService } from "../../../containers/docker/start.ts";
 import { formatPrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import type { NetworkRequest, NetworkResult, NetworksState } from "../../api/networks.ts";
+import type { ContainerEngine } from "../inputs.ts";
+import { NETWORKS_STATE } from "../state.ts";
 import { describeRequest, NetworkChanges } from "./changes.ts";
 import { ensureNetwork } from "./ensure.ts";
 import { NetworkFile, type NetworkFileOptions } from "./file.ts";
@@ -27,7 +29,7 @@ import { checkStaticAddress, findDuplicateAddresses } from "./static-addresses.t
 export type NetworksOptions = NetworkFileOptions &
   Pick<FeatureContext, "kernel" | "isStatic"> & {
     /** Undefined if the Docker driver is disabled. */
-    readonly docker: Pick<DockerService, "findDelay" | "countNetworks"> | undefined;
+    readonly docker: Pick<ContainerEngine, "findDelay" | "countNetworks"> | undefined;
   };
 
 export function startNetworks(options: NetworksOptions): RunningFeature {
@@ -77,7 +79,7 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
     change: (request) => (request.action === "ensure" ? ensureNetwork(ensureContext, request) : forward(request)),
   };
   return {
-    state: { networks: () => networks },
+    state: NETWORKS_STATE.provide(() => networks),
     reload: () => file?.load(),
     overlayApplied(overlay) {
       applied = overlay;

@@ -1,10 +1,10 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import type { NetworkObservation } from "../../../agent/health/rules/settings.ts";
 import { type ChangeSource, nodeName } from "../../../cluster/change-support.ts";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
 import { type AddressHolder, listStaticHolders } from "../../../cluster/static-addresses.ts";
 import { NetError } from "../../../lib/error.ts";
 import { pollUntil } from "../../../lib/poll.ts";
+import type { NetworkObservation } from "./rules.ts";
 
 /** The view lags if the container was just stopped on another node, or if this node has just booted. */
 const RELEASE_WAIT_MS = 2000;

@@ -1,19 +1,49 @@
 import { removeUnused } from "../../../agent/cleanup/resource.ts";
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { choice, clusterDefault, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
+import { encryptionFeature } from "../../encryption/agent/feature.ts";
+import { type DirectReport, formatDirectReport } from "../report.ts";
 import { DIRECT_METRICS } from "./metrics.ts";
 import { listDirectResources } from "./resources.ts";
 import { DIRECT_ROUTING } from "./state.ts";
+
+const SETTINGS = since("0.3.0", {
+  direct_routing: clusterDefault(
+    choice(
+      ["on", "off"],
+      "off",
+      "Route open networks without VXLAN to peers on the same segment that have this setting, while probes succeed.",
+    ),
+  ),
+});
+
+declare module "../../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
+
+declare module "../../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** Absent while direct routing is off. */
+    readonly directRouting?: DirectReport | undefined;
+  }
+}
 
 /** Routes containers' traffic to peers without the tunnel. */
 export const directFeature: Feature = {
   name: "direct-routing",
   since: "0.3.0",
+  needs: [clusterFeature, encryptionFeature],
+  settings: SETTINGS,
   isEnabled: (config) => config.direct_routing === "on",
   isOptional: true,
   start: async (context) => new (await import("./router.ts")).DirectRouter(context),
   resources: async (host) => listDirectResources(host),
   metrics: DIRECT_METRICS,
-  status: ({ state }) => ({ directRouting: DIRECT_ROUTING.read(state)?.report() }),
+  status: {
+    read: ({ state }) => ({ directRouting: DIRECT_ROUTING.read(state)?.report() }),
+    format: ({ directRouting }, { isInactive }) => formatDirectReport(directRouting, isInactive),
+  },
 };
 
 /** A killed agent leaves routes that no probe has verified since, and encryption may have been enabled meanwhile. */

@@ -1,4 +1,4 @@
-import type { AppliedOverlay } from "../../../agent/feature.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../../cluster/networks/cluster.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { equalIp, type Ip } from "../../../lib/address.ts";

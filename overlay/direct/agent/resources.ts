@@ -1,8 +1,8 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { removeLink } from "../../../agent/probe/resources.ts";
+import { DIRECT_TABLE } from "../../../kernel/object-keys.ts";
 import { PROBE_LINK_PREFIX } from "../../../lib/canary.ts";
-import { DIRECT_TABLE } from "../../key.ts";
 import { NO_OBJECTS, planDirectObjects, readDirectObjects } from "../routes.ts";
 
 /** The links normally disappear with the agent, but the routes and rules outlive a killed agent. */

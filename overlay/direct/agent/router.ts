@@ -3,12 +3,13 @@ import { release } from "node:os";
 import { removeUnused } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { listDeparted } from "../../../cluster/definition/contacts.ts";
 import type { KnownMember } from "../../../cluster/member.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { Cluster, ClusterNode } from "../../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import { trafficFeature } from "../../../diagnosis/traffic/agent/feature.ts";
 import type { Route } from "../../../kernel/kernel.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { MIN_CANARY_KERNEL } from "../../../lib/canary.ts";
@@ -17,6 +18,7 @@ import { hasErrno, messageOf, NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
 import { truncateList } from "../../../lib/log.ts";
+import { TRAFFIC_SINK } from "../../agent/inputs.ts";
 import { encryptionFeature } from "../../encryption/agent/feature.ts";
 import type { Announcement, DirectPath } from "../paths.ts";
 import { nameRange } from "../ranges.ts";
@@ -54,7 +56,7 @@ interface Peer {
 
 /** Probes the direct paths to the peers, and keeps a route for each path that works. */
 export class DirectRouter implements RunningFeature {
-  readonly state: object = DIRECT_ROUTING.provide(this);
+  readonly state: SlotValues = DIRECT_ROUTING.provide(() => this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #probeAddresses: Set<string>;
@@ -79,7 +81,7 @@ export class DirectRouter implements RunningFeature {
 
   constructor(context: FeatureContext) {
     this.#context = context;
-    this.#probeAddresses = context.get(trafficFeature).probeAddresses;
+    this.#probeAddresses = TRAFFIC_SINK.get(context.state).probeAddresses;
     this.#source = context.get(clusterFeature).source;
     this.#unsubscribe = this.#source.facts.view.subscribe(({ nodes: { added, changed, removed } }) => {
       const isRelevant = ({ before, after }: (typeof changed)[number]) =>
@@ -118,7 +120,7 @@ export class DirectRouter implements RunningFeature {
     this.#stopTicking?.();
     retries.cancel(OPERATION);
     try {
-      this.#source.publishNextHops(undefined, []);
+      this.#source.publishFields({ nextHops: undefined, uplinkObstacles: undefined });
       this.#plan = planNothing("direct_routing is off");
       this.#syncEndpoints();
     } finally {
@@ -179,7 +181,8 @@ export class DirectRouter implements RunningFeature {
     } catch (error) {
       this.#giveUp(error);
     }
-    this.#source.publishNextHops(this.#plan.nextHops.map(formatIp), this.#plan.obstacles);
+    const uplinkObstacles = this.#plan.obstacles.length > 0 ? this.#plan.obstacles : undefined;
+    this.#source.publishFields({ nextHops: this.#plan.nextHops.map(formatIp), uplinkObstacles });
     if (this.#plan.problem === undefined) this.#dueIn ??= RESYNC_TICKS;
     if (this.#dueIn !== undefined) {
       this.#stopTicking ??= every(clock, PROBE_INTERVAL_MS, () => this.#tick());

@@ -1,7 +1,7 @@
 import type { Kernel } from "../../../kernel/kernel.ts";
+import { DIRECT_TABLE } from "../../../kernel/object-keys.ts";
 import { lookUpRoutes } from "../../../kernel/route-lookup.ts";
 import { contains, formatIp, formatPrefix, halves, type Ip, offsetIp, type Prefix } from "../../../lib/address.ts";
-import { DIRECT_TABLE } from "../../key.ts";
 import { readDirectObjects } from "../routes.ts";
 
 /** A direct route that the kernel uses. `overlay explain --json` prints these keys. */

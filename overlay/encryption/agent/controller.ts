@@ -134,7 +134,7 @@ export class EncryptionController {
     const ownKey = this.#ownKey;
     const { mode, port } = this.#inputs.setting();
     if (ownKey === undefined || this.#isStopped || (mode !== "off" && !ownKey.hasTriedLoading)) return false;
-    source.tunnelKeys?.facts.publishEncryption(this.#isIdle() ? undefined : this.#buildFactField(ownKey));
+    source.publishFields({ encryption: this.#isIdle() ? undefined : this.#buildFactField(ownKey) });
     const { nodes } = source.facts.view.snapshot();
     const pins = source.definition.list(identityKind);
     const rotation = nodes.get(source.self.id)?.fact.body.keys?.rotation.id;

@@ -3,27 +3,33 @@ import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
 import { readQuery } from "../../../agent/http/query.ts";
 import { get, ok, post } from "../../../agent/http/route-builders.ts";
-import { keyRotationRequest, modeRequest } from "../api/encryption.ts";
+import { ENCRYPTION_STATE, keyRotationRequest, modeRequest } from "../api/encryption.ts";
 import { listPeerStates, summarizeEncryption } from "../status.ts";
+import { ENCRYPTION_EXTENSIONS } from "./extensions.ts";
 import { ENCRYPTION_METRICS } from "./metrics.ts";
 import { ENCRYPTION_RULES, type EncryptionObservations } from "./rules.ts";
 import { RunningEncryption } from "./start.ts";
 
 const findings: FeatureFindings<EncryptionObservations> = {
   rules: ENCRYPTION_RULES,
-  observe: (state) => ({ encryption: state.encryption?.observe() }),
+  observe: (state) => ({ encryption: ENCRYPTION_STATE.read(state)?.observe() }),
 };
+
+declare module "../../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** Absent while tunnel encryption is off. */
+    readonly encryption?: { readonly summary: string; readonly mode: string; readonly encryptedPeers: number };
+  }
+}
 
 /** The control plane of tunnel encryption: the cluster-wide mode, the keys and the state of each peer. */
 export const encryptionFeature: Feature<RunningEncryption> = {
   name: "encryption",
   since: "0.3.0",
+  needs: [clusterFeature],
   start: (context) => RunningEncryption.start({ ...context, source: context.get(clusterFeature).source }),
   routes(state) {
-    const encryption = () => {
-      if (state.encryption === undefined) throw new Error("feature encryption has not started");
-      return state.encryption;
-    };
+    const encryption = () => ENCRYPTION_STATE.get(state);
     return [
       get("/v1/encryption", async ({ query }) => {
         readQuery(query, []);
@@ -37,13 +43,18 @@ export const encryptionFeature: Feature<RunningEncryption> = {
       ),
     ];
   },
-  status({ state }) {
-    const status = state.encryption?.status();
-    if (status === undefined) return {};
-    const encryptedPeers = listPeerStates(status).filter((each) => each === "encrypted").length;
-    return { encryption: { summary: summarizeEncryption(status), mode: status.appliedMode, encryptedPeers } };
+  status: {
+    read({ state }) {
+      const status = ENCRYPTION_STATE.read(state)?.status();
+      if (status === undefined) return {};
+      const encryptedPeers = listPeerStates(status).filter((each) => each === "encrypted").length;
+      return { encryption: { summary: summarizeEncryption(status), mode: status.appliedMode, encryptedPeers } };
+    },
+    format: ({ encryption }) => (encryption === undefined ? [] : [`encryption      ${encryption.summary}`]),
   },
   metrics: ENCRYPTION_METRICS,
   findings,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
+  extensions: ENCRYPTION_EXTENSIONS,
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

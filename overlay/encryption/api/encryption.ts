@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import { StateSlot } from "../../../agent/http/state-slot.ts";
 import { strictObject } from "../../../lib/schema.ts";
 import type { EncryptionStatus } from "../status.ts";
 
@@ -31,3 +32,5 @@ export interface EncryptionState {
   setMode(request: ModeRequest): Promise<EncryptionStatus>;
   rotate(request: KeyRotationRequest): Promise<KeyRotation>;
 }
+
+export const ENCRYPTION_STATE = new StateSlot<EncryptionState>("encryption");

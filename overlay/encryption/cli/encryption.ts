@@ -1,10 +1,9 @@
 import { Argument, type Command } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../../agent/cli/api-option.ts";
-import type { App } from "../../../agent/cli/app.ts";
+import { parseDuration, resolveNodeId } from "../../../agent/cli/arguments.ts";
 import { integerInRange, UsageError } from "../../../agent/cli/checked.ts";
 import { show, table } from "../../../agent/cli/output.ts";
-import { resolveNodeId } from "../../../bin/commands/node.ts";
-import { parseDuration } from "../../../bin/commands/token.ts";
+import type { App } from "../../../agent/feature.ts";
 import { ENCRYPTION_MODES, type EncryptionMode } from "../../../cluster/definition/kinds/encryption.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";

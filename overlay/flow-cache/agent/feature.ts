@@ -1,28 +1,77 @@
+import { choice, live, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
-import { createTotals } from "../report.ts";
+import { createTotals, type FlowCacheReport, type FlowCacheTraffic, formatFlowCacheReport } from "../report.ts";
 import { listMarkers } from "./marker.ts";
 import { FLOW_CACHE_METRICS } from "./metrics.ts";
 import { listFlowCacheResources } from "./resources.ts";
 import { FLOW_CACHE } from "./state.ts";
 
+const SETTINGS = {
+  ...since("0.3.0", {
+    flow_cache: {
+      ...live(
+        choice(
+          ["auto", "off"],
+          "auto",
+          "Forward busy connections between nodes with eBPF. auto does so if a trial with real traffic succeeds.",
+        ),
+      ),
+      inherited: { value: "off", keeps: "firewall rules, counters and captures see every packet" },
+      inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
+    },
+  }),
+  ...since("0.4.0", {
+    flow_cache_qdisc: {
+      ...live(
+        choice(
+          ["on", "off"],
+          "off",
+          "Run the flow cache on kernels before 6.6, where each link drops its output for about 2 ms when it gets a qdisc.",
+        ),
+      ),
+      inherited: {
+        value: "on",
+        keeps: "the flow cache, if enabled, also runs on kernels before 6.6",
+        alsoFrom: "0.3.0",
+      },
+    },
+  }),
+};
+
+declare module "../../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
+
+declare module "../../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    /** Older releases omit these two fields. */
+    readonly flowCache?: FlowCacheReport;
+    readonly flowCacheTraffic?: Readonly<FlowCacheTraffic>;
+  }
+}
+
 /** Forwards busy connections with eBPF. */
 export const flowCacheFeature: Feature = {
   name: "flow-cache",
   since: "0.3.0",
+  settings: SETTINGS,
   isEnabled: (config) => config.flow_cache !== "off",
-  // A cache that is off still restores the conntrack timeouts of the connections that it has released.
-  isStillNeeded: (context) => context.find(flowCacheFeature) !== undefined || listMarkers(context).length > 0,
+  hasLeftovers: (context) => listMarkers(context).length > 0,
   isOptional: true,
   start: async (context) => (await import("./start.ts")).startFlowCache(context),
   // Without a marker nothing is attached, and a search would load the implementation.
   disable: async () => undefined,
   metrics: FLOW_CACHE_METRICS,
   resources: listFlowCacheResources,
-  status({ state }) {
-    const cache = FLOW_CACHE.read(state);
-    return {
-      flowCache: cache?.report() ?? { state: "off", connections: 0 },
-      flowCacheTraffic: (cache?.totals ?? createTotals()).traffic,
-    };
+  status: {
+    read({ state }) {
+      const cache = FLOW_CACHE.read(state);
+      return {
+        flowCache: cache?.report() ?? { state: "off", connections: 0 },
+        flowCacheTraffic: (cache?.totals ?? createTotals()).traffic,
+      };
+    },
+    format: ({ flowCache }, { isInactive }) =>
+      flowCache === undefined || isInactive ? [] : [`flow cache      ${formatFlowCacheReport(flowCache)}`],
   },
 };

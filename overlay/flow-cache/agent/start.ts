@@ -1,18 +1,19 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
-import { trafficFeature } from "../../../diagnosis/traffic/agent/feature.ts";
-import type { Edge } from "../../../diagnosis/traffic/edge.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { vtepName } from "../../../cluster/networks/cluster.ts";
 import { onForwardingChange } from "../../../kernel/changes.ts";
 import { openConntrackEntries } from "../../../kernel/conntrack-entry.ts";
 import { hasTcx } from "../../../kernel/tcx.ts";
 import { hasXfrmPolicies } from "../../../kernel/xfrm-policy.ts";
 import { formatIp, type Ip } from "../../../lib/address.ts";
 import { type Clock, systemClock } from "../../../lib/clock.ts";
+import type { Edge } from "../../../lib/edge.ts";
 import { messageOf } from "../../../lib/error.ts";
 import type { Log } from "../../../lib/log.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
-import { vtepName } from "../../tunnel-devices.ts";
+import { TRAFFIC_SINK } from "../../agent/inputs.ts";
 import { FlowCache, type Target } from "../cache.ts";
 import type { Connection } from "../kernel/datapath.ts";
 import { createFlowKernel } from "../kernel/linux.ts";
@@ -33,7 +34,7 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
   const totals = createTotals();
   let overlay: AppliedOverlay | undefined;
   const { kernel, files, clock, log } = context;
-  const { addBytes } = context.get(trafficFeature);
+  const { addBytes } = TRAFFIC_SINK.get(context.state);
   const peersOf = memoLast(indexPeers);
   const findPeer = (address: Ip) => {
     const cluster = overlay?.cluster;
@@ -60,7 +61,9 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
   const unsubscribe = onForwardingChange(() => cache.revoke());
   await cache.reconcile();
   return {
-    state: FLOW_CACHE.provide({ report: () => cache.report(), totals }),
+    state: FLOW_CACHE.provide(() => ({ report: () => cache.report(), totals })),
+    // A cache that is off still restores the conntrack timeouts of the connections that it has released.
+    isBusy: () => true,
     reload: () => void cache.reload(),
     overlayApplied(applied) {
       overlay = applied;

@@ -1,13 +1,31 @@
 import { listTable } from "../../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
+import { choice, clusterDefault, since, subnetList } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { TUNNEL_TABLE } from "../tunnel-filter.ts";
-import { TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
+import { DROPPED_SOURCES_STATE, TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
 import { RunningGuard } from "./start.ts";
+
+const SETTINGS = since("0.3.0", {
+  vxlan_filter: clusterDefault(
+    choice(
+      ["auto", "on", "off"],
+      "auto",
+      "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
+    ),
+  ),
+  vxlan_extra_sources: clusterDefault(
+    subnetList("Subnets from which VXLAN is accepted in addition to the members' addresses."),
+  ),
+});
+
+declare module "../../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
 
 const FINDINGS: FeatureFindings<TunnelFilterObservations> = {
   rules: TUNNEL_FILTER_RULES,
-  observe: (state) => ({ droppedTunnelSources: state.droppedTunnelSources?.() }),
+  observe: (state) => ({ droppedTunnelSources: DROPPED_SOURCES_STATE.read(state) }),
 };
 
 /**
@@ -17,6 +35,8 @@ const FINDINGS: FeatureFindings<TunnelFilterObservations> = {
 export const guardFeature: Feature<RunningGuard> = {
   name: "guard",
   since: "0.3.0",
+  needs: [clusterFeature],
+  settings: SETTINGS,
   start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
   tables: [TUNNEL_TABLE],
   resources: async (host) => listTable(host, TUNNEL_TABLE, { since: "0.3.0", isProtection: true }),

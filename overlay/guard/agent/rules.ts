@@ -1,4 +1,5 @@
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+import { StateSlot } from "../../../agent/http/state-slot.ts";
 import { truncateList } from "../../../lib/log.ts";
 
 const MAX_LISTED = 5;
@@ -22,3 +23,6 @@ export const TUNNEL_FILTER_RULES: readonly DiagnosisRule<TunnelFilterObservation
     },
   },
 ];
+
+/** The addresses whose VXLAN packets were recently dropped. */
+export const DROPPED_SOURCES_STATE = new StateSlot<readonly string[]>("guard");

@@ -1,10 +1,12 @@
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
-import type { AppliedOverlay, FeatureContext, RunningFeature } from "../../../agent/feature.ts";
-import type { FeatureState } from "../../../agent/http/state.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
 import type { ContainerRouter } from "./container-router.ts";
 import { PortGuard } from "./ports.ts";
+import { DROPPED_SOURCES_STATE } from "./rules.ts";
 import { TunnelGuard } from "./tunnel.ts";
 
 export type GuardDependencies = Pick<
@@ -14,8 +16,8 @@ export type GuardDependencies = Pick<
 
 /** Collects the features' guard requests, and enforces them at the bridge ports and the tunnel. */
 export class RunningGuard implements RunningFeature {
-  readonly state: Pick<FeatureState, "droppedTunnelSources"> = {
-    droppedTunnelSources: () => this.#tunnel?.droppedSources ?? [],
+  readonly state: SlotValues = {
+    ...DROPPED_SOURCES_STATE.provide(() => this.#tunnel?.droppedSources ?? []),
   };
   readonly #dependencies: GuardDependencies;
   readonly #requestsByOwner = new Map<string, GuardRequest>();

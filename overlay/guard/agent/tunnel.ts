@@ -1,3 +1,4 @@
+import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { overlayScopeOf } from "../../../cluster/networks/scope.ts";
 import { isGuestBridge, usableAddresses } from "../../../cluster/own-address.ts";
@@ -11,7 +12,6 @@ import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
-import { parseNetworkPool } from "../../agent/settings.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
 import { buildTunnelFilter, chooseTunnelSources, DROPPED_SETS, TUNNEL_TABLE } from "../tunnel-filter.ts";
 
@@ -107,7 +107,7 @@ export class TunnelGuard {
     const { family } = parseIp(source.self.addresses[0] ?? "0.0.0.0");
     const usable = candidates.filter(({ dev, address }) => address.ip.family === family && !isGuestBridge(kernel, dev));
     const sources = [...new Set(usable.map(({ address }) => formatIp(address.ip)))].sort();
-    source.publishTunnelSources(sources.length > LIMIT.addresses ? undefined : sources);
+    source.publishFields({ tunnelSources: sources.length > LIMIT.addresses ? undefined : sources });
   }
 
   /**

@@ -1,6 +1,7 @@
 import { gauge, labelled, type Metric, type MetricSources } from "../../../agent/http/metric.ts";
+import { POLICY_STATE } from "../../api/policies.ts";
 
-const observe = ({ state }: MetricSources) => state.policy().observeAudit();
+const observe = ({ state }: MetricSources) => POLICY_STATE.get(state).observeAudit();
 
 export const AUDIT_METRICS: readonly Metric[] = [
   labelled(

@@ -4,6 +4,7 @@ import { readTimedSet } from "../../../kernel/nft/timed-set.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
+import { DENIAL_LISTENERS } from "../../api/policies.ts";
 import type { AuditObservation } from "../../api/policy-audit.ts";
 import { DenialLog } from "../../denials/log.ts";
 import { PartyResolver } from "../../denials/parties.ts";
@@ -52,7 +53,7 @@ export class DenialRecorder {
         recentPolicies: () => this.#recent,
         onRefused: (denial) => {
           this.#executors.note(denial);
-          context.state.serviceMap?.recordDenial(denial);
+          for (const listener of DENIAL_LISTENERS.list(context.features)) listener(context.state, denial);
         },
         clock,
       });

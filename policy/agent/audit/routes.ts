@@ -3,11 +3,12 @@ import type { Route } from "../../../agent/http/route.ts";
 import { coalesceRequests, get, ok } from "../../../agent/http/route-builders.ts";
 import type { ApiState } from "../../../agent/http/state.ts";
 import { NetError } from "../../../lib/error.ts";
+import { POLICY_STATE } from "../../api/policies.ts";
 
 const PORT = /^(?:(?:tcp|udp|sctp)(?:\/[1-9]\d{0,4})?|[1-9]\d{0,4}|icmp)$/;
 
 export function auditRoutes(state: ApiState): Route[] {
-  const load = async () => (await state.policy().load()).audit;
+  const load = async () => (await POLICY_STATE.get(state).load()).audit;
   return [
     get(
       "/v1/policy/denials",

@@ -1,7 +1,8 @@
 import { X509Certificate } from "node:crypto";
 import { mkdirSync, mkdtempSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
-import { type Config, SCHEMA } from "../../../agent/config/config.ts";
+import type { Config } from "../../../agent/config/config.ts";
+import { SCHEMA } from "../../../bin/features.ts";
 import { factName, type TaskFact } from "../../../facts/fact.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { removeObsoleteBalancers } from "../../../l7lb/agent/resources.ts";
@@ -14,7 +15,7 @@ import { freePort } from "../../support/free-port.ts";
 import { MarathonServer } from "../../support/l7-marathon-server.ts";
 import { localFacts, sourceOf } from "../../support/l7-source.ts";
 import { retry, until } from "../../support/wait.ts";
-import { DAMAGES, type Damage, findProcesses, killProcess } from "./damage.ts";
+import { type Damage, DAMAGES, findProcesses, killProcess } from "./damage.ts";
 import { LABEL_POOL } from "./expect.ts";
 import { ADDRESS, type Ports, renderMarathonApp, renderPool, renderTasks } from "./input.ts";
 import { type Answer, FOREIGN_RESPONSE, type Probe, sendProbe } from "./probe.ts";

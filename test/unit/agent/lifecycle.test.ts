@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { readConfig } from "../../../agent/config/config.ts";
 import { RunningSettings } from "../../../agent/config/running-settings.ts";
-import type { AppliedOverlay, Feature, FeatureContext } from "../../../agent/feature.ts";
+import type { Feature, FeatureContext } from "../../../agent/feature.ts";
 import { StateSlot } from "../../../agent/http/state-slot.ts";
 import { Lifecycle } from "../../../agent/lifecycle.ts";
+import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { every } from "../../../lib/every.ts";
 import { startLoop } from "../../../lib/loop.ts";
@@ -12,6 +12,7 @@ import { openFake } from "../../fake-kernel/kernel.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
+import { readConfig } from "../../support/settings.ts";
 
 const log = { debug: () => {}, info: () => {}, warn: () => {}, error: () => {} };
 
@@ -190,7 +191,7 @@ describe("the feature lifecycle", () => {
     });
 
     it("reports a failing timer, and ends the timers, loops and state of a stopped feature", async () => {
-      const slot = new StateSlot<string>();
+      const slot = new StateSlot<string>("unit");
       let [state, isBroken] = [{}, true];
       const start = async (context: FeatureContext) => {
         state = context.state;
@@ -200,7 +201,7 @@ describe("the feature lifecycle", () => {
         });
         const gaps = { minGapMs: 0, maxGapMs: 1000, firstRetryMs: 0, maxRetryMs: 0 };
         startLoop({ ...context, ...gaps, run: () => void calls.push("pass"), onFailure: () => {} });
-        return { state: slot.provide("running") };
+        return { state: slot.provide(() => "running") };
       };
       const { lifecycle, clock, problems, turn } = setUp(live({ start }));
       await lifecycle.start();

@@ -2,6 +2,7 @@ import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
+import { FEATURES } from "../../../bin/features.ts";
 import { GENERATED_PAGES } from "../../../scripts/docs.ts";
 import { parseSteps, ROOT, readPage } from "../../support/manual.ts";
 
@@ -58,7 +59,10 @@ describe("the manual", () => {
     it(`uses valid commands and options in ${page}`, () => {
       const invalid = whole.flatMap((args) => {
         const errors: string[] = [];
-        const program = buildCommandTree(createApp({ line: () => {}, note: (text) => errors.push(text) }, {}), args);
+        const program = buildCommandTree(
+          createApp(FEATURES, { line: () => {}, note: (text) => errors.push(text) }, {}),
+          args,
+        );
         for (const command of program.commands) disableActions(command);
         try {
           program.parse(args, { from: "user" });

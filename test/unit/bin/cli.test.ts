@@ -5,13 +5,14 @@ import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree, runCommandLine } from "../../../bin/cli.ts";
+import { FEATURES } from "../../../bin/features.ts";
 import { VERSION } from "../../../lib/version.ts";
 
 async function run(args: readonly string[], env: Record<string, string> = {}) {
   const lines: string[] = [];
   const notes: string[] = [];
   const out = { line: (text: string) => void lines.push(text), note: (text: string) => void notes.push(text) };
-  const status = await runCommandLine(args, createApp(out, env));
+  const status = await runCommandLine(args, createApp(FEATURES, out, env));
   return { status, output: lines.join("\n"), notes: notes.join("\n") };
 }
 
@@ -106,7 +107,7 @@ describe("the command line", () => {
   }
 
   it("accepts ls, list and show in every group with a listing command", () => {
-    const program = buildCommandTree(createApp(silent, {}));
+    const program = buildCommandTree(createApp(FEATURES, silent, {}));
     for (const group of ["node", "task", "vip", "drain", "overlay", "ipam", "config", "dns", "lab"]) {
       const commands = program.commands.find((command) => command.name() === group)?.commands ?? [];
       const names = commands.flatMap((command) => [command.name(), ...command.aliases()]);
@@ -156,7 +157,7 @@ describe("the command line", () => {
         visit(child, words);
       }
     };
-    visit(buildCommandTree(createApp(silent, {})), "dcos-net");
+    visit(buildCommandTree(createApp(FEATURES, silent, {})), "dcos-net");
   });
 
   it("rejects unknown options and extra arguments in every command", async () => {
@@ -164,7 +165,7 @@ describe("the command line", () => {
       command.commands.length === 0
         ? [[command, words]]
         : command.commands.flatMap((child) => leaves(child, [...words, child.name()]));
-    for (const [command, words] of leaves(buildCommandTree(createApp(silent, {})), [])) {
+    for (const [command, words] of leaves(buildCommandTree(createApp(FEATURES, silent, {})), [])) {
       const taken = command.registeredArguments;
       const tooMany = taken.some(({ variadic }) => variadic) ? [] : [...taken.map(() => "1"), "1"];
       for (const invalid of [["--no-such-option"], tooMany].filter(({ length }) => length > 0))
@@ -173,7 +174,7 @@ describe("the command line", () => {
   });
 
   it("supports --json in every command that prints a result", () => {
-    const shows = buildCommandTree(createApp(silent, {}));
+    const shows = buildCommandTree(createApp(FEATURES, silent, {}));
     const without = new Set([
       "agent",
       "completion",

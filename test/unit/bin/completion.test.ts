@@ -2,8 +2,9 @@ import { expect } from "chai";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { bashCompletion, collectCompletionNodes, zshCompletion } from "../../../bin/completion.ts";
+import { FEATURES } from "../../../bin/features.ts";
 
-const tree = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
+const tree = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
 
 /** Returns bash's completions for the last word of a line. */
 function offered(...words: string[]): string[] {

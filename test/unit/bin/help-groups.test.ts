@@ -1,9 +1,10 @@
 import { expect } from "chai";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
+import { FEATURES } from "../../../bin/features.ts";
 
 describe("the list of commands", () => {
-  const build = () => buildCommandTree(createApp({ line() {}, note() {} }, {}));
+  const build = () => buildCommandTree(createApp(FEATURES, { line() {}, note() {} }, {}));
 
   it("starts with the everyday commands, and has each command once", () => {
     const program = build();

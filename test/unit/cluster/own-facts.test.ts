@@ -2,11 +2,11 @@ import { expect } from "chai";
 import { ContainerCounter } from "../../../cluster/containers.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { OwnFacts } from "../../../cluster/own-facts.ts";
-import { History } from "../../../diagnosis/history.ts";
 import { findStatus } from "../../../facts/find-status.ts";
 import { changesFromGossip } from "../../../facts/gossiped.ts";
 import { Publisher } from "../../../facts/publisher.ts";
 import { FactView } from "../../../facts/view.ts";
+import { History } from "../../../web/agent/history.ts";
 import { FakeDisk } from "../../fake-kernel/files.ts";
 import { nodeFact } from "../../support/facts.ts";
 

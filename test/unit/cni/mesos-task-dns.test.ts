@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { readConfig } from "../../../agent/config/config.ts";
 import { createBridgePlugin } from "../../../cni/bridge.ts";
 import { buildSampleConfig } from "../../../containers/cli/cni-samples.ts";
 import { fetchDnsFlags } from "../../../containers/mesos-task-dns/flags.ts";
+import { FLAGS_REFUSAL_STATE } from "../../../containers/mesos-task-dns/rules.ts";
 import { RunningMesosTaskDns } from "../../../containers/mesos-task-dns/start.ts";
 import type { HttpSend } from "../../../facts/sources/mesos-http.ts";
 import { parsePrefix } from "../../../lib/address.ts";
@@ -13,6 +13,7 @@ import { FakeDisk } from "../../fake-kernel/files.ts";
 import { addHostEnd, callPlugin, cniMachine } from "../../support/cni-host.ts";
 import { SILENT_LOG } from "../../support/definition.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
+import { readConfig } from "../../support/settings.ts";
 
 const FILE = mesosTaskDnsPath("/state");
 const SERVERS = ["198.51.100.1", "192.168.7.1"];
@@ -54,7 +55,7 @@ describe("the name servers of a Mesos task", () => {
     await clock.advance(1);
     await new Promise(setImmediate);
     await running.stop();
-    return running.state.mesosFlagsRefusal?.();
+    return FLAGS_REFUSAL_STATE.read(running.state);
   }
 
   function add(fields: object = {}, subnet = "10.88.8.0/24", device = "spartan") {

@@ -3,6 +3,7 @@ import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
+import { FEATURES } from "../../../bin/features.ts";
 import { FAULTS } from "../../support/faults.ts";
 import {
   INSPECTIONS,
@@ -14,7 +15,7 @@ import {
 
 /** Parses a command line with the real command tree, without running the command. */
 function parse(line: string): void {
-  const program = buildCommandTree(createApp({ line: () => {}, note: () => {} }, {}));
+  const program = buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {}));
   const disarm = (command: Command): void => {
     if (command.commands.length === 0 || command.registeredArguments.length > 0) command.action(() => {});
     command.commands.forEach(disarm);

@@ -1,7 +1,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { type Config, readConfig } from "../../../agent/config/config.ts";
+import type { Config } from "../../../agent/config/config.ts";
+import { readConfig } from "../../support/settings.ts";
 import { AgentDns } from "../../../dns/agent-dns.ts";
 import { InterfaceEndpoints } from "../../../dns/interface-endpoints.ts";
 import { type DnsSettings, parseDnsSettings } from "../../../dns/settings.ts";

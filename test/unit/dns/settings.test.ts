@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { type Config, readConfig } from "../../../agent/config/config.ts";
+import type { Config } from "../../../agent/config/config.ts";
+import { readConfig } from "../../support/settings.ts";
 import { parseDnsSettings } from "../../../dns/settings.ts";
 import { formatIp } from "../../../lib/address.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";

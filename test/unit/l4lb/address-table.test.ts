@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { computePreferredAddress, type VipPool } from "../../../l4lb/address.ts";
+import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
+import { computePreferredAddress } from "../../../l4lb/address.ts";
 import { VipAddressTable } from "../../../l4lb/address-table.ts";
 import { formatIp, offsetIp, parseIp } from "../../../lib/address.ts";
 

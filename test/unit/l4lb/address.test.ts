@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { computePreferredAddress, nextAddress, poolHas, poolSize, type VipPool } from "../../../l4lb/address.ts";
+import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
+import { computePreferredAddress, nextAddress, poolHas, poolSize } from "../../../l4lb/address.ts";
 import { lookup2 } from "../../../l4lb/hash.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import vectors from "../../golden/vip-hash-vectors.json";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import type { VipPool } from "../../../l4lb/address.ts";
+import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
 import { type PublishedClaim, VipAddressTable } from "../../../l4lb/address-table.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
 import { byLevel } from "../../support/level.ts";

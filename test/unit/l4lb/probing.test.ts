@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
-import { computePreferredAddress, nextAddress, poolSize, type VipPool } from "../../../l4lb/address.ts";
+import type { VipPool } from "../../../cluster/networks/vip-pools.ts";
+import { computePreferredAddress, nextAddress, poolSize } from "../../../l4lb/address.ts";
 import { ProbingAllocator } from "../../../l4lb/probing.ts";
 import { parseIp } from "../../../lib/address.ts";
 

@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import fc from "fast-check";
+import type { VipPools } from "../../../cluster/networks/vip-pools.ts";
 import { type Fact, factName } from "../../../facts/fact.ts";
 import type { Task, TaskPort } from "../../../facts/task.ts";
 import { type FactChange, FactView } from "../../../facts/view.ts";
-import type { VipPools } from "../../../l4lb/address.ts";
 import { collectBackends } from "../../../l4lb/row.ts";
 import { backendName, type Service, serviceName } from "../../../l4lb/service.ts";
 import { type VipChanges, VipTable } from "../../../l4lb/table.ts";

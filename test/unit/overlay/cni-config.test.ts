@@ -1,6 +1,7 @@
 import { expect } from "chai";
+import type { LocalNetwork } from "../../../cluster/networks/applied.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { generateCniFiles, type LocalNetwork } from "../../../overlay/cni-config.ts";
+import { generateCniFiles } from "../../../overlay/cni-config.ts";
 
 const NETWORK: LocalNetwork = {
   name: "dcos",

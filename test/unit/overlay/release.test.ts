@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import type { Kernel, Rule } from "../../../kernel/kernel.ts";
+import { AGENT_TABLE } from "../../../kernel/object-keys.ts";
 import { formatPrefix, parsePrefix } from "../../../lib/address.ts";
-import { AGENT_TABLE } from "../../../overlay/key.ts";
 import { restoreTunnel } from "../../../overlay/release.ts";
 import { OWNER_ALIAS, RULE_PRIORITY } from "../../../overlay/table.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";

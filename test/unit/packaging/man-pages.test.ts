@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { createApp } from "../../../agent/cli/app.ts";
-import { KEYS } from "../../../agent/config/config.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { collectCompletionNodes } from "../../../bin/completion.ts";
+import { FEATURES, KEYS } from "../../../bin/features.ts";
 import { generateManPages } from "../../../packaging/man-pages.ts";
 
 describe("the manual pages", () => {
@@ -10,7 +10,7 @@ describe("the manual pages", () => {
   const shown = (name: string): string => pages.get(name)?.replaceAll("\\-", "-") ?? "";
 
   it("explain every command of the tree with its options", () => {
-    const tree = collectCompletionNodes(buildCommandTree(createApp({ line: () => {}, note: () => {} }, {})));
+    const tree = collectCompletionNodes(buildCommandTree(createApp(FEATURES, { line: () => {}, note: () => {} }, {})));
     for (const { path, values } of tree) {
       const [group = ""] = path.split(" ");
       const page = shown(group === "" ? "dcos-net.8" : `dcos-net-${group}.8`);

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
+import { FEATURES } from "../../../bin/features.ts";
 import { COMMANDS } from "../../../web/commands.ts";
 
 const NAMES = ["web", "web.marathon:80", "it's", 'a "b" $(date) `id`', "-x", "--json", "שלום", "<script>"];
@@ -19,7 +20,10 @@ describe("commands shown in the web UI", () => {
         const [program, ...words] = await wordsOf(line);
         expect(program).to.equal("dcos-net");
         const parsed: string[] = [];
-        const tree = buildCommandTree(createApp({ line: () => {}, note: (text) => parsed.push(text) }, {}), words);
+        const tree = buildCommandTree(
+          createApp(FEATURES, { line: () => {}, note: (text) => parsed.push(text) }, {}),
+          words,
+        );
         // The leaf command parses the remaining arguments but is not run.
         let command = tree;
         while (command.commands.some((each) => each.name() === words[0])) {

@@ -1,5 +1,6 @@
 import type { Config } from "../../../../agent/config/config.ts";
 import type { FeatureContext } from "../../../../agent/feature.ts";
+import type { EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../../cluster/networks/cluster.ts";
 import type { Operation } from "../../../../kernel/kernel.ts";
 import { hasErrno, messageOf } from "../../../../lib/error.ts";
@@ -8,7 +9,6 @@ import { readHostNetwork } from "../../../observe.ts";
 import { isOwnLink } from "../../../plan.ts";
 import { computeDesiredState } from "../../../table.ts";
 import { collectDesiredStateInput } from "../../../table-input.ts";
-import type { EncryptionSetup } from "../../routing.ts";
 import { filterUplinks } from "./barrier.ts";
 import { markerPath } from "./marker.ts";
 

@@ -14,6 +14,7 @@ interface RunningBootBarrier extends RunningFeature {
 export const bootBarrierFeature: Feature<RunningBootBarrier> = {
   name: "boot-barrier",
   since: "0.3.0",
+  needs: [clusterFeature, encryptionFeature],
   async start(context) {
     const { source } = context.get(clusterFeature);
     const control = context.get(encryptionFeature);
@@ -31,7 +32,6 @@ export const bootBarrierFeature: Feature<RunningBootBarrier> = {
       overlayApplied() {
         phase = "over";
       },
-      stop() {},
     };
   },
 };

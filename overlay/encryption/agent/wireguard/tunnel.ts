@@ -1,9 +1,9 @@
 import { removeUnused } from "../../../../agent/cleanup/resource.ts";
-import type { AppliedOverlay, FeatureContext } from "../../../../agent/feature.ts";
-import type { Cluster, ClusterNode } from "../../../../cluster/networks/cluster.ts";
+import type { FeatureContext, RunningFeature } from "../../../../agent/feature.ts";
+import type { AppliedOverlay, EncryptedRouting, EncryptionSetup } from "../../../../cluster/networks/applied.ts";
+import { type Cluster, type ClusterNode, vtepName } from "../../../../cluster/networks/cluster.ts";
 import type { ClusterSource, KnownCluster } from "../../../../cluster/source.ts";
 import type { Wireguard } from "../../../../kernel/wireguard.ts";
-import { UsedDataplanes } from "../../../../l4lb/used-dataplanes.ts";
 import type { Prefix } from "../../../../lib/address.ts";
 import type { Cancel } from "../../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../../lib/error.ts";
@@ -11,7 +11,6 @@ import { every } from "../../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../../lib/loop.ts";
 import { memoLast } from "../../../../lib/memo.ts";
 import type { GuardRequest } from "../../../guard/request.ts";
-import { vtepName } from "../../../tunnel-devices.ts";
 import {
   ENCRYPTION_TABLE,
   type EncryptionInput,
@@ -22,7 +21,7 @@ import {
 } from "../../model.ts";
 import { PeerPaths, PROBE_TICK_MS } from "../../paths.ts";
 import type { DesiredPeer } from "../../peers.ts";
-import { type EncryptedRouting, type EncryptionSetup, findEncryptedPeers } from "../../routing.ts";
+import { findEncryptedPeers } from "../../routing.ts";
 import { PlaintextBarrier } from "./barrier.ts";
 import { type Configuration, DeviceConfigurator } from "./configurator.ts";
 import { WireguardDevice } from "./device.ts";
@@ -45,17 +44,16 @@ export interface TunnelOptions
   readonly input: () => EncryptionInput | undefined;
   /** Returns true if plaintext is blocked although the overlay has not completed a pass yet. */
   readonly hasBootBarrier: () => boolean;
+  readonly usesIpvs: () => boolean;
   readonly requestGuard: (request: GuardRequest | undefined) => void;
   /** Resolves when the host firewall allows the traffic of the last overlay pass. */
   readonly whenFirewallOpen: () => Promise<void>;
-  /** Called when encryption is off and every resource has been removed. The tunnel has then stopped. */
-  readonly onRemoved: () => void;
 }
 
 /**
  * Runs the WireGuard data path. The overlay applies `routing`, so that addresses and routes have a single owner.
  */
-export class EncryptedTunnel {
+export class EncryptedTunnel implements RunningFeature {
   readonly #options: TunnelOptions;
   readonly #device: WireguardDevice;
   readonly #configurator: DeviceConfigurator;
@@ -78,15 +76,13 @@ export class EncryptedTunnel {
   #report: EncryptionReport | undefined;
   #lastPassAt = 0;
   #isStopped = false;
+  #isRemoved = false;
 
   constructor(options: TunnelOptions) {
-    const { config, kernel, files, log, clock, random } = options;
+    const { config, kernel, files, log, clock, random, usesIpvs } = options;
     this.#options = options;
     this.#device = new WireguardDevice(kernel, files);
     this.#configurator = new DeviceConfigurator(this.#device, log);
-    // The record also covers `auto`, and services that remain after a change to another data plane.
-    const usesIpvs = () =>
-      config.l4lb === "ipvs" || new UsedDataplanes(files, config.state_dir).others(undefined).includes("ipvs");
     this.#barrier = new PlaintextBarrier(kernel, log, usesIpvs);
     this.#probes = new TunnelProbes(kernel);
     this.#input = options.input();
@@ -112,20 +108,26 @@ export class EncryptedTunnel {
   }
 
   report(): EncryptionReport | undefined {
-    return this.#report;
+    return this.#isRemoved ? undefined : this.#report;
   }
 
-  /** Follows changes of the input and the cluster. Call it first before the overlay's next pass. */
+  /** False once encryption is off and every resource has been removed. */
+  isBusy(): boolean {
+    return !this.#isRemoved;
+  }
+
   /** False once the applied mode is known to need no barrier. */
-  get mayHaveBarrier(): boolean {
+  usesTable(): boolean {
     return !this.#barrier.isRemoved;
   }
 
+  /** Follows changes of the input and the cluster. Call it first before the overlay's next pass. */
   stateChanged(): void {
     const [input, known] = [this.#options.input(), this.#options.source.current()];
     if (input === this.#input && known === this.#known) return;
     const isFirstCluster = this.#known === undefined;
     this.#input = input;
+    if (input !== undefined) this.#isRemoved = false;
     this.#known = known;
     this.#paths.setMode(this.#mode);
     if (isFirstCluster && known !== undefined) {
@@ -146,6 +148,7 @@ export class EncryptedTunnel {
     this.#publish();
   }
 
+  /** Keeps open connections alive while the routes to `destinations` move between the tunnels. */
   preserveConnections(destinations: readonly Prefix[]): void {
     const self = this.#self;
     if (self !== undefined) preserveConnections(this.#options.kernel, this.#options.log, self, destinations);
@@ -226,9 +229,7 @@ export class EncryptedTunnel {
     await removeUnused(wireguardResources(this.#options), this.#options.log);
     this.#forgetDevice();
     if (this.#input !== undefined || this.#isStopped) return;
-    // The loop stops after this pass, so waiting for it here would never end.
-    void this.stop();
-    this.#options.onRemoved();
+    this.#isRemoved = true;
     this.#options.notifyStateChanged();
   }
 

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { SCHEMA } from "../../../../agent/config/config.ts";
+import { SCHEMA } from "../../../../bin/features.ts";
 import { choice, list } from "../../../../agent/config/kinds.ts";
 
 describe("a Boolean setting", () => {

@@ -2,14 +2,16 @@ import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } f
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { type Config, readConfig, readConfigFromEnv, SCHEMA } from "../../../../agent/config/config.ts";
-import { INHERITED_ORIGIN, INHERITED_SETTINGS, withInheritedValues } from "../../../../agent/config/inherited.ts";
+import type { Config } from "../../../../agent/config/config.ts";
+import { INHERITED_ORIGIN, listInheritedSettings, withInheritedValues } from "../../../../agent/config/inherited.ts";
 import { pinDefaults, readReleaseHistory, recordDefaults } from "../../../../agent/config/release-history.ts";
 import { isSetLocally } from "../../../../agent/config/scope.ts";
+import { SCHEMA } from "../../../../bin/features.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { NetError } from "../../../../lib/error.ts";
 import type { Files } from "../../../../lib/files.ts";
 import { VERSION } from "../../../../lib/version.ts";
+import { readConfig, readConfigFromEnv } from "../../../support/settings.ts";
 
 const GOLDEN = join(import.meta.dir, "../../../golden/released");
 const UPGRADED = { last: "0.1.0", defaults: "0.1.0" };
@@ -102,7 +104,7 @@ describe("inherited settings", () => {
   const load = (release: string, values: object) =>
     withInheritedValues(readConfig({ text: JSON.stringify(values), file: "config.json", env: {} }), release);
 
-  for (const { key, value, alsoFrom } of INHERITED_SETTINGS) {
+  for (const { key, value, alsoFrom } of listInheritedSettings(SCHEMA)) {
     it(`replace only the built-in default of ${key}, and only after ${alsoFrom ?? "0.1.0"} or earlier`, () => {
       const { fallback, accept } = SCHEMA[key];
       expect(load("0.1.0", {}).config[key]).to.equal(accept(value)).and.not.equal(fallback);

@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
-import { KEYS, readConfig } from "../../../../agent/config/config.ts";
-import { RELOAD_CLASSES } from "../../../../agent/config/reload.ts";
 import { RunningSettings } from "../../../../agent/config/running-settings.ts";
 import { buildSettingsStatus, findChanges, withAgentOverrides } from "../../../../agent/config/settings-status.ts";
+import { KEYS } from "../../../../bin/features.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const read = (values: object, env = {}) => readConfig({ text: JSON.stringify(values), file: "config.json", env });
 
@@ -56,6 +56,6 @@ describe("the settings of a running agent", () => {
   it("has the same live settings as the manual", () => {
     const manual = readFileSync(new URL("../../../../docs/reference/configuration.md", import.meta.url), "utf8");
     const listed = /A reload applies these settings:([^.]*)/.exec(manual)?.[1]?.match(/(?<=`)\w+(?=`)/g);
-    expect(listed).to.have.members(KEYS.filter((key) => RELOAD_CLASSES[key] === "live" && key !== "lab_dir"));
+    expect(listed).to.have.members(KEYS.filter((key) => SCHEMA[key].reload === "live" && key !== "lab_dir"));
   });
 });

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { diagnose } from "../../../../agent/health/diagnose.ts";
-import { buildHealthBody } from "../../../../agent/http/health.ts";
 import { formatStatus } from "../../../../bin/commands/status.ts";
+import { buildHealthBody } from "../../../../diagnosis/agent/health.ts";
 import { toReport } from "../../../../diagnosis/rules/remote.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../../support/diagnosis-examples.ts";
 import { RULES } from "../../../support/features.ts";
@@ -96,7 +96,7 @@ describe("a finding", () => {
 
   it("about an application leaves the node healthy, and is listed separately", () => {
     const findings = find(example("vip-idle"));
-    expect(buildHealthBody({ findings: () => findings })).to.deep.equal({
+    expect(buildHealthBody({ config: readConfigFromEnv({}), findings: () => findings })).to.deep.equal({
       healthy: true,
       problems: [],
       applicationProblems: ["web.marathon:80: both tasks are unhealthy"],
@@ -114,7 +114,7 @@ describe("a finding", () => {
 
   it("about an application does not replace the network's verdict", () => {
     const findings = find(example("vip-idle"), example("tunnel-silent"));
-    expect(buildHealthBody({ findings: () => findings }).healthy).to.equal(false);
+    expect(buildHealthBody({ config: readConfigFromEnv({}), findings: () => findings }).healthy).to.equal(false);
     const [verdict] = formatStatus({ healthy: false, findings, agent: undefined }, SEEN_AT);
     expect(verdict).to.equal("NOT HEALTHY: local containers cannot reach containers on n2");
   });

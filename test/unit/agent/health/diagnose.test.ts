@@ -1,10 +1,15 @@
 import { expect } from "chai";
 import { diagnose } from "../../../../agent/health/diagnose.ts";
 import type { DiagnosisRule } from "../../../../agent/health/rule.ts";
+import type { Observations } from "../../../../diagnosis/observations.ts";
 
 const NOW = Date.parse("2026-01-01T00:00:00Z");
 
-function row(kind: string, found: Partial<ReturnType<typeof one>>, more: Partial<DiagnosisRule> = {}): DiagnosisRule {
+function row(
+  kind: string,
+  found: Partial<ReturnType<typeof one>>,
+  more: Partial<DiagnosisRule<Observations>> = {},
+): DiagnosisRule<Observations> {
   return { kind, severity: "degraded", find: () => [{ ...one(kind), ...found }], ...more };
 }
 
@@ -12,7 +17,7 @@ function one(object: string): { object: string; cause: string; remedy: string; s
   return { object, cause: "broken", remedy: "mend it" };
 }
 
-const kindsOf = (rows: readonly DiagnosisRule[]) => diagnose({}, () => NOW, rows).map(({ kind }) => kind);
+const kindsOf = (rows: readonly DiagnosisRule<Observations>[]) => diagnose({}, () => NOW, rows).map(({ kind }) => kind);
 
 describe("diagnose", () => {
   it("sorts by severity, then by age", () => {

@@ -1,11 +1,12 @@
 import { expect } from "chai";
 import { listIgnoredFields, validateBody } from "../../../../agent/http/body.ts";
 import { changeDrain } from "../../../../agent/http/drains.ts";
+import { forgetNodes } from "../../../../agent/http/forget.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
 import { LocalFacts } from "../../../../cluster/local-facts.ts";
 import { captureRequest } from "../../../../diagnosis/evidence/agent/protocol.ts";
 import { writePool } from "../../../../l7lb/api/pools.ts";
-import { deleteAgents, forgetNodes } from "../../../../overlay/api/overlay.ts";
+import { deleteAgents } from "../../../../overlay/api/overlay.ts";
 import { member, sampleState } from "../../../support/api-state.ts";
 import { memoryPools } from "../../../support/definition.ts";
 import { network, rejectionOf } from "../../cluster/allocation/fixture.ts";

@@ -4,14 +4,9 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Finding } from "../../../../agent/health/finding.ts";
 import { identifyProcess, type ProcessId } from "../../../../agent/host/process.ts";
-import {
-  type AgentStatus,
-  assessHealth,
-  readStatus,
-  statusPath,
-  writeStatus,
-} from "../../../../agent/status/status-file.ts";
+import { type AgentStatus, readStatus, statusPath, writeStatus } from "../../../../agent/status/status-file.ts";
 import { formatStatus } from "../../../../bin/commands/status.ts";
+import { assessHealth } from "../../../../diagnosis/assess.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { VERSION } from "../../../../lib/version.ts";
 

@@ -1,7 +1,8 @@
 import { expect } from "chai";
+import { resolveNodeId } from "../../../../agent/cli/arguments.ts";
 import type { NodeEntry } from "../../../../agent/http/nodes.ts";
 import type { Api } from "../../../../agent/http/server.ts";
-import { formatNodes, resolveNodeId } from "../../../../bin/commands/node.ts";
+import { formatNodes } from "../../../../bin/commands/node.ts";
 import { describeMissingMaster } from "../../../../bin/commands/node-identity.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
 import { member, type SampleState, sampleState } from "../../../support/api-state.ts";

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { createApp } from "../../../../agent/cli/app.ts";
+import { FEATURES } from "../../../../bin/features.ts";
 import {
   planSettings,
   readMembership,
@@ -23,7 +24,7 @@ describe("settings written by join", () => {
 
   const config = () => {
     const silent = { line: () => {}, note: () => {} };
-    return createApp(silent, { DCOS_NET_STATE_DIR: join(dir, "state") }).settings().config;
+    return createApp(FEATURES, silent, { DCOS_NET_STATE_DIR: join(dir, "state") }).settings().config;
   };
   const content = () => JSON.parse(readFileSync(path, "utf8"));
 

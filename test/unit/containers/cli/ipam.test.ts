@@ -4,6 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { createApp } from "../../../../agent/cli/app.ts";
 import { runCommandLine } from "../../../../bin/cli.ts";
+import { FEATURES } from "../../../../bin/features.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { runCommand } from "../../../support/command-line.ts";
 
@@ -53,7 +54,7 @@ describe("dcos-net ipam with foreign files in the lease directory", () => {
       if (path.endsWith("/10.5.0.2")) throw new Error("disk error");
       return linuxFiles.remove(path);
     };
-    const app = createApp({ line: (text) => void lines.push(text), note: () => {} }, {});
+    const app = createApp(FEATURES, { line: (text) => void lines.push(text), note: () => {} }, {});
     Object.assign(app, { files: { ...linuxFiles, remove } });
     const args = ["ipam", "gc", "--network", "shop", "--valid", valid, ...options.slice(0, 2)];
     expect(await runCommandLine(args, app)).to.equal(1);

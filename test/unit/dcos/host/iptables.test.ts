@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import type { ProgramResult } from "../../../../agent/host/system-program.ts";
 import { Iptables } from "../../../../dcos/host/iptables.ts";
-import type { ProgramResult } from "../../../../dcos/host/program.ts";
 import { messageOf } from "../../../../lib/error.ts";
 
 const RULE = { family: 4, table: "filter", chain: "FORWARD", matches: [], target: "ACCEPT" } as const;

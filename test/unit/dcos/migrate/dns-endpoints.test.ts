@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { hasAddress, selectBridgeEndpoints } from "../../../../dcos/migrate/dns-endpoints.ts";
 import { MAX_SOCKETS } from "../../../../dns/fast/layout.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../../lib/address.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { chooseMode, type ModeRequest } from "../../../../dcos/migrate/mode.ts";
 
 const issue = (what: string) => ({ what, remedy: "fix it" });

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { TOKEN_FILE } from "../../../../dcos/migrate/dcos-node.ts";
 import { readOverlayState } from "../../../../dcos/migrate/overlay-state.ts";
 import { ALL_MASTERS } from "../../../../lib/dcos-names.ts";

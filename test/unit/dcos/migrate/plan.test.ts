@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { parseDcosState } from "../../../../cluster/allocation/dcos-state.ts";
 import { DEFAULT_NETWORK } from "../../../../cluster/allocation/network.ts";
 import { readDcosNode } from "../../../../dcos/migrate/dcos-node.ts";

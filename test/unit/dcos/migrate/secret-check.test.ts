@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { probeSecret } from "../../../../cluster/dcos/secret-probe.ts";
 import { checkSecret, type SecretCheckOptions } from "../../../../dcos/migrate/secret-check.ts";
 import { deriveClusterKey, type KeyRing } from "../../../../gossip/key.ts";

@@ -39,7 +39,7 @@ describe("the settings file of a migrated host", () => {
 
   /** Merges the settings as the survey does, and writes them. */
   function derive(name: string, defaults: GivenSettings): Promise<void> {
-    const given = readOperatorSettings(linuxFiles, at(name), journal);
+    const given = readOperatorSettings({ files: linuxFiles, schema: SCHEMA }, at(name), journal);
     const derived = Object.fromEntries(Object.entries(defaults).filter(([key]) => !(key in given)));
     return writeSettings(linuxFiles, journal, at(name), { settings: { ...derived, ...given }, derived });
   }
@@ -108,7 +108,7 @@ describe("the settings file of a migrated host", () => {
       utimesSync(journal.path, 2000, 2000);
       utimesSync(path, 0, isEdited ? 3000 : 1000);
       journal = Journal.open(linuxFiles, directory) ?? expect.fail();
-      expect("join" in readOperatorSettings(linuxFiles, path, journal)).to.equal(isEdited);
+      expect("join" in readOperatorSettings({ files: linuxFiles, schema: SCHEMA }, path, journal)).to.equal(isEdited);
       await journal.upgrade(findLegacySettings(linuxFiles, path, journal), [path]);
       await derive("config.json", { ...DERIVED, migration_mode: "full" });
       await undo("config.json");

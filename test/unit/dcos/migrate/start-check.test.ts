@@ -1,7 +1,6 @@
 import { chmodSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
 import { refreshSettings } from "../../../../dcos/migrate/refresh.ts";
 import { AGENT_PATHS } from "../../../../dcos/migrate/settings.ts";
 import { findStartProblems } from "../../../../dcos/migrate/start-check.ts";
@@ -9,6 +8,7 @@ import type { StepContext } from "../../../../dcos/migrate/step.ts";
 import { linuxFiles as files } from "../../../../kernel/file.ts";
 import { messageOf } from "../../../../lib/error.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 describe("settings with which the agent would not start", () => {
   let directory = "";
@@ -16,7 +16,10 @@ describe("settings with which the agent would not start", () => {
   const check = (settings: object = {}): Promise<string[]> => {
     const paths = { cluster_secret_file: secret, state_dir: `${directory}/state`, run_dir: `${directory}/run` };
     const text = JSON.stringify({ role: "master", overlay_network_file: AGENT_PATHS.network, ...paths, ...settings });
-    return findStartProblems({ files, kernel: openFake() }, readConfig({ text, file: "a.json", env: {} }).config);
+    return findStartProblems(
+      { features: FEATURES, files, kernel: openFake() },
+      readConfig({ text, file: "a.json", env: {} }).config,
+    );
   };
 
   beforeEach(() => {

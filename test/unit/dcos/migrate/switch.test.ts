@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import type { MigrationMode } from "../../../../agent/config/dcos.ts";
 import type { UndoContext } from "../../../../dcos/migrate/step.ts";
 import { planUnitFiles } from "../../../../dcos/migrate/switch.ts";

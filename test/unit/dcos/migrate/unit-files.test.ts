@@ -1,7 +1,5 @@
 import { expect } from "chai";
 import type { Finding } from "../../../../agent/health/finding.ts";
-import { assessHealth } from "../../../../agent/status/status-file.ts";
-import { withAgentUnit } from "../../../../dcos/host/migration.ts";
 import { listValues, parseServiceDirectives } from "../../../../dcos/migrate/unit-definition.ts";
 import {
   canReplaceDaemon,
@@ -13,6 +11,8 @@ import {
   renderPublisherUnit,
 } from "../../../../dcos/migrate/unit-files.ts";
 import type { Units } from "../../../../dcos/migrate/units.ts";
+import { assessHealth } from "../../../../diagnosis/assess.ts";
+import { withAgentUnit } from "../../../../diagnosis/migrated-remedies.ts";
 
 const UNIT = `# /etc/systemd/system/dcos-net.service
 [Unit]

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { loadEmbeddedMesosDnsConfig } from "../../../../dns/agent/agent-mesos-dns.ts";
 
 const build = (env: Readonly<Record<string, string>>) =>

@@ -1,7 +1,8 @@
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { type Config, readConfig } from "../../../../agent/config/config.ts";
+import type { Config } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { HostResolver } from "../../../../dns/agent/host-resolver.ts";
 import type { AgentDns } from "../../../../dns/agent-dns.ts";
 import { parseDnsSettings } from "../../../../dns/settings.ts";

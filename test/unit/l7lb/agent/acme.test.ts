@@ -1,5 +1,6 @@
 import { expect } from "chai";
-import { type Config, SCHEMA } from "../../../../agent/config/config.ts";
+import type { Config } from "../../../../agent/config/config.ts";
+import { SCHEMA } from "../../../../bin/features.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
 import type { RequestHandler } from "../../../../cluster/rpc/legacy.ts";
 import { RunningAcme } from "../../../../l7lb/agent/acme.ts";

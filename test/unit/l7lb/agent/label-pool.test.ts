@@ -1,7 +1,8 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { type Config, readConfig } from "../../../../agent/config/config.ts";
+import type { Config } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { RunningLabelPool } from "../../../../l7lb/agent/label-pool.ts";

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { startMarathonClient } from "../../../../l7lb/agent/marathon.ts";
 import { createJsonLog } from "../../../../lib/log.ts";

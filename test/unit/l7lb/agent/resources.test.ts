@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from "node
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Host } from "../../../../agent/cleanup/host.ts";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { balancerResources, removeObsoleteBalancers } from "../../../../l7lb/agent/resources.ts";
 import { lockStandalone } from "../../../../l7lb/agent/standalone/lock.ts";

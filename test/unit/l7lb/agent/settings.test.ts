@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../agent/config/config.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { findPortConflicts, listManagementListeners, parseTrustedProxies } from "../../../../l7lb/agent/settings.ts";
 import { messageOf } from "../../../../lib/error.ts";
 

@@ -45,6 +45,11 @@ function setUp(nodes: Readonly<Record<string, readonly string[]>>) {
   };
 }
 
+type PoolQuery = (node: string) => Promise<unknown>;
+const answerWith = (query: PoolQuery) => () => ({
+  call: async (node: string) => ({ result: await query(node) }) as never,
+});
+
 describe("the nodes of a pool", () => {
   it("are all load balancers by default, with a warning about ignored fields", async () => {
     const { write } = setUp({ a: [], b: [] });
@@ -125,7 +130,7 @@ describe("the results of a pool", () => {
     const rejected = { state: "rejected", problems: [] } as const;
     const queryPool = (node: string) =>
       node === "a" ? Promise.resolve(rejected) : Promise.reject(new Error("timeout"));
-    expect(await collectResults({ ...state, queryPool }, "web")).to.deep.equal([
+    expect(await collectResults({ ...state, rpc: answerWith(queryPool) }, "web")).to.deep.equal([
       { node: "a", ...rejected },
       { node: "b", state: "unknown", problems: [] },
     ]);
@@ -133,11 +138,11 @@ describe("the results of a pool", () => {
 });
 
 describe("the status of a pool on a node that does not serve it", () => {
-  async function run(queryPool: ApiState["queryPool"], open: readonly number[], command: string) {
+  async function run(queryPool: PoolQuery, open: readonly number[], command: string) {
     const { state, write, publish } = setUp({ a: [] });
     await write("create", buildDefinition("web", [80, 81]));
     publish("a", "web", open);
-    const api = await startPoolApi({ ...state, queryPool });
+    const api = await startPoolApi({ ...state, rpc: answerWith(queryPool) });
     return api.run(command, "web").finally(() => api.stop());
   }
 

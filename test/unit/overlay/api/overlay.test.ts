@@ -1,6 +1,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
+import { forgetNodes } from "../../../../agent/http/forget.ts";
 import { HttpError } from "../../../../agent/http/http-error.ts";
 import { buildAssignment } from "../../../../cluster/allocation/assignment.ts";
 import { toAssignmentBody } from "../../../../cluster/allocation/fact-body.ts";
@@ -8,7 +9,7 @@ import { register } from "../../../../cluster/allocation/register.ts";
 import { buildRegistry, createDraft, type Registry } from "../../../../cluster/allocation/registry.ts";
 import type { Fact } from "../../../../facts/fact.ts";
 import { NetError } from "../../../../lib/error.ts";
-import { deleteAgents, forgetNodes, overlayAgentOverlay, overlayMasterState } from "../../../../overlay/api/overlay.ts";
+import { deleteAgents, overlayAgentOverlay, overlayMasterState } from "../../../../overlay/api/overlay.ts";
 import { member, type SampleState, sampleState } from "../../../support/api-state.ts";
 import { nodeFact, statusFact } from "../../../support/facts.ts";
 import { network, node, rejectionOf } from "../../cluster/allocation/fixture.ts";

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import fc from "fast-check";
+import type { EncryptedRouting } from "../../../../cluster/networks/applied.ts";
 import { PeerPaths } from "../../../../overlay/encryption/paths.ts";
-import type { EncryptedRouting } from "../../../../overlay/encryption/routing.ts";
 
 type Mode = EncryptedRouting["mode"];
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
+import type { EncryptionSetup } from "../../../../cluster/networks/applied.ts";
 import type { ClusterNode } from "../../../../cluster/networks/cluster.ts";
 import { parseNodesFile } from "../../../../cluster/networks/nodes-file.ts";
 import { formatPrefix, parseIp } from "../../../../lib/address.ts";
-import type { EncryptionSetup } from "../../../../overlay/encryption/routing.ts";
 import { planOverlay } from "../../../../overlay/plan.ts";
 import { computeDesiredState, type DesiredState } from "../../../../overlay/table.ts";
 import { traceAddress } from "../../../../overlay/trace.ts";

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { type Finding, subjectsOf } from "../../../../agent/health/finding.ts";
 import type { ApiState } from "../../../../agent/http/state.ts";
+import { PATH_STATE } from "../../../../diagnosis/agent/state.ts";
 import type { PathObservation } from "../../../../diagnosis/observations.ts";
 import type { NodeFact } from "../../../../facts/fact.ts";
 import { networkView } from "../../../../web/api/networks.ts";
@@ -27,7 +28,7 @@ describe("the states in the web UI", () => {
 
   function stateWith(findings: readonly Finding[], path?: Partial<PathObservation>): ApiState {
     const paths = path === undefined ? [] : [{ node: "a1", name: "a1", endpoint: "", sent: 20, lost: 20, ...path }];
-    return { ...cluster.state, findings: () => findings, paths: () => paths };
+    return { ...cluster.state, findings: () => findings, ...PATH_STATE.provide(() => paths) };
   }
 
   const listImpairedTasks = (state: ApiState): string[] =>

@@ -1,7 +1,9 @@
 import { expect } from "chai";
 import type { ApiState } from "../../../../agent/http/state.ts";
+import { PATH_STATE } from "../../../../diagnosis/agent/state.ts";
 import type { Task } from "../../../../facts/task.ts";
 import type { FactChange } from "../../../../facts/view.ts";
+import { VIP_STATE } from "../../../../l4lb/agent/state.ts";
 import { Verdicts } from "../../../../web/api/verdicts.ts";
 import { type ListedVip, listLocalVips } from "../../../../web/api/vip-list.ts";
 import { vipsView } from "../../../../web/api/vips.ts";
@@ -32,7 +34,7 @@ describe("the virtual IP list", () => {
 
   beforeEach(async () => {
     node = new VipNode();
-    state = { ...sampleState().state, facts: () => node.view.snapshot(), vips: () => node.running() };
+    state = { ...sampleState().state, facts: () => node.view.snapshot(), ...VIP_STATE.provide(() => node.running()) };
     const nodes = ["n1", "n2"].map((id): FactChange => ({ type: "put", fact: nodeFact(id, { agents: [id] }) }));
     await apply(...nodes, put(1, "a"), put(2, "b"), put(3, "b"));
   });
@@ -54,7 +56,10 @@ describe("the virtual IP list", () => {
   it("follows a path fault that changes no row", () => {
     const working = state;
     const before = summarize();
-    state = { ...state, paths: () => [{ node: "n2", name: "n2", endpoint: "", sent: 20, lost: 20, silentMs: 9000 }] };
+    state = {
+      ...state,
+      ...PATH_STATE.provide(() => [{ node: "n2", name: "n2", endpoint: "", sent: 20, lost: 20, silentMs: 9000 }]),
+    };
     const failure = "no working backends: no tunnel to n2.example";
     expect(summarize()).to.deep.equal([`a tcp 1 0/1 ${failure}`, `b tcp 1 0/2 ${failure}`]);
     state = working;

@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import type { Task } from "../../../../facts/task.ts";
 import type { FactChange } from "../../../../facts/view.ts";
+import { VIP_STATE } from "../../../../l4lb/agent/state.ts";
 import { serviceName } from "../../../../l4lb/service.ts";
 import { vipsView, vipView } from "../../../../web/api/vips.ts";
 import { sampleState } from "../../../support/api-state.ts";
@@ -99,7 +100,7 @@ describe("virtual IP views", () => {
     const { state } = sampleState();
     const node = new VipNode();
     await node.clock.advance(1000);
-    const none = vipView({ ...state, vips: () => node.running() }, new URLSearchParams({ vip: VIP }));
+    const none = vipView({ ...state, ...VIP_STATE.provide(() => node.running()) }, new URLSearchParams({ vip: VIP }));
     await node.vips.stop();
     expect(none.vip).to.equal(undefined);
     expect(none.hops.find(({ ok }) => !ok)?.hop).to.equal("label");

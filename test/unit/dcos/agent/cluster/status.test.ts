@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { readConfig } from "../../../../../agent/config/config.ts";
 import { requireClusterKey, withClusterValues } from "../../../../../agent/config/scope.ts";
 import { earlyHostKind } from "../../../../../cluster/definition/kinds/dcos.ts";
 import { readInventory } from "../../../../../dcos/agent/cluster/inventory.ts";
@@ -9,6 +8,7 @@ import type { NodeDcos } from "../../../../../facts/kinds/node.ts";
 import type { MemberStatus } from "../../../../../gossip/membership.ts";
 import { memoryDefinition } from "../../../../support/definition.ts";
 import { nodeFact } from "../../../../support/facts.ts";
+import { readConfig } from "../../../../support/settings.ts";
 
 const address = (number: number): string => `10.0.0.${number}`;
 
@@ -157,6 +157,6 @@ describe("the status of a migration", () => {
   it("takes dcos_publisher from the cluster, and reserves it for `migrate finish`", () => {
     const local = readConfig({ text: '{"dcos_publisher": "on"}', file: "config.json", env: {} });
     expect(withClusterValues(local, new Map([["dcos_publisher", "off"]])).config.dcos_publisher).to.equal("off");
-    expect(() => requireClusterKey("dcos_publisher", "set")).to.throw("managed by the migration");
+    expect(() => requireClusterKey(SCHEMA, "dcos_publisher", "set")).to.throw("managed by the migration");
   });
 });

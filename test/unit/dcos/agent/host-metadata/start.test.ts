@@ -1,10 +1,11 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { type Config, readConfig } from "../../../../../agent/config/config.ts";
+import type { Config } from "../../../../../agent/config/config.ts";
 import { clusterIdResources } from "../../../../../dcos/agent/host-metadata/cluster-id-file.ts";
 import { detectPublicAddresses } from "../../../../../dcos/agent/host-metadata/public-addresses.ts";
 import { RunningHostMetadata } from "../../../../../dcos/agent/host-metadata/start.ts";
+import { HOST_METADATA_STATE } from "../../../../../dcos/agent/state.ts";
 import type { NodeMetadata } from "../../../../../facts/kinds/node.ts";
 import { FactView } from "../../../../../facts/view.ts";
 import type { Files } from "../../../../../lib/files.ts";
@@ -12,6 +13,7 @@ import { createJsonLog } from "../../../../../lib/log.ts";
 import { FakeDisk } from "../../../../fake-kernel/files.ts";
 import { nodeFact } from "../../../../support/facts.ts";
 import { type FakeClock, fakeClock } from "../../../../support/fake-clock.ts";
+import { readConfig } from "../../../../support/settings.ts";
 import { until } from "../../../../support/wait.ts";
 
 /** Contains every character that the DC/OS daemon uses. Its alphabet differs from z-base-32 in the letter `l`. */
@@ -55,7 +57,7 @@ describe("host metadata", () => {
     const write = (line: string): void => {
       logged += line;
     };
-    const publishMetadata = (metadata: NodeMetadata): void => {
+    const publishFields = (metadata: NodeMetadata): void => {
       published = metadata;
     };
     const dns = {
@@ -69,7 +71,7 @@ describe("host metadata", () => {
       log: createJsonLog("agent", "debug", () => new Date(0), write),
       random: () => 1,
       retries: { attempt: async (_, work) => work() },
-      source: { facts: { view }, publishMetadata },
+      source: { facts: { view }, publishFields },
       dns: { dns, expectNames: () => {} },
       publisherPort: publisher.port ?? 0,
     });
@@ -96,9 +98,9 @@ describe("host metadata", () => {
     expect([published, inDns.id]).to.deep.equal([{ dcosClusterId: ID }, ID]);
     expect(logged).not.to.include(SECRET);
     config.dcos_publisher = "off";
-    expect([start().state.hostMetadata?.clusterId(), inDns.id]).to.deep.equal([ID, ID]);
+    expect([HOST_METADATA_STATE.read(start().state)?.clusterId(), inDns.id]).to.deep.equal([ID, ID]);
     await clusterIdResources({ config, files })[0]?.remove();
-    expect(start().state.hostMetadata?.clusterId()).to.equal(undefined);
+    expect(HOST_METADATA_STATE.read(start().state)?.clusterId()).to.equal(undefined);
   });
 
   it("learns the cluster ID from another node, unless a setting provides the ID", async () => {
@@ -111,13 +113,13 @@ describe("host metadata", () => {
     await advanceUntil(5000, () => clusterIdResources({ config, files }).length > 0);
     expect(inDns.id).to.equal(ID);
     config.dns_cluster_id = "ABC";
-    expect(start().state.hostMetadata?.clusterId()).to.equal("abc");
+    expect(HOST_METADATA_STATE.read(start().state)?.clusterId()).to.equal("abc");
   });
 
   it("lists the publisher's hosts through a publisher failure, until the migration is finished", async () => {
     config.dns_cluster_id = ID;
     bodies["/v1/nodes"] = JSON.stringify([HOST]);
-    const { hostMetadata } = start().state;
+    const hostMetadata = HOST_METADATA_STATE.read(start().state);
     expect(await hostMetadata?.daemonHosts()).to.deep.equal([HOST]);
     await publisher.stop(true);
     await clock.advance(5000);

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { readConfig } from "../../../../../agent/config/config.ts";
+import { readConfig } from "../../../../support/settings.ts";
 import { parseMarathonLb } from "../../../../../l7lb/agent/standalone/options.ts";
 import { prepareStandalone } from "../../../../../l7lb/agent/standalone/prepare.ts";
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import type { AppliedOverlay } from "../../../../../agent/feature.ts";
 import { type ChangeSource, noLeaderError } from "../../../../../cluster/change-support.ts";
 import { DEFINITION_FEATURE } from "../../../../../cluster/definition/support.ts";
 import { clusterFromFacts } from "../../../../../cluster/facts-cluster.ts";
+import type { AppliedOverlay } from "../../../../../cluster/networks/applied.ts";
 import { publishedContainers } from "../../../../../cluster/published-containers.ts";
 import type { ClosedOverlay } from "../../../../../facts/fact.ts";
 import { FactView } from "../../../../../facts/view.ts";

@@ -1,0 +1,42 @@
+import { compareText } from "../../lib/compare-text.ts";
+import { findClosestMatch } from "../../lib/nearest.ts";
+import { CLUSTER_SETTINGS } from "./cluster.ts";
+import { MIGRATION_SETTINGS } from "./dcos.ts";
+import type { Setting, SettingGroup } from "./kinds.ts";
+import { NODE_SETTINGS } from "./node.ts";
+import { TASKS_SETTINGS } from "./tasks.ts";
+
+export const CORE_SETTINGS = { ...NODE_SETTINGS, ...CLUSTER_SETTINGS, ...TASKS_SETTINGS, ...MIGRATION_SETTINGS };
+
+/** The definitions of all settings. Each feature adds the types of its `settings` by declaration merging. */
+export interface Schema extends Readonly<typeof CORE_SETTINGS> {}
+
+export type Key = keyof Schema;
+
+/** Combines the settings of the agent and its features, in alphabetical order. */
+export function buildSchema(features: readonly { readonly settings?: SettingGroup }[]): Schema {
+  const entries = [CORE_SETTINGS, ...features.map(({ settings = {} }) => settings)].flatMap(Object.entries);
+  entries.sort(([a], [b]) => compareText(a, b));
+  const duplicate = entries.find(([key], index) => key === entries[index + 1]?.[0]);
+  if (duplicate !== undefined) throw new Error(`the setting ${duplicate[0]} is declared twice`);
+  return Object.fromEntries(entries) as Schema;
+}
+
+export function listKeys(schema: Schema): Key[] {
+  return Object.keys(schema) as Key[];
+}
+
+export function isKey(schema: Schema, word: string): word is Key {
+  return Object.hasOwn(schema, word);
+}
+
+/** Returns a "did you mean" suffix for an error message, or an empty string if no key is similar. */
+export function suggestKey(schema: Schema, key: string): string {
+  const suggestion = findClosestMatch(key, listKeys(schema));
+  return suggestion === undefined ? "" : `, did you mean "${suggestion}"?`;
+}
+
+/** Returns true if a running agent cannot change the setting from its `running` value to its `next` value. */
+export function needsRestart(setting: Setting, running: object, next: object): boolean {
+  return setting.reload !== "live" || setting.fixedPart?.(running) !== setting.fixedPart?.(next);
+}

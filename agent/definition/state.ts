@@ -1,0 +1,28 @@
+import type { DefinitionRecord } from "../../cluster/definition/record.ts";
+import { ExtensionPoint } from "../extension-point.ts";
+import type { ObservedDefinition } from "../health/rules/definition.ts";
+import { StateSlot } from "../http/state-slot.ts";
+
+/** This node's copy of the cluster definition. */
+export interface DefinitionState extends ObservedDefinition {
+  readonly records: number;
+  readonly bytes: number;
+  readonly digest: number;
+  readonly exchanges: { readonly succeeded: number; readonly failed: number };
+}
+
+export interface BackupOperations {
+  /** Returns the content of a backup file. */
+  readonly backUp: () => Promise<object>;
+  /** Restores the backup that the CLI has staged under this ID, and returns a summary. */
+  readonly restore: (id: string) => Promise<object>;
+}
+
+/** A check rejects if the cluster must not receive these records from a backup. */
+export const RESTORE_CHECKS = new ExtensionPoint<
+  (state: object, records: readonly DefinitionRecord[]) => Promise<void>
+>();
+
+export const DEFINITION_STATE = new StateSlot<DefinitionState>("definition");
+
+export const BACKUP_STATE = new StateSlot<BackupOperations>("definition");

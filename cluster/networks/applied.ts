@@ -1,0 +1,61 @@
+import type { LinkAddress, Route } from "../../kernel/kernel.ts";
+import type { Ip, Prefix } from "../../lib/address.ts";
+import type { NetworkGuard } from "../../lib/network-guard.ts";
+import type { Cluster } from "./cluster.ts";
+
+/** The parameters for attaching local containers to an overlay. */
+export interface LocalNetwork {
+  readonly name: string;
+  readonly bridge: string;
+  /** MTU in bytes. */
+  readonly mtu: number;
+  /** The lower half of the node's subnet and its gateway, per address family. */
+  readonly ranges: readonly { readonly subnet: Prefix; readonly gateway: Ip }[];
+  /** The overlay ranges that the containers can reach directly. Traffic to these ranges is not masqueraded. */
+  readonly overlayRanges: readonly Prefix[];
+  /** Set for the network of a Compose project, which has no CNI bridge and no CNI files. */
+  readonly isDockerOnly?: true;
+  /** Set for a closed network. An internal network is also closed. */
+  readonly access?: "closed" | "internal";
+  readonly guard?: NetworkGuard;
+}
+
+/** The choice of tunnels that the overlay applies. Immutable, so that callers can detect changes by identity. */
+export interface EncryptedRouting {
+  /** `off` means that the device remains until no peer needs it. */
+  readonly mode: TunnelMode | "off";
+  readonly port: number | undefined;
+  /** The index of the link through which `peers` were probed. */
+  readonly linkIndex: number | undefined;
+  /** The nodes that are routed through WireGuard. In the `required` mode, all nodes are. */
+  readonly peers: ReadonlySet<string>;
+  /** The nodes that get no route. */
+  readonly revoked: ReadonlySet<string>;
+}
+
+/** The routing together with the state of the device. */
+export interface EncryptionSetup extends EncryptedRouting {
+  /** True if the device can carry routes. */
+  readonly hasDevice: boolean;
+}
+
+export interface AppliedOverlay {
+  readonly cluster: Cluster;
+  /** The ID of this node. */
+  readonly node: string;
+  readonly networks: readonly LocalNetwork[];
+  /** The host's addresses. A pass follows every change of them. */
+  readonly addresses: readonly LinkAddress[];
+  /** The routes in the main table before the pass. */
+  readonly routes: readonly Route[];
+  /** The overlay addresses that never follow the default route. */
+  readonly claimed: readonly Prefix[];
+  /** Absent if the node has only the VXLAN tunnel. */
+  readonly encryption?: EncryptionSetup;
+}
+
+/**
+ * `standby` accepts both tunnels and sends through VXLAN. `preferred` accepts both and sends through WireGuard where it
+ * works. `required` has no VXLAN device.
+ */
+export type TunnelMode = "standby" | "preferred" | "required";

@@ -1,0 +1,92 @@
+import { uptime } from "node:os";
+import { diagnose } from "../agent/health/diagnose.ts";
+import { compareFindings, type Finding, formatFinding, isNetworkFailure } from "../agent/health/finding.ts";
+import { readProcessState } from "../agent/host/process.ts";
+import type { AgentStatus } from "../agent/status/status-file.ts";
+import { VIP_RULES, type VipObservations } from "../l4lb/agent/rules/vips.ts";
+import type { AgentObservation, Observations } from "./observations.ts";
+import { CORE_RULES, PARTICIPATION_KINDS } from "./table.ts";
+
+/** A node's health, with the most severe findings first. */
+export interface AgentHealth {
+  /** True if no known network problem affects clients. Application problems do not count. */
+  readonly healthy: boolean;
+  /** True if the node has completed its setup and participates in the cluster, even if it has other problems. */
+  readonly isReady: boolean;
+  /** A one-line summary of each finding. The field name appears in released JSON output, so it must not change. */
+  readonly news: readonly string[];
+  readonly findings: readonly Finding[];
+}
+
+/**
+ * Combines the agent's findings with problems that are visible only from outside, such as a hung agent. `seen` contains
+ * additional observations from the caller.
+ */
+export function assessHealth(
+  status: AgentStatus | undefined,
+  runDir: string,
+  now: number = Date.now(),
+  seen: Observations = {},
+): AgentHealth {
+  const observed = {
+    ...seen,
+    ...(status && { self: status.node, ...legacyObservations(status) }),
+    agent: observeAgent(status, runDir, now),
+  };
+  const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
+  const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
+  const reported = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));
+  const all = [...findings, ...reported].sort(compareFindings);
+  const failing = all.filter(isNetworkFailure);
+  return {
+    healthy: failing.length === 0,
+    isReady: failing.every(({ kind }) => !PARTICIPATION_KINDS.has(kind)),
+    news: all.map(formatFinding),
+    findings: all,
+  };
+}
+
+function observeAgent(status: AgentStatus | undefined, runDir: string, now: number): AgentObservation {
+  if (status === undefined) return { isAlive: false, runDir };
+  const { process: agentProcess, writtenAt, uptime: uptimeAtWrite } = status;
+  const state = readProcessState(agentProcess);
+  const silentMs = uptimeAtWrite === undefined ? now - Date.parse(writtenAt) : (uptime() - uptimeAtWrite) * 1000;
+  return {
+    pid: agentProcess.pid,
+    isAlive: state !== undefined,
+    silentMs,
+    runDir,
+    ...(state !== undefined && { state }),
+  };
+}
+
+/** Derives observations from the status of an older agent that does not report findings. */
+function legacyObservations({
+  findings,
+  failure,
+  failuresInARow,
+  lastSuccess,
+  warnings,
+  clusterProblem,
+  vips,
+}: AgentStatus) {
+  if (findings !== undefined) return {};
+  return {
+    overlay: {
+      failuresInARow,
+      warnings,
+      refusals: [],
+      repairs: [],
+      hasSucceeded: lastSuccess !== undefined || clusterProblem !== undefined,
+      ...(failure !== undefined && { failure: { said: failure } }),
+    },
+    cluster: {
+      isSettled: true,
+      hasAssignment: true,
+      hasDuplicateNodeId: false,
+      others: 0,
+      ...(clusterProblem !== undefined && { problem: clusterProblem }),
+    },
+    ...(vips && { vips: { ...(vips.failure && { problem: vips.failure }), labels: vips.problems, idle: [] } }),
+  } satisfies Observations & VipObservations;
+}

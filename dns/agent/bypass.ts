@@ -1,0 +1,30 @@
+import { Resolver } from "node:dns/promises";
+import type { Config } from "../../agent/config/config.ts";
+import { formatIp } from "../../lib/address.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
+import { readText } from "../../lib/text-file.ts";
+import { applySearchList, parseResolvConf, searchHostsFile, selectUpstreams } from "../resolv-conf.ts";
+import { ResolvConfFile } from "../resolv-conf-file.ts";
+import { parseDnsSettings } from "../settings.ts";
+
+const QUERY_TIMEOUT_MS = 1000;
+
+/** If resolv.conf lists this node's DNS server, consults /etc/hosts and then the upstream resolvers directly. */
+export async function bypassOwnServer(config: Config, hostname: string): Promise<string[]> {
+  const { resolvConf, listen, upstreams } = parseDnsSettings(config);
+  const file = new ResolvConfFile(resolvConf);
+  const { servers, search } = parseResolvConf(file.text() ?? "");
+  const own = listen.map(({ ip }) => ip);
+  if (!own.some((ip) => servers.includes(formatIp(ip)))) return [];
+  const listed = searchHostsFile(readText("/etc/hosts") ?? "", hostname);
+  const targets = upstreams?.map(formatEndpoint) ?? selectUpstreams(file.before(), own).map(formatIp);
+  if (listed.length > 0 || targets.length === 0) return listed;
+  const resolver = new Resolver({ timeout: QUERY_TIMEOUT_MS, tries: 1 });
+  resolver.setServers(targets);
+  for (const name of applySearchList(hostname, search)) {
+    const results = await Promise.allSettled([resolver.resolve4(name), resolver.resolve6(name)]);
+    const addresses = results.flatMap((result) => (result.status === "fulfilled" ? result.value : []));
+    if (addresses.length > 0) return addresses;
+  }
+  return [];
+}

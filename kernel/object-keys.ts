@@ -1,0 +1,47 @@
+import type { Ip, Prefix } from "../lib/address.ts";
+import type { FdbEntry, Neighbor, Route, Rule } from "./kernel.ts";
+
+/** Routing table for traffic from containers to other nodes' underlay addresses. DC/OS uses the same number. */
+export const AGENT_TABLE = 42;
+/** Routing table for the routes that bypass the tunnel. */
+export const DIRECT_TABLE = 4171;
+export const MAIN_TABLE = 254;
+
+/**
+ * The keys in this file match desired kernel objects to observed objects. A pass with 4,000 peers builds 20,000 keys,
+ * so the keys use numeric addresses to avoid formatting costs.
+ */
+export function ipKey(ip: Ip): string {
+  return `${ip.family}:${ip.value.toString(16)}`;
+}
+
+export function prefixKey({ ip, length }: Prefix): string {
+  return `${ipKey(ip)}/${length}`;
+}
+
+/** Identifies a route by table, destination and metric. */
+export function routeKey(route: Route): string {
+  return `${route.table ?? MAIN_TABLE} ${prefixKey(route.dst)} ${metricOfRoute(route)}`;
+}
+
+/** The kernel's default metric is 0 for IPv4 and 1024 for IPv6. */
+export function metricOfRoute({ priority, dst }: Route): number {
+  return priority ?? (dst.ip.family === 4 ? 0 : 1024);
+}
+
+/** Ignores the priority, so that a rule created by DC/OS is adopted unchanged. */
+export function ruleKey({ family, from, to, table }: Rule): string {
+  return `${family} ${from === undefined ? "" : prefixKey(from)} ${to === undefined ? "" : prefixKey(to)} ${table}`;
+}
+
+export function addressKey({ dev, address }: { readonly dev: string; readonly address: Prefix }): string {
+  return `${dev} ${prefixKey(address)}`;
+}
+
+export function neighborKey({ dev, ip }: Pick<Neighbor, "dev" | "ip">): string {
+  return `${dev} ${ipKey(ip)}`;
+}
+
+export function fdbKey({ dev, mac }: Pick<FdbEntry, "dev" | "mac">): string {
+  return `${dev} ${mac}`;
+}

@@ -1,0 +1,25 @@
+import { clusterFeature } from "../../agent/cluster/feature.ts";
+import type { Feature } from "../../agent/feature.ts";
+import { diagnosisFeature } from "../../diagnosis/agent/feature.ts";
+import { releaseTaskIndex } from "../api/task-index.ts";
+import { HISTORY_STATE } from "./history.ts";
+import { HistoryFile } from "./history-file.ts";
+import { RunningHistory } from "./recorder.ts";
+
+/** The web UI, and its history of recent changes. */
+export const webFeature: Feature = {
+  name: "web",
+  since: "a5a9f4e",
+  needs: [clusterFeature, diagnosisFeature],
+  async start({ get, state, files, config, log }) {
+    const file = new HistoryFile(files, config.run_dir, log);
+    const changes = new RunningHistory(get(clusterFeature).source, state, get(diagnosisFeature).latestFindings, file);
+    return { state: HISTORY_STATE.provide(() => changes.history), stop: () => changes.stop() };
+  },
+  routes(state) {
+    const { pageRoutes } = require("../api/routes.ts") as typeof import("../api/routes.ts");
+    return pageRoutes(state).map((route) => ({ ...route, isUnlisted: route.path !== "/ui/" }));
+  },
+  releaseCaches: releaseTaskIndex,
+  commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
+};
