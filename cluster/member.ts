@@ -9,7 +9,7 @@ import type { MemberStatus } from "../gossip/membership.ts";
 import { type GossipEvent, GossipNode, type NodeOptions } from "../gossip/node.ts";
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type Transport, type TransportOptions } from "../gossip/transport.ts";
-import { limitSegmentSize } from "../kernel/tcp.ts";
+import { limitSegmentSize } from "../kernel/socket-options.ts";
 import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";

@@ -2,8 +2,7 @@ import type { Ip } from "../lib/address.ts";
 import { errnoName } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 import { AF_INET, AF_INET6, encodeSocketAddress, IPPROTO, IPV6_V6ONLY, SO, SOCK, SOL_SOCKET } from "./socket.ts";
-
-const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
+import { setOption } from "./socket-options.ts";
 
 /**
  * Tests whether a TCP server could bind an address. Returns the errno name if it could not. The socket never listens,
@@ -14,11 +13,9 @@ export function probeBind(ip: Ip, port: number, isShared: boolean): string | und
   const tried = `test port ${port}`;
   const fd = systemCall(tried, "socket", family, SOCK.STREAM | SOCK.CLOEXEC, 0);
   try {
-    const enable = (level: number, option: number): void =>
-      void systemCall(tried, "setsockopt", fd, level, option, ENABLED, ENABLED.length);
-    enable(SOL_SOCKET, SO.REUSEADDR);
-    if (isShared) enable(SOL_SOCKET, SO.REUSEPORT);
-    if (ip.family === 6) enable(IPPROTO.IPV6, IPV6_V6ONLY);
+    setOption(tried, fd, SOL_SOCKET, SO.REUSEADDR, 1);
+    if (isShared) setOption(tried, fd, SOL_SOCKET, SO.REUSEPORT, 1);
+    if (ip.family === 6) setOption(tried, fd, IPPROTO.IPV6, IPV6_V6ONLY, 1);
     const address = encodeSocketAddress(ip, port);
     const result = trySystemCall("bind", fd, address, address.length);
     return result === 0 ? undefined : errnoName(-result);

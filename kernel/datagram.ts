@@ -14,18 +14,8 @@ import {
   setPointer,
 } from "./message-header.ts";
 import { ReplyBatch } from "./reply-batch.ts";
-import {
-  AF_INET,
-  AF_INET6,
-  encodeSocketAddress,
-  IPPROTO,
-  IPV6_V6ONLY,
-  MSG,
-  SO,
-  SOCK,
-  SOCKADDR_BYTES,
-  SOL_SOCKET,
-} from "./socket.ts";
+import { AF_INET, AF_INET6, IPPROTO, IPV6_V6ONLY, MSG, SO, SOCK, SOCKADDR_BYTES, SOL_SOCKET } from "./socket.ts";
+import { bindSocket, openSocket, setOption, tryConnect } from "./socket-options.ts";
 
 export interface DatagramOptions {
   readonly ip: Ip;
@@ -44,25 +34,14 @@ export interface DatagramOptions {
 export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions): number {
   const tried = `listen on UDP ${formatIp(ip)} port ${port}`;
   const family = ip.family === 4 ? AF_INET : AF_INET6;
-  const fd = systemCall(tried, "socket", family, SOCK.DGRAM | SOCK.CLOEXEC, 0);
-  try {
-    const set = (level: number, option: number, value: number): void => {
-      const content = new Uint8Array(Int32Array.of(value).buffer);
-      systemCall(tried, "setsockopt", fd, level, option, content, content.length);
-    };
-    set(SOL_SOCKET, SO.REUSEADDR, 1);
-    set(SOL_SOCKET, SO.REUSEPORT, 1);
-    set(SOL_SOCKET, SO.RCVBUF, receiveBytes);
-    const wait = asBytes(toTimeval(waitMs));
-    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO.RCVTIMEO, wait, wait.length);
-    if (ip.family === 6) set(IPPROTO.IPV6, IPV6_V6ONLY, 1);
-    const address = encodeSocketAddress(ip, port);
-    systemCall(tried, "bind", fd, address, address.length);
-    return fd;
-  } catch (error) {
-    closeDatagram(fd);
-    throw error;
-  }
+  return openSocket(tried, family, SOCK.DGRAM, 0, (fd) => {
+    setOption(tried, fd, SOL_SOCKET, SO.REUSEADDR, 1);
+    setOption(tried, fd, SOL_SOCKET, SO.REUSEPORT, 1);
+    setOption(tried, fd, SOL_SOCKET, SO.RCVBUF, receiveBytes);
+    setOption(tried, fd, SOL_SOCKET, SO.RCVTIMEO, asBytes(toTimeval(waitMs)));
+    if (ip.family === 6) setOption(tried, fd, IPPROTO.IPV6, IPV6_V6ONLY, 1);
+    bindSocket(tried, fd, ip, port);
+  });
 }
 
 /**
@@ -73,8 +52,7 @@ export function openDatagram({ ip, port, receiveBytes, waitMs }: DatagramOptions
 export function retireDatagram(fd: number, ip: Ip): void {
   const isWildcard = ip.value === 0n;
   const peer = isWildcard ? { family: ip.family, value: LOOPBACK[ip.family] } : ip;
-  const address = encodeSocketAddress(peer, SILENT_PORT);
-  trySystemCall("connect", fd, address, address.length);
+  tryConnect(fd, peer, SILENT_PORT);
 }
 
 /** 127.0.0.1 and ::1. */

@@ -1,22 +1,14 @@
-import { type Ip, ipFromBytes } from "../lib/address.ts";
+import type { Ip } from "../lib/address.ts";
 import { cString } from "../lib/bytes.ts";
-import { trySendDatagram } from "./datagram.ts";
-import { errnoName } from "./errno.ts";
-import { systemCall, trySystemCall } from "./ffi.ts";
-import { AF_INET, encodeSocketAddress, IPPROTO, SO, SOCK, SOL_SOCKET } from "./socket.ts";
-import { TimestampedReader } from "./timestamped-reader.ts";
-
-const IP_MTU_DISCOVER = 10;
-/** Sets the DF bit and ignores the cached path MTU (IP_PMTUDISC_PROBE). */
-const IP_PMTUDISC_PROBE = 3;
+import { RawSocket } from "./raw-socket.ts";
+import { IPPROTO, SO, SOL_SOCKET } from "./socket.ts";
+import { setOption } from "./socket-options.ts";
 
 /** ICMP message types (RFC 792). */
 const REPLY = 0;
 const REQUEST = 8;
 const ICMP_HEADER = 8;
 export const IP_HEADER = 20;
-/** Enough for the headers and `content`. The rest of a large packet is padding. */
-const RECEIVE_BYTES = 256;
 
 /** A received ICMP echo packet. */
 export interface Echo {
@@ -33,25 +25,16 @@ export interface Echo {
  * A raw ICMP socket bound to one IPv4 address in the namespace where it was opened. The socket sends echo requests and
  * receives the replies. It also receives a copy of each incoming echo request, which the kernel answers.
  */
-export class EchoSocket {
-  readonly #fd: number;
-  readonly #reader = new TimestampedReader(RECEIVE_BYTES);
-
-  private constructor(fd: number) {
-    this.#fd = fd;
-  }
-
+export class EchoSocket extends RawSocket {
   /**
    * Throws a NetError, such as EADDRNOTAVAIL if `from` is not a local address. With `dev`, the socket sends through
    * that link regardless of the routes, and receives only from that link.
    */
   static open(from: Ip, dev?: string): EchoSocket {
     const tried = "send pings";
-    const fd = openProbeSocket(tried, IPPROTO.ICMP, from, (socket) => {
-      if (dev !== undefined)
-        systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO.BINDTODEVICE, cString(dev), dev.length + 1);
+    return new EchoSocket(tried, IPPROTO.ICMP, from, (fd) => {
+      if (dev !== undefined) setOption(tried, fd, SOL_SOCKET, SO.BINDTODEVICE, cString(dev));
     });
-    return new EchoSocket(fd);
   }
 
   /**
@@ -65,53 +48,20 @@ export class EchoSocket {
     view.setUint16(4, identifier);
     message.set(content, ICMP_HEADER);
     view.setUint16(2, checksum(message));
-    const result = trySendDatagram(this.#fd, message, encodeSocketAddress(to));
-    return result < 0 ? errnoName(-result) : undefined;
+    return this.sendPacket(to, message);
   }
 
   /** Returns the echo packets received since the last call. */
   receive(): Echo[] {
     const echoes: Echo[] = [];
-    while (this.#reader.read(this.#fd)) {
-      const echo = decodeEcho(this.#reader.packet, this.#reader.at);
-      if (echo !== undefined) echoes.push(echo);
+    for (const { from, message, at } of this.readPackets()) {
+      if (message[0] !== REPLY && message[0] !== REQUEST) continue;
+      const type = message[0] === REPLY ? "reply" : "request";
+      const identifier = ((message[4] ?? 0) << 8) | (message[5] ?? 0);
+      echoes.push({ type, from, identifier, content: message.slice(ICMP_HEADER), at });
     }
     return echoes;
   }
-
-  close(): void {
-    trySystemCall("close", this.#fd);
-  }
-}
-
-/** Opens a raw IPv4 socket whose packets are never fragmented. `configure` runs before the socket is bound. */
-export function openProbeSocket(tried: string, protocol: number, from: Ip, configure: (fd: number) => void): number {
-  const fd = systemCall(tried, "socket", AF_INET, SOCK.RAW | SOCK.CLOEXEC, protocol);
-  try {
-    systemCall(tried, "setsockopt", fd, IPPROTO.IP, IP_MTU_DISCOVER, encodeInteger(IP_PMTUDISC_PROBE), 4);
-    systemCall(tried, "setsockopt", fd, SOL_SOCKET, SO.TIMESTAMPNS, encodeInteger(1), 4);
-    configure(fd);
-    const address = encodeSocketAddress(from);
-    systemCall(tried, "bind", fd, address, address.length);
-    return fd;
-  } catch (error) {
-    trySystemCall("close", fd);
-    throw error;
-  }
-}
-
-function encodeInteger(value: number): Uint8Array {
-  return new Uint8Array(Int32Array.of(value).buffer);
-}
-
-function decodeEcho(packet: Uint8Array, at: number): Echo | undefined {
-  const start = ((packet[0] ?? 0) & 0xf) * 4;
-  const type = packet[start];
-  if (type !== REPLY && type !== REQUEST) return undefined;
-  const identifier = ((packet[start + 4] ?? 0) << 8) | (packet[start + 5] ?? 0);
-  const content = packet.slice(start + ICMP_HEADER);
-  const from = ipFromBytes(packet.subarray(12, 16));
-  return { type: type === REPLY ? "reply" : "request", from, identifier, content, at };
 }
 
 /** Computes the Internet checksum (RFC 1071). */

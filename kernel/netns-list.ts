@@ -5,6 +5,7 @@ import type { OpenNetns } from "./link.ts";
 import { listMounts } from "./mounts.ts";
 import { inNetns, openNetns } from "./netns.ts";
 import { AF_INET, SO, SOCK, SOL_SOCKET } from "./socket.ts";
+import { readOption } from "./socket-options.ts";
 
 /**
  * Opens one handle for each network namespace that has a process or a mount. Namespaces kept alive only by a socket
@@ -45,17 +46,8 @@ export function tryOpenNetns(path: string): OpenNetns | undefined {
 export function netnsCookie(netns: OpenNetns): bigint | undefined {
   return inNetns(netns, () => {
     const descriptor = systemCall("open a socket", "socket", AF_INET, SOCK.DGRAM | SOCK.CLOEXEC, 0);
-    const value = new BigUint64Array(1);
-    const length = Uint32Array.of(8);
-    const result = trySystemCall(
-      "getsockopt",
-      descriptor,
-      SOL_SOCKET,
-      SO.NETNS_COOKIE,
-      new Uint8Array(value.buffer),
-      new Uint8Array(length.buffer),
-    );
+    const value = readOption(descriptor, SOL_SOCKET, SO.NETNS_COOKIE, 8);
     trySystemCall("close", descriptor);
-    return result < 0 ? undefined : value[0];
+    return value?.getBigUint64(0, true);
   });
 }

@@ -1,12 +1,10 @@
-import { type Ip, ipBytes, ipFromBytes } from "../lib/address.ts";
+import { type Ip, ipBytes } from "../lib/address.ts";
 import { PROBE_PORTS } from "../lib/probe-ports.ts";
 import type { ProbeFlow } from "./client-socket.ts";
-import { trySendDatagram } from "./datagram.ts";
-import { checksum, IP_HEADER, openProbeSocket } from "./echo.ts";
-import { errnoName } from "./errno.ts";
-import { bufferAddress, systemCall, trySystemCall } from "./ffi.ts";
-import { encodeSocketAddress, IPPROTO, SO, SOL_SOCKET } from "./socket.ts";
-import { TimestampedReader } from "./timestamped-reader.ts";
+import { checksum, IP_HEADER } from "./echo.ts";
+import { RawSocket } from "./raw-socket.ts";
+import { IPPROTO, SO, SOL_SOCKET } from "./socket.ts";
+import { encodeFilter, setOption } from "./socket-options.ts";
 
 const TCP_HEADER = 20;
 const SYN = 0x02;
@@ -36,48 +34,27 @@ new Uint32Array(PROGRAM.buffer).set(FILTER.flatMap(([code, jt, jf, k]) => [code 
  * A raw socket that sends TCP SYN segments of any size. The destination's kernel answers with SYN-ACK or RST and
  * ignores the padding. The local kernel resets the half-open connection, so no program ever accepts it.
  */
-export class SynSocket {
-  readonly #fd: number;
-  readonly #from: Ip;
-  readonly #reader = new TimestampedReader(RECEIVE_BYTES);
-
-  private constructor(fd: number, from: Ip) {
-    this.#fd = fd;
-    this.#from = from;
-  }
-
+export class SynSocket extends RawSocket {
   /** Opens the socket in the current namespace. Throws a NetError if `from` is not a local IPv4 address. */
   static open(from: Ip): SynSocket {
     const tried = "send TCP probes";
-    const fd = openProbeSocket(tried, IPPROTO.TCP, from, (socket) => {
-      // struct sock_fprog
-      const program = new Uint8Array(BigUint64Array.of(BigInt(FILTER.length), BigInt(bufferAddress(PROGRAM))).buffer);
-      systemCall(tried, "setsockopt", socket, SOL_SOCKET, SO.ATTACH_FILTER, program, program.length);
-    });
-    return new SynSocket(fd, from);
+    return new SynSocket(tried, IPPROTO.TCP, from, (fd) =>
+      setOption(tried, fd, SOL_SOCKET, SO.ATTACH_FILTER, encodeFilter(PROGRAM)),
+    );
   }
 
   /** Sends a SYN that is zero-padded to an IP packet size of `bytes`. Returns an errno name on failure. */
   send(to: Ip, sourcePort: number, port: number, sequence: number, bytes: number): string | undefined {
-    const segment = encodeSyn({ source: this.#from, sourcePort, destination: to, port }, sequence, bytes);
-    const result = trySendDatagram(this.#fd, segment, encodeSocketAddress(to));
-    return result < 0 ? errnoName(-result) : undefined;
+    const segment = encodeSyn({ source: this.from, sourcePort, destination: to, port }, sequence, bytes);
+    return this.sendPacket(to, segment);
   }
 
   /** Returns the answers received since the last call, each with the source port of its probe and its arrival time. */
   receive(): { readonly from: Ip; readonly sourcePort: number; readonly at: number }[] {
-    const answers = [];
-    const { packet } = this.#reader;
-    while (this.#reader.read(this.#fd)) {
-      const start = ((packet[0] ?? 0) & 0xf) * 4;
-      const sourcePort = new DataView(packet.buffer).getUint16(start + 2);
-      answers.push({ from: ipFromBytes(packet.subarray(12, 16)), sourcePort, at: this.#reader.at });
-    }
-    return answers;
-  }
-
-  close(): void {
-    trySystemCall("close", this.#fd);
+    return Array.from(this.readPackets(), ({ from, message, at }) => {
+      const sourcePort = ((message[2] ?? 0) << 8) | (message[3] ?? 0);
+      return { from, sourcePort, at };
+    });
   }
 }
 

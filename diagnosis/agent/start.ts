@@ -126,7 +126,7 @@ export class RunningDiagnosis {
     const { kernel, config, features, state } = dependencies;
     this.#dependencies = dependencies;
     this.#tunnelPings = new ConfirmedProbes(
-      kernel,
+      dependencies,
       (node) => (state.gossip() && listGossipPorts(state.members()).get(node)) ?? config.gossip_port,
     );
     this.#addressPools = new AddressPools(dependencies.files, kernel, config.data_dir);
@@ -135,8 +135,8 @@ export class RunningDiagnosis {
       const { result } = await probe({ kernel, clock: systemClock }, parseIp(address), port, BACKEND_CONNECT_MS);
       return result === "connected";
     });
-    this.#underlayPings = new Probes(kernel);
-    this.#underlayTcpProbes = new ConnectionProbes(kernel, config.gossip_port);
+    this.#underlayPings = new Probes(dependencies);
+    this.#underlayTcpProbes = new ConnectionProbes(dependencies, config.gossip_port);
     this.#foreignRules = new ForeignRules(kernel);
     this.#reception = new ReceptionCheck(kernel);
     this.#inspectUplink = memoUntilChange(kernel, (address: string) => this.#readUplink(address));

@@ -6,11 +6,16 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { isNoRoute, probe } from "../../kernel/probe.ts";
 import { SynSocket } from "../../kernel/syn.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import type { PathObservation } from "../observations.ts";
 import { confirmPath, needsConfirmation } from "../paths/confirm.ts";
 import { PathProber, type Peer } from "../paths/prober.ts";
 import { SynPort } from "../paths/syn-port.ts";
+
+interface Host {
+  readonly kernel: Kernel;
+  readonly clock: Clock;
+}
 
 /** Timeout for a connection probe. */
 const CONNECT_TIMEOUT_MS = 1000;
@@ -27,13 +32,13 @@ export function limitProbeSize(config: Pick<Config, "migration_mode" | "overlay_
 
 /** Pings a set of peers from one local address. */
 export class Probes {
-  readonly #kernel: Kernel;
+  readonly #host: Host;
   #socket: EchoSocket | undefined;
   #prober: PathProber | undefined;
   #socketKey = "";
 
-  constructor(kernel: Kernel) {
-    this.#kernel = kernel;
+  constructor(host: Host) {
+    this.#host = host;
   }
 
   /**
@@ -44,9 +49,9 @@ export class Probes {
     const socketKey = `${formatIp(from)} ${full}`;
     if (socketKey !== this.#socketKey) {
       this.stop();
-      const port = this.#kernel.enter(() => EchoSocket.open(from));
+      const port = this.#host.kernel.enter(() => EchoSocket.open(from));
       this.#socket = port;
-      this.#prober = new PathProber({ port, clock: systemClock, random: Math.random, full });
+      this.#prober = new PathProber({ port, clock: this.#host.clock, random: Math.random, full });
       this.#socketKey = socketKey;
     }
     this.#prober?.setPeers(peers);
@@ -71,13 +76,13 @@ export class Probes {
 
 /** Connection attempts that distinguish a stopped agent from a firewall. */
 export class ConnectionProbes {
-  readonly #kernel: Kernel;
+  readonly #host: Host;
   readonly #port: number;
   readonly #results = new Map<string, { readonly at: number; readonly result: string }>();
   readonly #running = new Set<string>();
 
-  constructor(kernel: Kernel, port: number) {
-    this.#kernel = kernel;
+  constructor(host: Host, port: number) {
+    this.#host = host;
     this.#port = port;
   }
 
@@ -87,7 +92,8 @@ export class ConnectionProbes {
    */
   resultOf(address: string, port = this.#port): string | undefined {
     const cached = this.#results.get(address);
-    if (cached === undefined || systemClock.monotonic() - cached.at > RESULT_TTL_MS) void this.#runProbe(address, port);
+    if (cached === undefined || this.#host.clock.monotonic() - cached.at > RESULT_TTL_MS)
+      void this.#runProbe(address, port);
     return cached?.result;
   }
 
@@ -95,9 +101,11 @@ export class ConnectionProbes {
     if (this.#running.has(address)) return;
     this.#running.add(address);
     try {
-      const from = { kernel: this.#kernel, clock: systemClock };
-      const { result } = await probe(from, parseIp(address), port, CONNECT_TIMEOUT_MS);
-      this.#results.set(address, { at: systemClock.monotonic(), result: isNoRoute(result) ? "no answer" : result });
+      const { result } = await probe(this.#host, parseIp(address), port, CONNECT_TIMEOUT_MS);
+      this.#results.set(address, {
+        at: this.#host.clock.monotonic(),
+        result: isNoRoute(result) ? "no answer" : result,
+      });
     } catch {
       // The socket could not be created. Another check reports the cause.
     } finally {
@@ -108,7 +116,7 @@ export class ConnectionProbes {
 
 /** Pings the peers' tunnel endpoints, and repeats the measurement over TCP for each peer whose pings show a problem. */
 export class ConfirmedProbes {
-  readonly #kernel: Kernel;
+  readonly #host: Host;
   readonly #pings: Probes;
   readonly #portOf: (node: string) => number;
   #source: { readonly from: Ip; readonly full: number } | undefined;
@@ -117,9 +125,9 @@ export class ConfirmedProbes {
   #suspects = new Map<string, string>();
 
   /** `portOf` returns a node's gossip port, which its firewall is the most likely to allow. */
-  constructor(kernel: Kernel, portOf: (node: string) => number) {
-    this.#kernel = kernel;
-    this.#pings = new Probes(kernel);
+  constructor(host: Host, portOf: (node: string) => number) {
+    this.#host = host;
+    this.#pings = new Probes(host);
     this.#portOf = portOf;
   }
 
@@ -154,9 +162,10 @@ export class ConfirmedProbes {
   }
 
   #startTcp(from: Ip, full: number) {
-    const socket = this.#kernel.enter(() => SynSocket.open(from));
-    const port = new SynPort(socket, systemClock, (ip) => this.#portOf(this.#suspects.get(formatIp(ip)) ?? ""));
-    return { socket, prober: new PathProber({ port, clock: systemClock, random: Math.random, full, isUrgent: true }) };
+    const { kernel, clock } = this.#host;
+    const socket = kernel.enter(() => SynSocket.open(from));
+    const port = new SynPort(socket, clock, (ip) => this.#portOf(this.#suspects.get(formatIp(ip)) ?? ""));
+    return { socket, prober: new PathProber({ port, clock, random: Math.random, full, isUrgent: true }) };
   }
 
   #stopTcp(): void {
