@@ -1,11 +1,11 @@
-import type { Family, Ip } from "../lib/address.ts";
+import { type Family, formatIp, type Ip } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { AF } from "./address.ts";
-import { isReady, readSocketError } from "./connect.ts";
 import { readLocalPort } from "./datagram.ts";
 import { errnoName } from "./errno.ts";
-import { systemCall, trySystemCall } from "./ffi.ts";
-import { encodeSocketAddress, IPPROTO, MSG, SO, SOCK, SOL_SOCKET } from "./socket.ts";
+import { trySystemCall } from "./ffi.ts";
+import { IPPROTO, MSG, SO, SOCK, SOL_SOCKET } from "./socket.ts";
+import { bindSocket, EINPROGRESS, openSocket, readOption, tryConnect, trySetOption } from "./socket-options.ts";
 
 /** The socket type and protocol. The last three are raw sockets, and a `syn` socket receives whole TCP packets. */
 const KINDS = { tcp: [1, 0], udp: [2, 0], syn: [3, 6], icmp: [3, 1], icmp6: [3, 58] } as const;
@@ -14,15 +14,14 @@ const TCP_INFO = 11;
 const TCP_CLOSE = 7;
 /** The level, and the options IP_MTU_DISCOVER and IP_MTU, of each family. */
 const IP_OPTIONS = { 4: { level: 0, discover: 10, mtu: 14 }, 6: { level: 41, discover: 23, mtu: 24 } } as const;
-const PMTUDISC_DO = new Uint8Array(Int32Array.of(2).buffer);
+const PMTUDISC_DO = 2;
 const EAGAIN = 11;
-const EINPROGRESS = 115;
-const ENABLED = new Uint8Array(Int32Array.of(1).buffer);
+const POLLOUT = 4;
 const NO_LINGER = new Uint8Array(Int32Array.of(1, 0).buffer);
 const MAX_READ_BYTES = 65_536;
 const MIN_POLL_INTERVAL_MS = 2;
 
-/** The result of an operation that timed out. Other failures are errno names. */
+/** The result of an operation that timed out. It appears in JSON output. Other failures are errno names. */
 export const NO_ANSWER = "no answer";
 
 export type SocketKind = keyof typeof KINDS;
@@ -37,33 +36,36 @@ export interface ProbeFlow {
 /** A byte count, which is 0 if the call would block, or an errno name. */
 export type Transfer = number | string;
 
-/** A nonblocking socket that is bound before it connects, so that a capture can select its packets by source port. */
-export class ClientSocket {
+/** The nonblocking socket of a connection probe. */
+export class ClientSocket implements Disposable {
   readonly protocol: SocketKind;
   readonly #fd: number;
   readonly #family: Family;
-  #connectError: string | undefined;
+  /** The errno of the connection attempt, or 0. */
+  #connectErrno = 0;
 
-  private constructor(protocol: SocketKind, source: Ip, port: number, isRecurring: boolean) {
-    const tried = `open an IPv${source.family} ${protocol} socket`;
+  private constructor(protocol: SocketKind, family: Family, tried: string, configure: (fd: number) => void = () => {}) {
     const [type, number] = KINDS[protocol];
     this.protocol = protocol;
-    this.#family = source.family;
-    this.#fd = systemCall(tried, "socket", AF[source.family], type | SOCK.NONBLOCK | SOCK.CLOEXEC, number);
-    try {
-      if (isRecurring) this.#setOption(SOL_SOCKET, SO.REUSEADDR, ENABLED);
-      if (isRecurring && protocol === "tcp") this.#setOption(SOL_SOCKET, SO.LINGER, NO_LINGER);
-      const address = encodeSocketAddress(source, port);
-      systemCall(tried, "bind", this.#fd, address, address.length);
-    } catch (error) {
-      this.close();
-      throw error;
-    }
+    this.#family = family;
+    this.#fd = openSocket(tried, AF[family], type | SOCK.NONBLOCK, number, configure);
   }
 
-  /** Opens a socket in the current network namespace. If `port` is 0, the kernel chooses one. Throws a NetError. */
+  /**
+   * Opens and binds a socket in the current network namespace, so that a capture can select its packets by source port.
+   * If `port` is 0, the kernel chooses one. Throws a NetError.
+   */
   static open(protocol: "tcp" | "udp", family: Family, port = 0): ClientSocket {
-    return new ClientSocket(protocol, { family, value: 0n }, port, false);
+    const tried = `open an IPv${family} ${protocol} socket`;
+    return new ClientSocket(protocol, family, tried, (fd) => bindSocket(tried, fd, { family, value: 0n }, port));
+  }
+
+  /**
+   * Starts a TCP connection without binding first, so that it can share its source port like an ordinary client. Throws
+   * a NetError if the socket cannot be created.
+   */
+  static beginConnect(ip: Ip, port: number): ClientSocket {
+    return new ClientSocket("tcp", ip.family, `connect to ${formatIp(ip)} port ${port}`).#start(ip, port);
   }
 
   /**
@@ -71,10 +73,13 @@ export class ClientSocket {
    * in TIME_WAIT. Throws a NetError if the socket cannot be created or bound.
    */
   static dial(protocol: SocketKind, { source, sourcePort, destination, port }: ProbeFlow): ClientSocket {
-    const socket = new ClientSocket(protocol, source, sourcePort, true);
-    const errno = socket.#beginConnect(destination, port);
-    if (errno !== 0 && errno !== EINPROGRESS) socket.#connectError = errnoName(errno);
-    return socket;
+    const tried = `open an IPv${source.family} ${protocol} socket`;
+    const socket = new ClientSocket(protocol, source.family, tried, (fd) => {
+      trySetOption(fd, SOL_SOCKET, SO.REUSEADDR, 1);
+      if (protocol === "tcp") trySetOption(fd, SOL_SOCKET, SO.LINGER, NO_LINGER);
+      bindSocket(tried, fd, source, sourcePort);
+    });
+    return socket.#start(destination, port);
   }
 
   /** The source port. */
@@ -83,19 +88,27 @@ export class ClientSocket {
   }
 
   /** Returns `connected`, {@link NO_ANSWER} or an errno name. A UDP socket sends nothing and returns immediately. */
-  async connect(ip: Ip, port: number, limitMs: number): Promise<string> {
-    const started = this.#beginConnect(ip, port);
-    const errno =
-      started === EINPROGRESS
-        ? await poll(limitMs, () => (isReady(this.#fd) ? readSocketError(this.#fd) : undefined))
-        : started;
-    if (errno === undefined) return NO_ANSWER;
-    return errno === 0 ? "connected" : errnoName(errno);
+  connect(ip: Ip, port: number, limitMs: number): Promise<string> {
+    return this.#start(ip, port).waitForOutcome(limitMs);
+  }
+
+  /** Returns `connected`, an errno name, or undefined while the connection attempt is in progress. */
+  outcome(): string | undefined {
+    if (this.#connectErrno === EINPROGRESS) {
+      const error = isWritable(this.#fd) ? readOption(this.#fd, SOL_SOCKET, SO.ERROR, 4) : undefined;
+      if (error === undefined) return undefined;
+      this.#connectErrno = error.getInt32(0, true);
+    }
+    return this.#connectErrno === 0 ? "connected" : errnoName(this.#connectErrno);
+  }
+
+  async waitForOutcome(limitMs: number): Promise<string> {
+    return (await poll(limitMs, () => this.outcome())) ?? NO_ANSWER;
   }
 
   /** Sends without waiting. A TCP socket accepts no data until it is connected. */
   write(bytes: Uint8Array): Transfer {
-    if (this.#connectError !== undefined) return this.#connectError;
+    if (this.#connectErrno !== 0 && this.#connectErrno !== EINPROGRESS) return errnoName(this.#connectErrno);
     return toTransfer(trySystemCall("sendto", this.#fd, bytes, bytes.length, MSG.NOSIGNAL, null));
   }
 
@@ -124,25 +137,26 @@ export class ClientSocket {
    * instead, and its program accepts no connection.
    */
   withholdAck(): void {
-    this.#setOption(IPPROTO.TCP, TCP_DEFER_ACCEPT, ENABLED);
-    this.#setOption(SOL_SOCKET, SO.LINGER, NO_LINGER);
+    trySetOption(this.#fd, IPPROTO.TCP, TCP_DEFER_ACCEPT, 1);
+    trySetOption(this.#fd, SOL_SOCKET, SO.LINGER, NO_LINGER);
   }
 
   forbidFragments(): void {
     const { level, discover } = IP_OPTIONS[this.#family];
-    this.#setOption(level, discover, PMTUDISC_DO);
+    trySetOption(this.#fd, level, discover, PMTUDISC_DO);
   }
 
   /** Returns undefined if the socket has no route. */
   readPathMtu(): number | undefined {
     const { level, mtu } = IP_OPTIONS[this.#family];
-    return this.#readOption(level, mtu, 4).getInt32(0, true) || undefined;
+    return readOption(this.#fd, level, mtu, 4)?.getInt32(0, true) || undefined;
   }
 
   /** `isWaiting` is true while sent data is not acknowledged. */
   readTcpState(): { readonly segmentBytes: number; readonly isWaiting: boolean } {
     // struct tcp_info, up to tcpi_unacked
-    const info = this.#readOption(IPPROTO.TCP, TCP_INFO, 28);
+    const info = readOption(this.#fd, IPPROTO.TCP, TCP_INFO, 28);
+    if (info === undefined) return { segmentBytes: 0, isWaiting: false };
     const isWaiting = info.getUint8(0) !== TCP_CLOSE && info.getUint32(24, true) > 0;
     return { segmentBytes: info.getUint32(16, true), isWaiting };
   }
@@ -151,22 +165,22 @@ export class ClientSocket {
     trySystemCall("close", this.#fd);
   }
 
-  #setOption(level: number, name: number, value: Uint8Array): void {
-    trySystemCall("setsockopt", this.#fd, level, name, value, value.length);
+  [Symbol.dispose](): void {
+    this.close();
   }
 
-  /** Returns zeros if the option is unavailable. */
-  #readOption(level: number, name: number, bytes: number): DataView {
-    const value = new Uint8Array(new ArrayBuffer(bytes));
-    trySystemCall("getsockopt", this.#fd, level, name, value, new Uint8Array(Uint32Array.of(bytes).buffer));
-    return new DataView(value.buffer);
+  #start(ip: Ip, port: number): this {
+    this.#connectErrno = tryConnect(this.#fd, ip, port);
+    return this;
   }
+}
 
-  /** Returns an errno, or 0. */
-  #beginConnect(ip: Ip, port: number): number {
-    const address = encodeSocketAddress(ip, port);
-    return -trySystemCall("connect", this.#fd, address, address.length);
-  }
+/** A socket becomes writable when its connection attempt succeeds or fails. */
+function isWritable(fd: number): boolean {
+  // struct pollfd
+  const set = new Uint8Array(Int32Array.of(fd, POLLOUT).buffer);
+  const noWait = new Uint8Array(16);
+  return trySystemCall("ppoll", set, 1, noWait, null, 8) > 0;
 }
 
 function toTransfer(result: number): Transfer {

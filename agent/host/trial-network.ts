@@ -1,4 +1,4 @@
-import { beginConnect } from "../../kernel/connect.ts";
+import { ClientSocket, NO_ANSWER } from "../../kernel/client-socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import type { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import type { Dataplane } from "../../l4lb/dataplane.ts";
@@ -30,10 +30,9 @@ export class TrialNetwork {
   /** Throws unless the client reaches the server at this address and port. */
   connect(address: string, port: number): void {
     using _ = this.server.enter(() => Bun.listen({ hostname: "0.0.0.0", port: SERVER_PORT, socket: { data() {} } }));
-    const connecting = this.client.enter(() => beginConnect(parseIp(address), port));
+    using connecting = this.client.enter(() => ClientSocket.beginConnect(parseIp(address), port));
     for (let waited = 0; waited < CONNECT_TIMEOUT_MS && connecting.outcome() === undefined; waited++) Bun.sleepSync(1);
-    const outcome = connecting.outcome() ?? "no answer";
-    connecting.close();
+    const outcome = connecting.outcome() ?? NO_ANSWER;
     if (outcome !== "connected")
       throw new Error(`the kernel accepted the configuration, but a test connection failed: ${outcome}`);
   }

@@ -132,12 +132,8 @@ function findDeadResolver(
 /** On the loopback interface, the ICMP error arrives before the send call returns. */
 function refusesQueries(inside: Kernel, server: Ip): boolean {
   const flow = { source: { ...server, value: 0n }, sourcePort: 0, destination: server, port: RESOLVER_PORT };
-  const socket = inside.enter(() => ClientSocket.dial("udp", flow));
-  try {
-    return (socket.send(new Uint8Array(0)) ?? socket.read(new Uint8Array(1))) === "ECONNREFUSED";
-  } finally {
-    socket.close();
-  }
+  using socket = inside.enter(() => ClientSocket.dial("udp", flow));
+  return (socket.send(new Uint8Array(0)) ?? socket.read(new Uint8Array(1))) === "ECONNREFUSED";
 }
 
 /** A veth pair drops a frame that exceeds the receiving end's MTU, and sends no ICMP error. */

@@ -49,12 +49,8 @@ export class Capturer {
     target: CaptureTarget,
     send: (socket: ClientSocket) => Promise<T>,
   ): Promise<Captured<T>> {
-    const socket = origin.kernel.enter(() => ClientSocket.open(protocol, target.ip.family));
-    try {
-      return await this.fromOrigin(origin, { protocol, sourcePort: socket.port }, target, () => send(socket));
-    } finally {
-      socket.close();
-    }
+    using socket = origin.kernel.enter(() => ClientSocket.open(protocol, target.ip.family));
+    return await this.fromOrigin(origin, { protocol, sourcePort: socket.port }, target, () => send(socket));
   }
 
   fromOrigin<T>(origin: TraceOrigin, flow: CapturedFlow, target: CaptureTarget, send: () => Promise<T>) {

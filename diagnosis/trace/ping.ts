@@ -36,10 +36,9 @@ class Pinger implements Disposable {
   readonly #buffer = new Uint8Array(new ArrayBuffer(128));
 
   constructor(kernel: Kernel, to: Ip, identifier: number) {
-    const flow = { source: { family: to.family, value: 0n }, sourcePort: 0, destination: to, port: 0 };
     this.#echo = ECHO[to.family];
     this.#identifier = identifier;
-    this.#socket = kernel.enter(() => ClientSocket.dial(this.#echo.socket, flow));
+    this.#socket = openPingSocket(kernel, to);
     this.#socket.forbidFragments();
   }
 
@@ -112,11 +111,11 @@ export async function pingAll(kernel: Kernel, to: Ip, maxBytes: number): Promise
 }
 
 function readPathMtu(kernel: Kernel, to: Ip): number | undefined {
+  using socket = openPingSocket(kernel, to);
+  return socket.readPathMtu();
+}
+
+function openPingSocket(kernel: Kernel, to: Ip): ClientSocket {
   const flow = { source: { family: to.family, value: 0n }, sourcePort: 0, destination: to, port: 0 };
-  const socket = kernel.enter(() => ClientSocket.dial(ECHO[to.family].socket, flow));
-  try {
-    return socket.readPathMtu();
-  } finally {
-    socket.close();
-  }
+  return kernel.enter(() => ClientSocket.dial(ECHO[to.family].socket, flow));
 }

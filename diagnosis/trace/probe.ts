@@ -48,12 +48,8 @@ export async function withSocket<T>(
   { protocol, ip }: Pick<Connection, "protocol" | "ip">,
   use: (socket: ClientSocket) => Promise<T>,
 ): Promise<T> {
-  const socket = origin.kernel.enter(() => ClientSocket.open(protocol, ip.family));
-  try {
-    return await use(socket);
-  } finally {
-    socket.close();
-  }
+  using socket = origin.kernel.enter(() => ClientSocket.open(protocol, ip.family));
+  return await use(socket);
 }
 
 export function connect(origin: TraceOrigin, connection: Connection): Promise<ProbeResult> {

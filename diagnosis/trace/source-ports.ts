@@ -49,15 +49,12 @@ export async function compareSourcePorts(
 
 /** Returns undefined if the randomly chosen port is in use. */
 async function connectsFrom(origin: TraceOrigin, connection: Connection, { low, high }: PortRange) {
-  let socket: ClientSocket | undefined;
   try {
-    socket = origin.kernel.enter(() => ClientSocket.open("tcp", connection.ip.family, randomInt(low, high + 1)));
+    using socket = origin.kernel.enter(() => ClientSocket.open("tcp", connection.ip.family, randomInt(low, high + 1)));
     socket.withholdAck();
     return (await attempt(socket, connection, SINGLE_PACKET_MS)) === "connected";
   } catch (error) {
     if (hasErrno(error, "EADDRINUSE")) return undefined;
     throw error;
-  } finally {
-    socket?.close();
   }
 }

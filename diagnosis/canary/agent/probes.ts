@@ -4,6 +4,7 @@ import { ClientSocket, type ProbeFlow } from "../../../kernel/client-socket.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { encodeSyn, isReplyTo } from "../../../kernel/syn.ts";
 import type { Clock } from "../../../lib/clock.ts";
+import { sleep } from "../../../lib/poll.ts";
 import { encodeEchoRequest, readEchoedAddress } from "./echo.ts";
 
 /**
@@ -89,21 +90,17 @@ export class Prober {
 
   /** Returns the reply or a symptom. */
   async #exchange(flow: ProbeFlow, exchange: Exchange): Promise<Uint8Array | string> {
-    const socket = this.#kernel.enter(() => ClientSocket.dial(exchange.socket, flow));
+    using socket = this.#kernel.enter(() => ClientSocket.dial(exchange.socket, flow));
     const transfer = new Transfer(socket, exchange);
-    try {
-      let result = transfer.advance();
-      for (const pauseMs of PAUSES_MS) {
-        if (result !== undefined) break;
-        await new Promise<void>((resolve) => this.#clock.schedule(pauseMs, resolve));
-        result = transfer.advance();
-      }
-      if (typeof result === "string") return ERRORS[result] ?? result;
-      const isConnected = exchange.socket === "tcp" && transfer.sent > 0;
-      return result ?? (isConnected ? `connected, but ${NO_RESPONSE} to ${transfer.sent} bytes` : NO_RESPONSE);
-    } finally {
-      socket.close();
+    let result = transfer.advance();
+    for (const pauseMs of PAUSES_MS) {
+      if (result !== undefined) break;
+      await sleep(this.#clock, pauseMs);
+      result = transfer.advance();
     }
+    if (typeof result === "string") return ERRORS[result] ?? result;
+    const isConnected = exchange.socket === "tcp" && transfer.sent > 0;
+    return result ?? (isConnected ? `connected, but ${NO_RESPONSE} to ${transfer.sent} bytes` : NO_RESPONSE);
   }
 }
 

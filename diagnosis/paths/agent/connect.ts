@@ -22,13 +22,12 @@ export async function connectBack(
   if (owner?.id !== caller || HOST_SCOPED.some((range) => contains(range, ip)))
     throw new NetError("invalid", { tried, said: "the address does not belong to the requesting node" });
   if (slots.free === 0) throw new NetError("unavailable", { tried, said: "too many probes are running" });
-  const socket = ClientSocket.open("tcp", ip.family, sourcePort);
+  using socket = ClientSocket.open("tcp", ip.family, sourcePort);
   const start = performance.now();
   slots.free--;
   try {
     return { result: await socket.connect(ip, port, CONNECT_MS), milliseconds: performance.now() - start };
   } finally {
     slots.free++;
-    socket.close();
   }
 }

@@ -44,8 +44,7 @@ async function tryConnection(network: TunnelNetwork, datapath: Datapath, family:
   const [source, destination] = [addressOf(ENDPOINTS.container, family), addressOf(ENDPOINTS.peer, family)];
   using open = new DisposableStack();
   open.defer(await network.peer.enter(() => serveEcho(protocol, formatIp(destination))));
-  const client = network.container.enter(() => ClientSocket.open(protocol, family));
-  open.defer(() => client.close());
+  using client = network.container.enter(() => ClientSocket.open(protocol, family));
   const outcome = await client.connect(destination, PORT, REPLY_TIMEOUT_MS);
   if (outcome !== "connected") return `failed: ${outcome}`;
 

@@ -1,8 +1,8 @@
 import { expect } from "chai";
-import { beginConnect, type ConnectAttempt } from "../../../kernel/connect.ts";
+import { ClientSocket } from "../../../kernel/client-socket.ts";
 import { parseIp } from "../../../lib/address.ts";
 
-async function outcomeOf(connecting: ConnectAttempt): Promise<string> {
+async function outcomeOf(connecting: ClientSocket): Promise<string> {
   try {
     for (;;) {
       const outcome = connecting.outcome();
@@ -19,13 +19,13 @@ describe("TCP connection attempt", () => {
     it(`connects to an open port and is refused by a closed port on ${address}`, async () => {
       const server = Bun.listen({ hostname: address, port: 0, socket: { data() {} } });
       const { port } = server;
-      expect(await outcomeOf(beginConnect(parseIp(address), port))).to.equal("connected");
+      expect(await outcomeOf(ClientSocket.beginConnect(parseIp(address), port))).to.equal("connected");
       server.stop(true);
-      expect(await outcomeOf(beginConnect(parseIp(address), port))).to.equal("ECONNREFUSED");
+      expect(await outcomeOf(ClientSocket.beginConnect(parseIp(address), port))).to.equal("ECONNREFUSED");
     });
   }
 
   it("fails immediately with the errno name if the destination is unreachable", async () => {
-    expect(await outcomeOf(beginConnect(parseIp("255.255.255.255"), 80))).to.match(/^E[A-Z]+$/);
+    expect(await outcomeOf(ClientSocket.beginConnect(parseIp("255.255.255.255"), 80))).to.match(/^E[A-Z]+$/);
   });
 });
