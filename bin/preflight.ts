@@ -1,7 +1,6 @@
 import { release } from "node:os";
 import { type Check, withPackets } from "../agent/cli/preflight-check.ts";
 import type { MigrationMode } from "../agent/config/dcos.ts";
-import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../agent/host/trial-network.ts";
 import { listDcosVipChecks } from "../dcos/cli/preflight-dcos.ts";
 import { buildAddCommands } from "../firewall/commands.ts";
 import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
@@ -9,6 +8,8 @@ import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, type HostPortsRequest } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { ScratchNamespaces } from "../kernel/scratch-namespaces.ts";
+import { CLIENT, GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../kernel/trial-network.ts";
+import { tryDataplane } from "../l4lb/agent/trial.ts";
 import { openIpvsDataplane } from "../l4lb/dataplanes/ipvs.ts";
 import { openNftablesDataplane } from "../l4lb/dataplanes/nftables.ts";
 import { parseIp, parsePrefix } from "../lib/address.ts";
@@ -149,7 +150,7 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     required: false,
     remedy:
       "install libnftables 1.0.2 or newer and load nft_nat, nft_numgen and nft_hash; or set l4lb to socket or ipvs",
-    attempt: withPackets((network) => network.balance((kernel) => openNftablesDataplane(kernel, systemClock))),
+    attempt: withPackets((network) => tryDataplane(network, (kernel) => openNftablesDataplane(kernel, systemClock))),
   },
   {
     name: "virtual IPs by IPVS",
@@ -157,7 +158,7 @@ const FULL_MODE_CHECKS: readonly Check[] = [
     required: false,
     remedy: "load or build the kernel module ip_vs, or set l4lb to nftables or socket",
     attempt: withPackets((network) =>
-      network.balance((kernel) => openIpvsDataplane(kernel, { release: release(), random: Math.random })),
+      tryDataplane(network, (kernel) => openIpvsDataplane(kernel, { release: release(), random: Math.random })),
     ),
   },
   {

@@ -1,6 +1,6 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
-import { TrialNetwork } from "../host/trial-network.ts";
+import { TrialNetwork } from "../../kernel/trial-network.ts";
 
 /** A test of one system feature. */
 export interface Check {

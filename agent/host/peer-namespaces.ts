@@ -1,3 +1,4 @@
+import { inNamespace } from "../../kernel/in-namespace.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { isPeerInNetns } from "../../kernel/link-netns.ts";
 import { listMounts } from "../../kernel/mounts.ts";
@@ -20,19 +21,13 @@ export function findPeerNamespaces(
   const byIndex = new Map(hostLinks.map((link) => [link.index, link]));
   for (const path of paths ?? listMountedNetns()) {
     if (found.size === byIndex.size) break;
-    const netns = kernel.openNetns(path);
-    if (netns === undefined) continue;
-    const inner = kernel.within(netns);
-    try {
+    inNamespace(kernel, path, (inner, netns) => {
       for (const { index, peer } of inner.links()) {
         const link = peer === undefined ? undefined : byIndex.get(peer);
         if (link?.peer !== index || found.has(link.name)) continue;
         if (kernel.enter(() => isPeerInNetns(link.index, netns))) found.set(link.name, path);
       }
-    } finally {
-      inner.close();
-      netns.close();
-    }
+    });
   }
   return found;
 }

@@ -1,8 +1,8 @@
 import { type Check, withPackets } from "../../agent/cli/preflight-check.ts";
-import { GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../../agent/host/trial-network.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { Ipsets } from "../../kernel/ipset.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { GATEWAY, SERVER, SERVER_PORT, type TrialNetwork } from "../../kernel/trial-network.ts";
 import { parseIp } from "../../lib/address.ts";
 import { findSystemProgram } from "../host/program.ts";
 

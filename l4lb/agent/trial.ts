@@ -1,7 +1,11 @@
-import { TrialNetwork } from "../../agent/host/trial-network.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
+import { SERVER, SERVER_PORT, TrialNetwork } from "../../kernel/trial-network.ts";
+import { parseIp } from "../../lib/address.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";
+import type { Dataplane } from "../dataplane.ts";
+
+const VIRTUAL_IP = "11.0.0.1";
 
 /**
  * Adds a self-test to the nftables data plane factory. The factory first makes a test connection in temporary network
@@ -13,9 +17,26 @@ export function withSelfTest(factories: DataplaneFactories): DataplaneFactories 
   if (open === undefined) return factories;
   return new Map(factories).set("nftables", (kernel: Kernel) => {
     using scratch = new ScratchNamespaces(kernel);
-    tryCreateNetwork(scratch)?.balance(open);
+    const network = tryCreateNetwork(scratch);
+    if (network !== undefined) tryDataplane(network, open);
     return open(kernel);
   });
+}
+
+/** Throws unless the data plane forwards a virtual IP connection from the client to the server. */
+export function tryDataplane(network: TrialNetwork, open: (kernel: Kernel) => Dataplane): void {
+  const dataplane = open(network.host);
+  try {
+    dataplane.prepare();
+    const backends = [{ ip: parseIp(SERVER), port: SERVER_PORT, weight: 1 }];
+    const key = { protocol: "tcp", ip: parseIp(VIRTUAL_IP), port: 8000 } as const;
+    const service = { ...key, scheduler: "wlc", affinity: 0, backends } as const;
+    const [refusal] = dataplane.apply([{ do: "put", service, before: undefined }]);
+    if (refusal !== undefined) throw refusal;
+    network.connect(VIRTUAL_IP, key.port);
+  } finally {
+    dataplane.close();
+  }
 }
 
 /**

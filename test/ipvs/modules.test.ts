@@ -1,9 +1,10 @@
 import { release } from "node:os";
 import { expect } from "chai";
-import { SERVER, SERVER_PORT, TrialNetwork } from "../../agent/host/trial-network.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { delayPackets } from "../../kernel/qdisc.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
+import { SERVER, SERVER_PORT, TrialNetwork } from "../../kernel/trial-network.ts";
+import { tryDataplane } from "../../l4lb/agent/trial.ts";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { openRealFixture } from "../kernel/fixture.ts";
 import { BridgeBench } from "../kernel/suite-bridge.ts";
@@ -49,6 +50,8 @@ describe("features that require optional kernel modules", () => {
   it("routes the preflight test connection through IPVS", () => {
     using scratch = new ScratchNamespaces(openLinux());
     const network = new TrialNetwork(scratch);
-    expect(() => network.balance((kernel) => openIpvsDataplane(kernel, { release: release(), random }))).to.not.throw();
+    expect(() =>
+      tryDataplane(network, (kernel) => openIpvsDataplane(kernel, { release: release(), random })),
+    ).to.not.throw();
   });
 });

@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import { trackUnmanagedRoutes } from "../../agent/cleanup/routes.ts";
-import { TrialNetwork } from "../../agent/host/trial-network.ts";
 import { ensureGateways } from "../../cni/bridge-device.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
+import { TrialNetwork } from "../../kernel/trial-network.ts";
 import { IpvsAddresses } from "../../l4lb/dataplanes/ipvs-addresses.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipRoutes } from "../../l4lb/dataplanes/vip-device.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";

@@ -1,14 +1,12 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { connectNamespace, INTERFACE, isBridgePort, type NamespaceLink } from "../../../agent/probe/link.ts";
-import { removeCanaryFirewall, removeLink } from "../../../agent/probe/resources.ts";
+import { INTERFACE, type NamespaceLink, ProbeNamespace } from "../../../agent/probe/namespace.ts";
+import { removeCanaryFirewall } from "../../../agent/probe/resources.ts";
 import { addFirewall } from "../../../firewall/firewall.ts";
 import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
 import { isCanaryOwner, type Owner } from "../../../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../../../firewall/portmap-rules.ts";
 import { FirewallRecords } from "../../../firewall/records.ts";
-import type { Kernel, Netns } from "../../../kernel/kernel.ts";
-import type { OpenNetns } from "../../../kernel/link.ts";
-import { inNewNetns, openCurrentNetns } from "../../../kernel/netns.ts";
+import type { Kernel } from "../../../kernel/kernel.ts";
 import { formatIp, type Ip, type Prefix } from "../../../lib/address.ts";
 import { CANARY_NAME } from "../../../lib/canary.ts";
 import type { Cancel } from "../../../lib/clock.ts";
@@ -24,10 +22,7 @@ export interface AttachmentSpec extends Omit<NamespaceLink, "link"> {
 
 type Host = Pick<FeatureContext, "kernel" | "files" | "clock">;
 
-/**
- * A network namespace that is attached to an overlay's bridge with the steps of a CNI ADD. Only the agent's descriptors
- * keep the namespace alive, so the kernel removes it and its link when the agent exits for any reason.
- */
+/** The canary's namespace on an overlay's bridge, with its firewall entries and echo server. */
 export class CanaryAttachment {
   readonly spec: AttachmentSpec;
   /** Access to the canary's namespace. */
@@ -37,7 +32,7 @@ export class CanaryAttachment {
   /** Monotonic time. */
   readonly attachedAt: number;
   readonly #host: Host;
-  readonly #netns: Netns;
+  readonly #namespace: ProbeNamespace;
   readonly #records: FirewallRecords;
   #stopServer: Cancel | undefined;
   #isDetached = false;
@@ -47,14 +42,11 @@ export class CanaryAttachment {
     this.#host = host;
     this.spec = spec;
     this.#records = new FirewallRecords(host.kernel, host.files);
-    const netns: OpenNetns = inNewNetns(openCurrentNetns);
-    this.#netns = netns;
-    this.path = `/proc/${process.pid}/fd/${netns.descriptor}`;
-    this.kernel = host.kernel.within(netns);
+    removeCanaryFirewall(host);
+    this.#namespace = new ProbeNamespace(host.kernel, { ...spec, link: CANARY_NAME });
+    this.path = `/proc/${process.pid}/fd/${this.#namespace.netns.descriptor}`;
+    this.kernel = this.#namespace.kernel;
     try {
-      removeLink(host.kernel, CANARY_NAME);
-      removeCanaryFirewall(host);
-      connectNamespace(host.kernel, this.kernel, netns, { ...spec, link: CANARY_NAME });
       const masquerade = { owner: this.#owner, addresses: this.#prefixes, excludes: spec.unmasqueraded };
       addFirewall(host.kernel, host.files, buildMasqueradeEntries(masquerade));
       this.ensureHostPort();
@@ -72,7 +64,7 @@ export class CanaryAttachment {
 
   /** Returns false if another program has changed the canary's own link, which says nothing about containers. */
   isIntact(): boolean {
-    return isBridgePort(this.#host.kernel, CANARY_NAME, this.spec.bridge);
+    return this.#namespace.isIntact();
   }
 
   /** Publishes the host port if necessary. Returns false if a container has the port, which takes precedence. */
@@ -103,10 +95,8 @@ export class CanaryAttachment {
     this.#stopServer?.();
     try {
       removeCanaryFirewall(this.#host);
-      removeLink(this.#host.kernel, CANARY_NAME);
     } finally {
-      this.kernel.close();
-      this.#netns.close();
+      this.#namespace.close();
     }
   }
 

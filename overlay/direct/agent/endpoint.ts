@@ -1,8 +1,6 @@
-import { connectNamespace, INTERFACE, isBridgePort } from "../../../agent/probe/link.ts";
-import { removeLink } from "../../../agent/probe/resources.ts";
+import { INTERFACE, ProbeNamespace } from "../../../agent/probe/namespace.ts";
 import { addressIn, closeDatagram, DatagramBatch, openDatagram, sendDatagram } from "../../../kernel/datagram.ts";
-import type { Kernel, Netns } from "../../../kernel/kernel.ts";
-import { inNewNetns, openCurrentNetns } from "../../../kernel/netns.ts";
+import type { Kernel } from "../../../kernel/kernel.ts";
 import { encodeSocketAddress } from "../../../kernel/socket.ts";
 import { forceReceiveBuffer } from "../../../kernel/socket-options.ts";
 import { type Ip, ipFromBytes } from "../../../lib/address.ts";
@@ -42,8 +40,7 @@ export interface EndpointSpec {
 export class ProbeEndpoint {
   readonly spec: EndpointSpec;
   readonly #host: Kernel;
-  readonly #netns: Netns;
-  readonly #kernel: Kernel;
+  readonly #namespace: ProbeNamespace;
   readonly #datagram: Uint8Array;
   readonly #batch = new DatagramBatch(BATCH_SIZE, MAX_PACKET_BYTES);
   #listener: number | undefined;
@@ -59,14 +56,11 @@ export class ProbeEndpoint {
     this.spec = spec;
     this.#host = host;
     this.#datagram = new Uint8Array(Math.min(mtu, MAX_PACKET_BYTES) - HEADER_BYTES[ip.family]);
-    this.#netns = inNewNetns(openCurrentNetns);
-    this.#kernel = host.within(this.#netns);
+    const ips = [{ address: { ip, length: subnet.length }, gateway: subnetGateway(subnet).ip }];
+    this.#namespace = new ProbeNamespace(host, { link, network, bridge, mtu, ips });
     try {
-      removeLink(host, link);
-      const ips = [{ address: { ip, length: subnet.length }, gateway: subnetGateway(subnet).ip }];
-      connectNamespace(host, this.#kernel, this.#netns, { link, network, bridge, mtu, ips });
       const path = ip.family === 4 ? "net/ipv4/ip_default_ttl" : `net/ipv6/conf/${INTERFACE}/hop_limit`;
-      this.#kernel.setSysctl(path, HOP_LIMIT);
+      this.#namespace.kernel.setSysctl(path, HOP_LIMIT);
       this.#listener = this.#open(PROBE_PORT);
       forceReceiveBuffer(this.#listener, RECEIVE_BYTES);
     } catch (error) {
@@ -76,7 +70,7 @@ export class ProbeEndpoint {
   }
 
   isIntact(): boolean {
-    return isBridgePort(this.#host, this.spec.link, this.spec.bridge);
+    return this.#namespace.isIntact();
   }
 
   /** Returns the probes that have arrived since the last call. */
@@ -112,16 +106,11 @@ export class ProbeEndpoint {
   close(): void {
     for (const fd of [this.#listener, this.#sender]) if (fd !== undefined) closeDatagram(fd);
     [this.#listener, this.#sender] = [undefined, undefined];
-    try {
-      removeLink(this.#host, this.spec.link);
-    } finally {
-      this.#kernel.close();
-      this.#netns.close();
-    }
+    this.#namespace.close();
   }
 
   #open(port: number): number {
     const options = { ip: this.spec.range.probe, port, receiveBytes: port === 0 ? 0 : RECEIVE_BYTES, waitMs: 0 };
-    return this.#kernel.enter(() => openDatagram(options));
+    return this.#namespace.kernel.enter(() => openDatagram(options));
   }
 }

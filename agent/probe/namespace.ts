@@ -5,8 +5,10 @@ import { readRuntimeRequest } from "../../cni/request.ts";
 import { EMPTY_RESULT } from "../../cni/result.ts";
 import { containerMac, hostMac } from "../../firewall/mac.ts";
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
+import { inNewNetns, openCurrentNetns } from "../../kernel/netns.ts";
 import { formatIp, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { removeLink } from "./resources.ts";
 
 /** The name of the link inside the namespace. */
 export const INTERFACE = "eth0";
@@ -21,8 +23,48 @@ export interface NamespaceLink {
   readonly ips: readonly { readonly address: Prefix; readonly gateway: Ip }[];
 }
 
-/** Attaches a namespace of the agent to a bridge with the steps of a CNI ADD. `inner` is the namespace's kernel. */
-export function connectNamespace(host: Kernel, inner: Kernel, netns: Netns, spec: NamespaceLink): void {
+/**
+ * A network namespace that is attached to a bridge with the steps of a CNI ADD. Only the agent's descriptors keep the
+ * namespace alive, so the kernel removes it and its link when the agent exits for any reason.
+ */
+export class ProbeNamespace {
+  readonly netns = inNewNetns(openCurrentNetns);
+  readonly kernel: Kernel;
+  readonly #host: Kernel;
+  readonly #spec: NamespaceLink;
+
+  /** Replaces a leftover link. Throws a NetError after rolling back. */
+  constructor(host: Kernel, spec: NamespaceLink) {
+    this.#host = host;
+    this.#spec = spec;
+    this.kernel = host.within(this.netns);
+    try {
+      removeLink(host, spec.link);
+      connectNamespace(host, this.kernel, this.netns, spec);
+    } catch (error) {
+      this.close();
+      throw error;
+    }
+  }
+
+  /** Returns true if the link is up and a port of the bridge. */
+  isIntact(): boolean {
+    const port = this.#host.link(this.#spec.link);
+    return port?.up === true && port.master !== undefined && port.master === this.#host.link(this.#spec.bridge)?.index;
+  }
+
+  /** The namespace is released even if this method throws. */
+  close(): void {
+    try {
+      removeLink(this.#host, this.#spec.link);
+    } finally {
+      this.kernel.close();
+      this.netns.close();
+    }
+  }
+}
+
+function connectNamespace(host: Kernel, inner: Kernel, netns: Netns, spec: NamespaceLink): void {
   const { link, network, bridge: name, mtu, ips } = spec;
   const bridge = host.link(name);
   if (bridge === undefined)
@@ -38,10 +80,4 @@ export function connectNamespace(host: Kernel, inner: Kernel, netns: Netns, spec
   const routes = ips.map(({ gateway }) => ({ dst: DEFAULT_ROUTE[gateway.family] }));
   configureInterface(inner, INTERFACE, { ...EMPTY_RESULT, ips, routes }, config);
   notifyNeighbors(inner, INTERFACE, mac);
-}
-
-/** Returns true if `link` is up and a port of `bridge`. */
-export function isBridgePort(kernel: Kernel, link: string, bridge: string): boolean {
-  const port = kernel.link(link);
-  return port?.up === true && port.master !== undefined && port.master === kernel.link(bridge)?.index;
 }

@@ -1,8 +1,7 @@
-import { ClientSocket, NO_ANSWER } from "../../kernel/client-socket.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
-import type { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
-import type { Dataplane } from "../../l4lb/dataplane.ts";
-import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { parseIp, parsePrefix } from "../lib/address.ts";
+import { ClientSocket, NO_ANSWER } from "./client-socket.ts";
+import type { Kernel } from "./kernel.ts";
+import type { ScratchNamespaces } from "./scratch-namespaces.ts";
 
 export const CLIENT = "192.0.2.2";
 export const SERVER = "198.18.0.2";
@@ -10,7 +9,6 @@ export const SERVER_PORT = 80;
 /** The host's address on the client's network. */
 export const GATEWAY = "192.0.2.1";
 const SERVER_GATEWAY = "198.18.0.1";
-const VIRTUAL_IP = "11.0.0.1";
 /** Allows for SYN retransmissions after 1 s and 3 s. */
 const CONNECT_TIMEOUT_MS = 5000;
 
@@ -35,22 +33,6 @@ export class TrialNetwork {
     const outcome = connecting.outcome() ?? NO_ANSWER;
     if (outcome !== "connected")
       throw new Error(`the kernel accepted the configuration, but a test connection failed: ${outcome}`);
-  }
-
-  /** Throws unless the data plane forwards a virtual IP connection from the client to the server. */
-  balance(open: (kernel: Kernel) => Dataplane): void {
-    const dataplane = open(this.host);
-    try {
-      dataplane.prepare();
-      const backends = [{ ip: parseIp(SERVER), port: SERVER_PORT, weight: 1 }];
-      const key = { protocol: "tcp", ip: parseIp(VIRTUAL_IP), port: 8000 } as const;
-      const service = { ...key, scheduler: "wlc", affinity: 0, backends } as const;
-      const [refusal] = dataplane.apply([{ do: "put", service, before: undefined }]);
-      if (refusal !== undefined) throw refusal;
-      this.connect(VIRTUAL_IP, key.port);
-    } finally {
-      dataplane.close();
-    }
   }
 
   #attach(scratch: ScratchNamespaces, name: string, address: string, gateway: string): Kernel {
