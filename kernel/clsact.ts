@@ -1,7 +1,8 @@
 import { fromCString } from "../lib/bytes.ts";
 import { type Attributes, MessageWriter, readAttributes, readU32 } from "./attribute.ts";
 import type { Kernel, Link } from "./kernel.ts";
-import { NETLINK_ROUTE, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
+import { NETLINK_ROUTE, type Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
+import { openScopedNetlink } from "./scoped-netlink.ts";
 
 /** Constants from linux/rtnetlink.h, linux/pkt_sched.h and linux/pkt_cls.h. */
 const RTM = { newQdisc: 36, deleteQdisc: 37, getQdisc: 38, newFilter: 44, deleteFilter: 45, getFilter: 46 } as const;
@@ -46,12 +47,8 @@ export interface Qdisc {
 }
 
 export function withRouteSocket<T>(kernel: Kernel, action: (socket: Netlink) => T): T {
-  const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
-  try {
-    return action(socket);
-  } finally {
-    socket.close();
-  }
+  using socket = kernel.enter(() => openScopedNetlink(NETLINK_ROUTE));
+  return action(socket);
 }
 
 /** Lists the top-level qdiscs of all links. */

@@ -10,7 +10,8 @@ import {
   writeTuple,
 } from "./conntrack-linux.ts";
 import type { Kernel } from "./kernel.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { NETLINK_NETFILTER, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { openScopedNetlink } from "./scoped-netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
 const IPCTNL_MSG_CT_NEW = 1 << 8;
@@ -31,22 +32,18 @@ const NESTED = 0x8000;
  * Affects the connections that are masqueraded as `address` and whose server matches. Returns their number.
  */
 export function pinMasqueradedFlows(kernel: Kernel, address: Ip, matchServer: (server: Ip) => boolean): number {
-  const socket = kernel.enter(() => Netlink.open(NETLINK_NETFILTER));
-  try {
-    const pairs = socket.dump(buildDumpRequest(address.family), (message): Request[] | undefined => {
-      const attributes = messageAttributes(message);
-      const [original, reply] = [decodeTuple(attributes.get(CTA.original)), decodeTuple(attributes.get(CTA.reply))];
-      if (!original || !reply || !equalIp(reply.destination, address) || !matchServer(reply.source)) return undefined;
-      const creation = encodeEntry(attributes, original, reply);
-      const tried = () => "restore a tracked connection";
-      return creation && [buildDeleteRequest(address.family, attributes), { message: creation, tried }];
-    });
-    // A connection that has ended or restarted in the meantime fails harmlessly.
-    const outcome = socket.transact(pairs.flat());
-    return outcome.filter((error, index) => index % 2 === 1 && error === undefined).length;
-  } finally {
-    socket.close();
-  }
+  using socket = kernel.enter(() => openScopedNetlink(NETLINK_NETFILTER));
+  const pairs = socket.dump(buildDumpRequest(address.family), (message): Request[] | undefined => {
+    const attributes = messageAttributes(message);
+    const [original, reply] = [decodeTuple(attributes.get(CTA.original)), decodeTuple(attributes.get(CTA.reply))];
+    if (!original || !reply || !equalIp(reply.destination, address) || !matchServer(reply.source)) return undefined;
+    const creation = encodeEntry(attributes, original, reply);
+    const tried = () => "restore a tracked connection";
+    return creation && [buildDeleteRequest(address.family, attributes), { message: creation, tried }];
+  });
+  // A connection that has ended or restarted in the meantime fails harmlessly.
+  const outcome = socket.transact(pairs.flat());
+  return outcome.filter((error, index) => index % 2 === 1 && error === undefined).length;
 }
 
 /** Returns undefined for an entry that needs no copy or cannot be copied. */

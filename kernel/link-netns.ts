@@ -3,6 +3,7 @@ import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
 import type { Link, Mac, Netns } from "./kernel.ts";
 import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
+import { openScopedNetlink } from "./scoped-netlink.ts";
 
 /** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
 const IFLA_LINK_NETNSID = 37;
@@ -18,44 +19,32 @@ const HEADER = 4;
  * because they are unique only within a namespace.
  */
 export function isPeerInNetns(index: number, netns: Netns): boolean {
-  const socket = Netlink.open(NETLINK_ROUTE);
+  using socket = openScopedNetlink(NETLINK_ROUTE);
   const tried = () => "find the namespace of a link's peer";
-  try {
-    const peerNsid = socket.get(
-      { message: encodeLinkGet(index), tried },
-      createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID),
-    );
-    return peerNsid !== undefined && peerNsid === readNetnsId(netns);
-  } finally {
-    socket.close();
-  }
+  const peerNsid = socket.get(
+    { message: encodeLinkGet(index), tried },
+    createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID),
+  );
+  return peerNsid !== undefined && peerNsid === readNetnsId(netns);
 }
 
 /** Returns the ID by which the current namespace knows `netns`. */
 export function readNetnsId(netns: Netns): number | undefined {
-  const socket = Netlink.open(NETLINK_ROUTE);
+  using socket = openScopedNetlink(NETLINK_ROUTE);
   const tried = () => "read the ID of a network namespace";
-  try {
-    const request = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
-    request.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
-    return socket.get({ message: request.finish(), tried }, createU32Decoder(HEADER, NETNSA_NSID));
-  } finally {
-    socket.close();
-  }
+  const request = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
+  request.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
+  return socket.get({ message: request.finish(), tried }, createU32Decoder(HEADER, NETNSA_NSID));
 }
 
 /** Lists all links of the current namespace. `netnsId` is set if the link's peer is in another namespace. */
 export function listPeerNetnsIds(): { readonly link: Link; readonly netnsId: number | undefined }[] {
-  const socket = Netlink.open(NETLINK_ROUTE);
+  using socket = openScopedNetlink(NETLINK_ROUTE);
   const decodeId = createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID);
-  try {
-    return socket.dump({ message: encodeLinkDump(), tried: () => "list links" }, (message) => ({
-      link: decodeLink(message),
-      netnsId: decodeId(message),
-    }));
-  } finally {
-    socket.close();
-  }
+  return socket.dump({ message: encodeLinkDump(), tried: () => "list links" }, (message) => ({
+    link: decodeLink(message),
+    netnsId: decodeId(message),
+  }));
 }
 
 /** Returns the MAC address of a veth's peer in any namespace, or undefined if the pair is gone. */

@@ -5,7 +5,8 @@ import { type Attributes, readAttributes, readU16, readU32 } from "./attribute.t
 import type { Mac } from "./kernel.ts";
 import { encodeLinkGet } from "./link.ts";
 import { encodeFdbDump, encodeNeighborDump } from "./neighbor.ts";
-import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
+import { type Message, NETLINK_ROUTE, type Netlink } from "./netlink.ts";
+import { openScopedNetlink } from "./scoped-netlink.ts";
 
 // Link layer state that only the diagnosis and probes read. All functions use the current namespace.
 
@@ -94,10 +95,6 @@ function tried(): string {
 }
 
 function query<T>(action: (socket: Netlink) => T): T {
-  const socket = Netlink.open(NETLINK_ROUTE);
-  try {
-    return action(socket);
-  } finally {
-    socket.close();
-  }
+  using socket = openScopedNetlink(NETLINK_ROUTE);
+  return action(socket);
 }

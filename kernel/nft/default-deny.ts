@@ -1,6 +1,7 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { type Attributes, forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { NETLINK_NETFILTER, type Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { openScopedNetlink } from "../scoped-netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const GETTABLE = (10 << 8) | 1;
@@ -35,33 +36,25 @@ export interface DefaultDenyChain {
 /** Lists the default-deny chains in the namespace that `enter` switches to. */
 export function readDefaultDenyChains(enter: <T>(action: () => T) => T): DefaultDenyChain[] {
   const dormant = enter(readDormantTables);
-  const socket = enter(() => Netlink.open(NETLINK_NETFILTER));
-  try {
-    const chains = dump(socket, GETCHAIN, decodeBaseChain);
-    const lastRuleDrops = new Map(
-      dump(socket, GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
-    );
-    return chains
-      .filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true)
-      .map(({ found }) => found)
-      .filter(({ family, table }) => !dormant.has(`${family} ${table}`));
-  } finally {
-    socket.close();
-  }
+  using socket = enter(() => openScopedNetlink(NETLINK_NETFILTER));
+  const chains = dump(socket, GETCHAIN, decodeBaseChain);
+  const lastRuleDrops = new Map(
+    dump(socket, GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
+  );
+  return chains
+    .filter(({ key, drops }) => drops || lastRuleDrops.get(key) === true)
+    .map(({ found }) => found)
+    .filter(({ family, table }) => !dormant.has(`${family} ${table}`));
 }
 
 /** Returns `family name` for each table in the current namespace whose chains are disabled. */
 export function readDormantTables(): ReadonlySet<string> {
-  const socket = Netlink.open(NETLINK_NETFILTER);
-  try {
-    return new Set(
-      dump(socket, GETTABLE, (table, family) =>
-        ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
-      ),
-    );
-  } finally {
-    socket.close();
-  }
+  using socket = openScopedNetlink(NETLINK_NETFILTER);
+  return new Set(
+    dump(socket, GETTABLE, (table, family) =>
+      ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
+    ),
+  );
 }
 
 function dump<T>(socket: Netlink, type: number, decode: (object: Attributes, family: string) => T | undefined): T[] {

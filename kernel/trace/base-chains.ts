@@ -1,6 +1,7 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { forEachAttribute, MessageWriter, readAttributes, readU8 } from "../attribute.ts";
-import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { NETLINK_NETFILTER, NLM_F_REQUEST } from "../netlink.ts";
+import { openScopedNetlink } from "../scoped-netlink.ts";
 import { isOwnTable } from "./events.ts";
 import { FAMILIES, readText } from "./message.ts";
 
@@ -22,24 +23,20 @@ export interface RulesetSummary {
 
 /** Summarizes the base chains of the current namespace. */
 export function summarizeRuleset(): RulesetSummary {
-  const socket = Netlink.open(NETLINK_NETFILTER);
+  using socket = openScopedNetlink(NETLINK_NETFILTER);
   const [devices, foreignFamilies] = [new Set<string>(), new Set<string>()];
   let hasNat = false;
-  try {
-    const message = new MessageWriter(GETCHAIN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
-    socket.dump({ message, tried: () => "list the nftables chains" }, ({ payload }) => {
-      const chain = readAttributes(payload, 4);
-      const bytes = chain.get(CHAIN.hook);
-      if (bytes === undefined) return;
-      const hook = readAttributes(bytes);
-      const single = readText(hook, HOOK_DEVICE);
-      if (single !== undefined) devices.add(single);
-      forEachAttribute(hook.get(HOOK_DEVICES) ?? new Uint8Array(), 0, (_, name) => devices.add(fromCString(name)));
-      if (!isOwnTable(readText(chain, CHAIN.table) ?? "")) foreignFamilies.add(FAMILIES[readU8(payload)] ?? "unknown");
-      hasNat ||= readText(chain, CHAIN.type) === "nat";
-    });
-    return { devices: [...devices].slice(0, MAX_DEVICES), foreignFamilies, hasNat };
-  } finally {
-    socket.close();
-  }
+  const message = new MessageWriter(GETCHAIN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();
+  socket.dump({ message, tried: () => "list the nftables chains" }, ({ payload }) => {
+    const chain = readAttributes(payload, 4);
+    const bytes = chain.get(CHAIN.hook);
+    if (bytes === undefined) return;
+    const hook = readAttributes(bytes);
+    const single = readText(hook, HOOK_DEVICE);
+    if (single !== undefined) devices.add(single);
+    forEachAttribute(hook.get(HOOK_DEVICES) ?? new Uint8Array(), 0, (_, name) => devices.add(fromCString(name)));
+    if (!isOwnTable(readText(chain, CHAIN.table) ?? "")) foreignFamilies.add(FAMILIES[readU8(payload)] ?? "unknown");
+    hasNat ||= readText(chain, CHAIN.type) === "nat";
+  });
+  return { devices: [...devices].slice(0, MAX_DEVICES), foreignFamilies, hasNat };
 }
