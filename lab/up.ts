@@ -1,4 +1,4 @@
-import { closeSync, mkdirSync, openSync, symlinkSync } from "node:fs";
+import { mkdirSync, symlinkSync } from "node:fs";
 import { formatCount } from "../agent/cli/output.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
 import { assessHealth, readStatus } from "../agent/status/status-file.ts";
@@ -8,6 +8,7 @@ import { saveEncryption } from "../cluster/encryption/saved-mode.ts";
 import { parseNodesFile } from "../cluster/networks/nodes-file.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
+import { spawnDaemon } from "./daemon.ts";
 import { dockerSettings, requireDocker, startEngines } from "./docker.ts";
 import { labDown } from "./down.ts";
 import { inNamespace, type LabContext, type LabRecord, withLabLock } from "./lab.ts";
@@ -215,24 +216,11 @@ async function startAgent(
   // Hosts share the machine's cgroups, so use a data plane that is scoped to the network namespace.
   const config = { ...hostSettings, lab_dir: context.root, dns: "on", l4lb: "nftables", ...settings };
   files.replace(paths.config, `${JSON.stringify(config, null, 2)}\n`);
-  const log = openSync(paths.agentLog, "a", 0o644);
-  try {
-    const child = await inNamespace(kernel, paths.netns, (host) =>
-      host.enter(() =>
-        Bun.spawn([executable, "--config", paths.config, "agent"], {
-          cwd: "/",
-          // Earlier releases reject this setting in the file, and must be able to take over a lab host.
-          env: { PATH: process.env["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin", DCOS_NET_CNI_LOG_FILE: paths.cniLog },
-          stdio: ["ignore", log, log],
-          detached: true,
-        }),
-      ),
-    );
-    child.unref();
-    return { paths, process: identifyProcess(child.pid) };
-  } finally {
-    closeSync(log);
-  }
+  // Earlier releases reject this setting in the file, and must be able to take over a lab host.
+  const env = { DCOS_NET_CNI_LOG_FILE: paths.cniLog };
+  const command = [executable, "--config", paths.config, "agent"];
+  const pid = await inNamespace(kernel, paths.netns, (host) => spawnDaemon(host, command, paths.agentLog, { env }));
+  return { paths, process: identifyProcess(pid) };
 }
 
 /** Waits for the agent's first successful reconciliation pass with all peers. */

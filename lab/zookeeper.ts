@@ -1,9 +1,10 @@
-import { closeSync, existsSync, openSync, readFileSync } from "node:fs";
+import { existsSync, readFileSync } from "node:fs";
 import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
 import { parseSocketTable } from "../agent/host/socket-table.ts";
 import { parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import { readLastLines } from "../lib/text-file.ts";
+import { spawnDaemon } from "./daemon.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import type { LabLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
@@ -54,28 +55,15 @@ export async function startZooKeeper(context: LabContext, layout: LabLayout, bri
   ];
   // Save the command so that users can restart ZooKeeper in the underlay namespace after simulating an outage.
   files.replace(`${dir}/command`, command.join("\n"), 0o644);
-  const log = openSync(`${dir}/zookeeper.log`, "a", 0o644);
-  try {
-    const child = await inNamespace(kernel, layout.underlay, (underlay) => {
-      underlay.apply([
-        { do: "link.set", dev: "lo", set: { up: true } },
-        { do: "address.add", address: { dev: bridge, address: parsePrefix(`${ADDRESS}/24`) } },
-      ]);
-      return underlay.enter(() =>
-        Bun.spawn(command, {
-          cwd: dir,
-          env: { PATH: process.env["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin" },
-          stdio: ["ignore", log, log],
-          detached: true,
-        }),
-      );
-    });
-    child.unref();
-    files.replace(`${dir}/pid`, `${child.pid}\n`, 0o644);
-    await waitUntilListening(identifyProcess(child.pid), dir);
-  } finally {
-    closeSync(log);
-  }
+  const pid = await inNamespace(kernel, layout.underlay, (underlay) => {
+    underlay.apply([
+      { do: "link.set", dev: "lo", set: { up: true } },
+      { do: "address.add", address: { dev: bridge, address: parsePrefix(`${ADDRESS}/24`) } },
+    ]);
+    return spawnDaemon(underlay, command, `${dir}/zookeeper.log`, { cwd: dir });
+  });
+  files.replace(`${dir}/pid`, `${pid}\n`, 0o644);
+  await waitUntilListening(identifyProcess(pid), dir);
 }
 
 async function waitUntilListening(started: ProcessId | undefined, dir: string): Promise<void> {
