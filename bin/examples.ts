@@ -89,6 +89,7 @@ const EXAMPLES: Readonly<Record<string, readonly string[]>> = {
     "dcos-net trace vip web.marathon:80",
     "dcos-net trace l7 https://shop.example/cart",
   ],
+  "trace _request": ["dcos-net trace _request http://shop.example/ 9.0.1.7"],
   "trace l7": [
     "dcos-net trace l7 https://shop.example/cart",
     "dcos-net trace l7 shop.example:8080 --json | jq .broken",

@@ -4,6 +4,7 @@ import type { App } from "../../agent/cli/app.ts";
 import { UsageError } from "../../agent/cli/checked.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { tryParseIp } from "../../lib/address.ts";
+import { measureRequest } from "../trace/answer.ts";
 import { fetchTraceContext } from "../trace/context.ts";
 import { type Destination, traceDestination } from "../trace/destination.ts";
 import { noteFlowCache } from "../trace/flow-cache.ts";
@@ -41,6 +42,14 @@ export function addTrace(program: Command, app: App): void {
       return withOrigin(app, options, (origin) => runVipTrace(app, options, origin, name));
     });
   addTraceL7(trace, app);
+  // The underscore keeps this internal command from hiding a destination of the same name.
+  trace
+    .command("_request <url> <address>", { hidden: true })
+    .description("request a URL from an address; runs automatically")
+    .option("--json", "print errors as JSON")
+    .action(async (url: string, address: string) => {
+      app.out.line(JSON.stringify(await measureRequest(new URL(url), address)));
+    });
 }
 
 async function withOrigin(app: App, { from }: Options, action: (origin: TraceOrigin) => Promise<void>): Promise<void> {

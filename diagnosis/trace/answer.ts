@@ -1,5 +1,7 @@
 import { executable } from "../../agent/host/self.ts";
 import { parseIp } from "../../lib/address.ts";
+import { formatHost } from "../../lib/endpoint.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
 import { readStart } from "../../lib/stream.ts";
 import type { TraceContext } from "./context.ts";
 import { asWarning, type Hop } from "./hop.ts";
@@ -41,19 +43,30 @@ export async function probeHttp(
   return buildFailedHop("answer", `${url} returned no complete response`, capture?.explanation, capture);
 }
 
-/** The request comes from a child process in the origin's network namespace. */
+/** Sends the request of `trace _request` and reads the whole response. Throws a NetError `unavailable`. */
+export async function measureRequest(url: URL, address: string): Promise<FetchOutput> {
+  const target = new URL(url);
+  target.hostname = formatHost(address);
+  const start = performance.now();
+  try {
+    const response = await fetch(target, {
+      keepalive: false,
+      redirect: "manual",
+      signal: AbortSignal.timeout(RESPONSE_TIMEOUT_S * 1000),
+      headers: { host: url.host },
+      ...(url.protocol === "https:" && { tls: { serverName: url.hostname } }),
+    });
+    let bytes = 0;
+    for await (const chunk of response.body ?? []) bytes += chunk.length;
+    return { status: response.status, bytes, milliseconds: performance.now() - start };
+  } catch (error) {
+    throw new NetError("unavailable", { tried: `fetch ${target.href}`, said: messageOf(error), cause: error });
+  }
+}
+
+/** The request comes from a child process in the origin's network namespace, because `fetch` runs on another thread. */
 async function fetchFrom(origin: TraceOrigin, url: string, address: string): Promise<Hop> {
-  const command = [
-    executable(),
-    "lab",
-    "fetch",
-    url,
-    "--timeout",
-    String(RESPONSE_TIMEOUT_S),
-    "--json",
-    "--address",
-    address,
-  ];
+  const command = [executable(), "trace", "_request", url, address, "--json"];
   const child = origin.kernel.enter(() =>
     Bun.spawn(command, {
       env: {},
@@ -77,7 +90,7 @@ async function fetchFrom(origin: TraceOrigin, url: string, address: string): Pro
   return interpretFetchError(url, errorText);
 }
 
-/** Interprets the error output of `lab fetch --json`. */
+/** Interprets the error output of `trace _request --json`. */
 export function interpretFetchError(url: string, stderr: string): Hop {
   const { code, said: reason = stderr.trim().split("\n")[0] || "no answer" } = parseFetchOutput(stderr).error ?? {};
   // Search only the error message from Bun. The URL and the display text could contain the same keywords.

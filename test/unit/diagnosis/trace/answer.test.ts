@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { toErrorJson } from "../../../../agent/cli/failure.ts";
-import { interpretFetchError } from "../../../../diagnosis/trace/answer.ts";
+import { interpretFetchError, measureRequest } from "../../../../diagnosis/trace/answer.ts";
 import type { Hop } from "../../../../diagnosis/trace/hop.ts";
 import { NetError } from "../../../../lib/error.ts";
 
@@ -8,6 +8,21 @@ function hopFor(url: string, output: string): Hop {
   const error = new NetError("unavailable", { tried: `fetch ${url}`, said: output });
   return interpretFetchError(url, JSON.stringify(toErrorJson(error, [])));
 }
+
+describe("the HTTP request of a trace", () => {
+  for (const hostname of ["127.0.0.1", "::1"]) {
+    it(`goes to ${hostname} with the URL's Host header, and follows no redirect`, async () => {
+      const redirect = { status: 302, headers: { location: "/next" } };
+      using server = Bun.serve({
+        hostname,
+        port: 0,
+        fetch: ({ headers }) => new Response(headers.get("host"), redirect),
+      });
+      const url = new URL(`http://shop.example:${server.port}/`);
+      expect(await measureRequest(url, hostname)).to.include({ status: 302, bytes: url.host.length });
+    });
+  }
+});
 
 describe("a failed HTTP request in a trace", () => {
   it("reports the cause regardless of the words in the URL", () => {
