@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { diagnose } from "../../agent/health/diagnose.ts";
+import { ProbeNamespace } from "../../agent/probe/namespace.ts";
 import { inspectContainers } from "../../diagnosis/agent/containers.ts";
 import { ForeignRules } from "../../diagnosis/agent/foreign-rules.ts";
 import { readUplinkState } from "../../diagnosis/agent/host.ts";
@@ -14,7 +15,9 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
+import { SynSocket } from "../../kernel/syn.ts";
 import { formatIp, parseIp, parsePrefix } from "../../lib/address.ts";
+import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 import { eventually } from "../support/lab.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -95,6 +98,42 @@ describe("kernel queries for diagnosis", () => {
     } finally {
       socket.close();
     }
+  });
+
+  it("matches the answers to small and MTU-sized SYN probes by source port", async () => {
+    const socket = kernel.enter(() => SynSocket.open(HERE));
+    try {
+      const { min, max } = PROBE_PORTS.tunnel;
+      expect(socket.send(THERE, min, 9, 1, 64)).to.equal(undefined);
+      expect(socket.send(THERE, max, 9, 1, 1500)).to.equal(undefined);
+      const answers: ReturnType<SynSocket["receive"]> = [];
+      const receive = async () => answers.push(...socket.receive());
+      await eventually(HANG_MS, receive, (count) => count === 2);
+      expect(answers.map(({ from, sourcePort }) => [from, sourcePort])).to.have.deep.members([
+        [THERE, min],
+        [THERE, max],
+      ]);
+    } finally {
+      socket.close();
+    }
+  });
+
+  it("attaches a probe namespace to a bridge, notices its removal from the bridge, and leaves no link", () => {
+    const host = namespaces.open("probing").kernel;
+    const ips = [{ address: { ip: THERE, length: 24 }, gateway: HERE }];
+    const spec = { link: "probe", network: "dcos", bridge: "br", mtu: 1420, ips };
+    expect(() => new ProbeNamespace(host, spec)).to.throw("bridge br does not exist");
+    host.apply([{ do: "link.add", link: { kind: "bridge", name: "br", up: true } }]);
+    const namespace = new ProbeNamespace(host, spec);
+    try {
+      expect(namespace.isIntact()).to.equal(true);
+      expect(namespace.kernel.addresses().map(({ address }) => address.ip)).to.deep.include(THERE);
+      host.apply([{ do: "link.delete", dev: "br" }]);
+      expect(namespace.isIntact()).to.equal(false);
+    } finally {
+      namespace.close();
+    }
+    expect(host.link("probe")).to.equal(undefined);
   });
 
   it("follows policy routing rules in route lookups", () => {

@@ -202,7 +202,7 @@ describe("kernel evidence", () => {
 
   it("traces rules without the permission to load eBPF programs", () => {
     const script = `
-      const { CaptureSessions } = require("${import.meta.dir}/../../agent/evidence/sessions.ts");
+      const { CaptureSessions } = require("${import.meta.dir}/../../diagnosis/evidence/agent/sessions.ts");
       const sessions = new CaptureSessions({
         kernel: require("${import.meta.dir}/../../kernel/linux.ts").openLinux(),
         files: require("${import.meta.dir}/../../kernel/file.ts").linuxFiles,
