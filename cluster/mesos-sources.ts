@@ -1,7 +1,7 @@
 import { lookup, lookupService } from "node:dns/promises";
 import { MesosAgentSource } from "../facts/sources/mesos-agent.ts";
 import type { Resolve } from "../facts/sources/mesos-hostname.ts";
-import { type Caller, createHttpClient, type TlsOptions } from "../facts/sources/mesos-http.ts";
+import { type Caller, createMesosClient } from "../facts/sources/mesos-http.ts";
 import { createRedirectLeaderFinder, type LeaderFinder } from "../facts/sources/mesos-leader.ts";
 import { toAuthorizationHeader } from "../facts/sources/mesos-login.ts";
 import { MesosMasterSource } from "../facts/sources/mesos-master.ts";
@@ -13,6 +13,7 @@ import type { Clock } from "../lib/clock.ts";
 import { ALL_MASTERS } from "../lib/dcos-names.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import type { TlsOptions } from "../lib/http.ts";
 import { VERSION } from "../lib/version.ts";
 import { splitWords } from "../lib/words.ts";
 import type { TaskSettings } from "./settings.ts";
@@ -97,27 +98,30 @@ function parseOrigin(setting: string, text: string): string {
   });
 }
 
-/** Creates a Mesos HTTP client with the configured credentials and certificates. `tls` overrides the settings. */
-export function createMesosCaller(config: TaskSettings, files: Files, clock: Clock, tls: TlsOptions = {}): Caller {
-  const { mesos_ca_file: caFile, mesos_cert_file: certFile, mesos_key_file: keyFile } = config;
+/** Creates a Mesos HTTP client with the configured credentials and certificates. */
+export function createMesosCaller(config: TaskSettings, files: Files, clock: Clock): Caller {
   const { mesos_token_file: tokenFile } = config;
   return {
-    http: createHttpClient({
-      ...(caFile !== "" && { caFile }),
-      ...(certFile !== "" && { certFile }),
-      ...(keyFile !== "" && { keyFile }),
-      verify: config.mesos_verify === "yes",
-      namesOf: reverseLookup,
-      ...tls,
-    }),
+    http: createMesosClient(buildMesosTlsOptions(config)),
     clock,
     userAgent: `dcos-net/${VERSION}`,
     ...(tokenFile !== "" && { authorization: () => readAuthorization(files, tokenFile) }),
   };
 }
 
+export function buildMesosTlsOptions(config: TaskSettings): TlsOptions {
+  const { mesos_ca_file: caFile, mesos_cert_file: certFile, mesos_key_file: keyFile } = config;
+  return {
+    ...(caFile !== "" && { caFile }),
+    ...(certFile !== "" && { certFile }),
+    ...(keyFile !== "" && { keyFile }),
+    verify: config.mesos_verify === "yes",
+    namesOf: reverseLookup,
+  };
+}
+
 /** Returns the Authorization header value. The file is read for each request, because tokens are rotated. */
-function readAuthorization(files: Files, path: string): string | undefined {
+export function readAuthorization(files: Files, path: string): string | undefined {
   const bytes = files.read(path, TOKEN_LIMIT);
   return bytes === undefined ? undefined : toAuthorizationHeader(new TextDecoder().decode(bytes));
 }

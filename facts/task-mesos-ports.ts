@@ -1,6 +1,7 @@
+import { asList, integerInRange, readMember, stringOrUndefined } from "../lib/lenient-json.ts";
 import { LIMIT } from "./limit.ts";
 import { type Protocol, readBalanceLabels, type TaskPort } from "./task.ts";
-import { asList, integerInRange, readLabels, readMember, stringOrUndefined } from "./task-mesos-json.ts";
+import { readLabels } from "./task-mesos-json.ts";
 
 /** A port from a mapping, a task label or discovery information. */
 export interface MesosPort extends TaskPort {

@@ -1,9 +1,10 @@
 import { formatIp, tryParseIp } from "../lib/address.ts";
+import { asList, type JsonObject, readMember, stringOrUndefined } from "../lib/lenient-json.ts";
 import { asRecord } from "../lib/object.ts";
 import { extractIdentity, type Identity } from "./identity.ts";
 import { extractL7Labels, type L7Labels } from "./l7-labels.ts";
 import type { Discovery, Health, Protocol, TaskAddress, TaskState, Visibility } from "./task.ts";
-import { asList, type JsonObject, readId, readLabels, readMember, stringOrUndefined } from "./task-mesos-json.ts";
+import { readId, readLabels } from "./task-mesos-json.ts";
 import { type MesosPort, parseDiscoveryPorts, parsePortMappings, resourcePorts } from "./task-mesos-ports.ts";
 import { createFieldSharer } from "./task-sharing.ts";
 

@@ -1,8 +1,10 @@
 import { closeSync, openSync } from "node:fs";
+import * as v from "valibot";
 import { SCHEMA } from "../agent/config/config.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
 import { NetError } from "../lib/error.ts";
-import { readWhole } from "../lib/stream.ts";
+import { fetchText } from "../lib/http.ts";
+import { validateJson } from "../lib/schema.ts";
 import { readLastLines } from "../lib/text-file.ts";
 import { cgroupName } from "./cgroup.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
@@ -10,8 +12,7 @@ import { type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
 import type { LabNode, LabOverlay } from "./topology.ts";
 
-const REQUEST_TIMEOUT_MS = 5000;
-const MAX_RESPONSE_BYTES = 16 << 20;
+const REQUEST = { proxy: "never", timeoutMs: 5000, maxBytes: 16 << 20 } as const;
 const POLL_MS = 100;
 /** The DNS server address on every host: the first entry of `dns_addresses`. */
 const RESOLVER = SCHEMA.dns_addresses.fallback.split(",")[0] ?? "";
@@ -159,9 +160,8 @@ async function waitForEngine(
 /** Returns the engine's network names, or undefined if it does not respond. */
 async function fetchNetworkNames(unix: string): Promise<readonly string[] | undefined> {
   try {
-    const response = await fetch("http://docker/networks", { unix, signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS) });
-    const answer = new TextDecoder().decode(await readWhole(response.body, MAX_RESPONSE_BYTES));
-    return (JSON.parse(answer) as readonly { readonly Name: string }[]).map(({ Name }) => Name);
+    const { text } = await fetchText("http://docker/networks", { ...REQUEST, unix });
+    return validateJson(v.array(v.object({ Name: v.string() })), text, Error).map(({ Name }) => Name);
   } catch {
     return undefined;
   }

@@ -2,6 +2,8 @@ import { Resolver } from "node:dns/promises";
 import { tryParseIp } from "../lib/address.ts";
 import { formatHost } from "../lib/endpoint.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { fetchResponse } from "../lib/http.ts";
+import { readString } from "../lib/lenient-json.ts";
 
 /** The result of an HTTP request. */
 export interface FetchResult {
@@ -60,15 +62,15 @@ export async function fetchOnce(
   for (;;) {
     const start = performance.now();
     try {
-      // Use a new connection for each request, so that connection setup is tested too.
-      const options = { keepalive: false, signal: AbortSignal.timeout(limitMs), redirect: "manual" } as const;
       // The URL may contain an IP address instead of the certificate's hostname.
       const tls = { serverName: new URL(`https://${host}`).hostname, ...(ca !== undefined && { ca }) };
-      const response = await fetch(url, { ...options, headers: { host }, ...(url.protocol === "https:" && { tls }) });
+      // Use a new connection for each request, so that connection setup is tested too.
+      const options = { keepalive: false, headers: { host }, ...(url.protocol === "https:" && { tls }) };
+      const response = await fetchResponse(url.href, { ...options, proxy: "never" }, AbortSignal.timeout(limitMs));
       const { bytes, text } = await readBody(response);
       return { status: response.status, bytes, milliseconds: performance.now() - start, text };
     } catch (error) {
-      if (performance.now() >= deadline || !isRefused(error)) {
+      if (performance.now() >= deadline || readString(error, "code") !== "ECONNREFUSED") {
         throw new NetError("unavailable", {
           tried: `fetch ${url.href}`,
           said: messageOf(error),
@@ -91,10 +93,6 @@ async function readBody(response: Response): Promise<{ bytes: number; text: stri
     if (isText && text.length < TEXT_SHOWN) text += decoder.decode(chunk, { stream: true });
   }
   return { bytes, text: isText ? text.slice(0, TEXT_SHOWN) : undefined };
-}
-
-function isRefused(error: unknown): boolean {
-  return error instanceof Error && "code" in error && error.code === "ECONNREFUSED";
 }
 
 /** Formats a result as `200  10485760 bytes  0.123 s  81.3 MB/s`. */

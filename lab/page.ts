@@ -1,7 +1,9 @@
 import { NetError } from "../lib/error.ts";
+import { fetchResponse } from "../lib/http.ts";
 
 /** Request headers to forward to the agent. */
 const FORWARDED_HEADERS = ["host", "accept", "accept-encoding", "last-event-id"];
+const FIRST_RESPONSE_MS = 300_000;
 
 export interface PageServer {
   readonly port: number;
@@ -22,7 +24,8 @@ export async function serveLabPage(
   port: number,
 ): Promise<PageServer> {
   const url = `http://127.0.0.1:${apiPort}`;
-  await enter(() => fetch(`${url}/v1/version`)).catch((cause: unknown) => {
+  const deadline = AbortSignal.timeout(FIRST_RESPONSE_MS);
+  await enter(() => fetchResponse(`${url}/v1/version`, { proxy: "never" }, deadline)).catch((cause: unknown) => {
     const remedy = "run `dcos-net lab status` to check that the agent is running";
     throw new NetError("unavailable", {
       tried: "connect to the host's agent",
@@ -43,13 +46,8 @@ export async function serveLabPage(
         const value = request.headers.get(name);
         return value === null ? [] : [[name, value]];
       });
-      const { signal } = request;
-      const answer = await fetch(`${url}${pathname}${search}`, {
-        headers,
-        signal,
-        redirect: "manual",
-        decompress: false,
-      });
+      const options = { proxy: "never", headers, decompress: false } as const;
+      const answer = await fetchResponse(`${url}${pathname}${search}`, options, request.signal);
       return new Response(answer.body, answer);
     },
   });

@@ -1,8 +1,8 @@
-import { setProxyEnvironment } from "../../facts/sources/proxy-fallback.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import type { Files } from "../../lib/files.ts";
+import { setProxyEnvironment } from "../../lib/proxy-fallback.ts";
 import { inspectConfig, requireValid, type Settings } from "../config/config.ts";
 import { readConfigSources } from "../config/config-sources.ts";
 import { withInheritedValues } from "../config/inherited.ts";

@@ -1,14 +1,12 @@
 import * as v from "valibot";
 import { parseMasterAddresses } from "../../cluster/dcos/master-list.ts";
-import { createHttpClient, fetchErrorMessage } from "../../facts/sources/mesos-http.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { formatHost } from "../../lib/endpoint.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { fetchText } from "../../lib/http.ts";
 import { validateJson } from "../../lib/schema.ts";
-import { readWhole } from "../../lib/stream.ts";
 
-const TIMEOUT_MS = 5000;
-const MAX_BODY_BYTES = 1 << 20;
+const REQUEST = { proxy: "never", timeoutMs: 5000, maxBytes: 1 << 20 } as const;
 
 const statusSchema = v.array(v.object({ hostname: v.string() }));
 
@@ -51,7 +49,7 @@ export async function readExhibitorMasters(
 }
 
 /** Tries each address of a load balancer in turn. */
-async function fetchFromAny(url: URL, [address, ...others]: readonly string[]): Promise<Uint8Array> {
+async function fetchFromAny(url: URL, [address, ...others]: readonly string[]): Promise<string> {
   try {
     return await fetchBody(url, address);
   } catch (error) {
@@ -60,21 +58,11 @@ async function fetchFromAny(url: URL, [address, ...others]: readonly string[]): 
   }
 }
 
-async function fetchBody(url: URL, address: string | undefined): Promise<Uint8Array> {
+async function fetchBody(url: URL, address: string | undefined): Promise<string> {
   const target = new URL(url);
   if (address !== undefined) target.hostname = formatHost(address);
-  const send = createHttpClient(address === undefined ? {} : { serverName: url.hostname });
-  const [timeout, finished] = [AbortSignal.timeout(TIMEOUT_MS), new AbortController()];
-  const signal = AbortSignal.any([timeout, finished.signal]);
-  try {
-    const response = await send({ method: "GET", url: target.href, headers: { host: url.host }, signal });
-    if (response.status !== 200) throw new Error(`HTTP status ${response.status}`);
-    const body = await readWhole(response.body, MAX_BODY_BYTES);
-    if (body === undefined) throw new Error(`the response is larger than ${MAX_BODY_BYTES} bytes`);
-    return body;
-  } catch (error) {
-    throw new Error(timeout.aborted ? `no response within ${TIMEOUT_MS / 1000} s` : fetchErrorMessage(error));
-  } finally {
-    finished.abort();
-  }
+  const tls = { rejectUnauthorized: true, ...(address !== undefined && { serverName: url.hostname }) };
+  const { status, text } = await fetchText(target.href, { ...REQUEST, headers: { host: url.host }, tls });
+  if (status !== 200) throw new Error(`HTTP status ${status}`);
+  return text;
 }

@@ -1,7 +1,7 @@
-import { type IncomingHttpHeaders, request } from "node:http";
 import { formatHostPort } from "../../lib/endpoint.ts";
 import { type ErrorCode, messageOf, NetError } from "../../lib/error.ts";
-import { isObject } from "../../lib/object.ts";
+import { fetchText, type TextResponse } from "../../lib/http.ts";
+import { readMember, readString } from "../../lib/lenient-json.ts";
 
 export interface ApiAddress {
   readonly address: string;
@@ -11,7 +11,7 @@ export interface ApiAddress {
 /** A parsed response, with the headers that identify the server. */
 interface ParsedResponse {
   readonly tried: string;
-  readonly headers: IncomingHttpHeaders;
+  readonly headers: Headers;
   readonly answer: unknown;
 }
 
@@ -22,13 +22,12 @@ const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /**
  * Sends a request to the agent, using POST if `body` is given. Rethrows API errors as NetErrors. Throws `unavailable`
  * if the connection fails, or `unsupported` if the server is not an agent.
- * Uses node:http because Bun's `fetch` applies proxy environment variables even to loopback addresses.
  */
 export async function requestApi(at: ApiAddress, path: string, body?: object, timeoutMs?: number): Promise<unknown> {
   const { tried, headers, answer } = await requestAnyDaemon(at, path, body, timeoutMs);
   if (isLegacyDaemon(headers)) throw legacyDaemonError(tried);
   // All agent releases send this header in every response.
-  if (headers["x-content-type-options"] !== "nosniff") throw notAnAgentError(tried, "unexpected response headers");
+  if (headers.get("x-content-type-options") !== "nosniff") throw notAnAgentError(tried, "unexpected response headers");
   // Commands act on nodes. The agent lists unmigrated hosts only for DC/OS's clients.
   if (path === "/v1/nodes" && Array.isArray(answer)) return answer.filter((entry) => entry?.unmigrated !== true);
   return answer;
@@ -74,41 +73,21 @@ export async function requestAllPages<P extends { readonly next?: string }, T>(
   }
 }
 
-interface Reply {
-  readonly status: number;
-  readonly headers: IncomingHttpHeaders;
-  readonly text: string;
-}
-
 /** Returns the raw response for any status. Rejects if the request fails or the response is too large. */
 export function exchange(
   { address, port }: ApiAddress,
   path: string,
   body?: object,
   timeoutMs = REQUEST_TIMEOUT_MS,
-): Promise<Reply> {
-  const { promise, resolve, reject } = Promise.withResolvers<Reply>();
-  const content = body === undefined ? undefined : JSON.stringify(body);
-  const headers = content === undefined ? {} : { "Content-Type": "application/json" };
-  const method = content === undefined ? "GET" : "POST";
-  const signal = AbortSignal.timeout(timeoutMs);
-  const clientRequest = request({ host: address, port, path, method, headers, signal, agent: false }, (response) => {
-    const parts: Uint8Array[] = [];
-    let size = 0;
-    response.on("data", (part: Uint8Array) => {
-      parts.push(part);
-      size += part.length;
-      if (size > MAX_RESPONSE_BYTES) response.destroy(new Error(`the response exceeds ${MAX_RESPONSE_BYTES} bytes`));
-    });
-    response.once("error", reject);
-    response.once("end", () => {
-      const { statusCode: status = 0, headers: responseHeaders } = response;
-      resolve({ status, headers: responseHeaders, text: Buffer.concat(parts).toString() });
-    });
+): Promise<TextResponse> {
+  return fetchText(`http://${formatHostPort(address, port)}${path}`, {
+    proxy: "never",
+    timeoutMs,
+    maxBytes: MAX_RESPONSE_BYTES,
+    keepalive: false,
+    decompress: false,
+    ...(body && { method: "POST", headers: { "Content-Type": "application/json" }, body: JSON.stringify(body) }),
   });
-  clientRequest.once("error", reject);
-  clientRequest.end(content);
-  return promise;
 }
 
 function parse(text: string, tried: string): unknown {
@@ -121,36 +100,33 @@ function parse(text: string, tried: string): unknown {
 
 /** Returns the NetError encoded in a response body, if any. */
 function decodeError(answer: unknown): NetError | undefined {
-  const error = isObject(answer) ? answer["error"] : undefined;
-  if (!isObject(error)) return undefined;
-  const { code, tried, said: reason, remedy } = error;
-  if (typeof code !== "string" || typeof tried !== "string") return undefined;
+  const error = readMember(answer, "error");
+  const [code, tried, said, remedy] = ["code", "tried", "said", "remedy"].map((key) => readString(error, key));
+  if (code === undefined || tried === undefined) return undefined;
   return new NetError(code as ErrorCode, {
     tried,
-    ...(typeof reason === "string" && { said: reason }),
-    ...(typeof remedy === "string" && { remedy }),
+    ...(said !== undefined && { said }),
+    ...(remedy !== undefined && { remedy }),
   });
 }
 
-/** Only the timeout aborts a request. */
 const CONNECTION_ERRORS = new Map<unknown, string>([
   ["ECONNREFUSED", "connection refused"],
-  ["ABORT_ERR", "the request timed out"],
+  ["ETIMEDOUT", "the request timed out"],
 ]);
 
 function connectionError(tried: string, cause: unknown): NetError {
-  const code = cause instanceof Error && "code" in cause ? cause.code : undefined;
   return new NetError("unavailable", {
     tried,
-    said: CONNECTION_ERRORS.get(code) ?? messageOf(cause),
+    said: CONNECTION_ERRORS.get(readString(cause, "code")) ?? messageOf(cause),
     remedy:
       "check that the agent is running with `dcos-net status`, and check its API address with `dcos-net config show`",
     cause,
   });
 }
 
-export function isLegacyDaemon({ server }: IncomingHttpHeaders): boolean {
-  return server === "Cowboy";
+export function isLegacyDaemon(headers: Headers): boolean {
+  return headers.get("server") === "Cowboy";
 }
 
 function legacyDaemonError(tried: string): NetError {

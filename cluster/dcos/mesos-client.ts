@@ -1,12 +1,7 @@
-import {
-  type Caller,
-  callMesos,
-  type HttpResponse,
-  readHttpError,
-  sendRequest,
-} from "../../facts/sources/mesos-http.ts";
+import { type Caller, callMesos, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
 import { createRedirectLeaderFinder } from "../../facts/sources/mesos-leader.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import type { HttpResponse } from "../../lib/http.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { listMesosMasterUrls } from "../mesos-sources.ts";
 import type { TaskSettings } from "../settings.ts";

@@ -1,4 +1,10 @@
-import { type Caller, createHttpClient, readBody, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
+import {
+  type Caller,
+  createMesosClient,
+  readBody,
+  readHttpError,
+  sendRequest,
+} from "../../facts/sources/mesos-http.ts";
 import { redirectTarget } from "../../facts/sources/mesos-leader.ts";
 import { formatBasicAuth } from "../../facts/sources/mesos-login.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
@@ -74,7 +80,7 @@ function createCaller({
 }: MesosDnsConfig): Caller {
   const login = formatBasicAuth(MesosCredentials.Principal, MesosCredentials.Secret);
   return {
-    http: createHttpClient({
+    http: createMesosClient({
       ...(CACertFile !== "" && { caFile: CACertFile }),
       ...(CertFile !== "" && { certFile: CertFile }),
       ...(KeyFile !== "" && { keyFile: KeyFile }),

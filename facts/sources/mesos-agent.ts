@@ -1,6 +1,6 @@
 import { messageOf, NetError } from "../../lib/error.ts";
+import { asList, readMember } from "../../lib/lenient-json.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
-import { asList, readMember } from "../task-mesos-json.ts";
 import {
   type MesosAgentEntry,
   MesosCluster,

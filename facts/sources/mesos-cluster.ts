@@ -1,10 +1,11 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { KeyedValues } from "../../lib/keyed-values.ts";
+import { asList, readMember, stringOrUndefined } from "../../lib/lenient-json.ts";
 import { asRecord } from "../../lib/object.ts";
 import { keyOfTask, type Observer, type Task, taskKey, taskRef } from "../task.ts";
 import { deriveTask, statusTimestamp } from "../task-mesos.ts";
-import { asList, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
+import { readId } from "../task-mesos-json.ts";
 import { indexExecutors, type MesosTask, readTask } from "../task-mesos-read.ts";
 import { taskShape } from "../task-shape.ts";
 import type { TaskDelta, TaskEnd } from "./source.ts";

@@ -1,6 +1,7 @@
+import { asList, readMember } from "../../lib/lenient-json.ts";
 import { asRecord } from "../../lib/object.ts";
 import type { AttachmentBody } from "../fact.ts";
-import { asList, readId, readMember } from "../task-mesos-json.ts";
+import { readId } from "../task-mesos-json.ts";
 import { indexExecutors, readTask } from "../task-mesos-read.ts";
 import { readFramework } from "./mesos-cluster.ts";
 

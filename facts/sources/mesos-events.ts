@@ -1,7 +1,8 @@
 import type { Cancel, Clock } from "../../lib/clock.ts";
+import { asList, type JsonObject, readMember, stringOrUndefined } from "../../lib/lenient-json.ts";
 import { asRecord } from "../../lib/object.ts";
 import { taskKey } from "../task.ts";
-import { asList, type JsonObject, readId, readMember, stringOrUndefined } from "../task-mesos-json.ts";
+import { readId } from "../task-mesos-json.ts";
 import { readTask, updateTask } from "../task-mesos-read.ts";
 import { type MesosCluster, readAgent, readEndedKeys, readFramework, readTasks } from "./mesos-cluster.ts";
 

@@ -1,92 +1,26 @@
-import { tryParseIp } from "../../lib/address.ts";
-import { type Clock, systemClock } from "../../lib/clock.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { NetError } from "../../lib/error.ts";
+import {
+  createHttpClient,
+  type HttpRequest,
+  type HttpResponse,
+  type HttpSend,
+  requestError,
+  type TlsOptions,
+} from "../../lib/http.ts";
+import { readString } from "../../lib/lenient-json.ts";
 import { readWhole } from "../../lib/stream.ts";
-import { ProxyFallback } from "./proxy-fallback.ts";
 
 /** The remedy for responses that Mesos has filtered. They have status 200. */
 export const VIEW_PERMISSIONS =
   "allow view_frameworks, view_tasks and view_executors for the principal in mesos_token_file";
 
-export interface HttpRequest {
-  readonly method: "GET" | "POST";
-  readonly url: string;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body?: string;
-  /** Aborts the request, including reading the response body. */
-  readonly signal: AbortSignal;
-}
-
-export interface HttpResponse {
-  readonly status: number;
-  /** Value of a header, by its lower-case name. */
-  readonly header: (name: string) => string | undefined;
-  /** Body chunks. Can be iterated only once. */
-  readonly body: AsyncIterable<Uint8Array>;
-}
-
-/** Sends a request without following redirects. Resolves when the headers arrive; rejects on failure or abort. */
-export type HttpSend = (request: HttpRequest) => Promise<HttpResponse>;
-
-export interface TlsOptions {
-  /** PEM file of trusted CA certificates, read for each request. Defaults to the system CAs. */
-  readonly caFile?: string;
-  /** PEM files with the client certificate and key, read for each request. */
-  readonly certFile?: string;
-  readonly keyFile?: string;
-  /** If false, the server is not authenticated. Default: true. */
-  readonly verify?: boolean;
-  /** The name that the certificate must contain, if the URL contains an address that the caller has resolved. */
-  readonly serverName?: string;
-  /**
-   * Reverse lookup. Masters are discovered by address, but their certificates contain hostnames. If `caFile` is set, a
-   * certificate may match any of the returned names.
-   */
-  readonly namesOf?: (address: string) => Promise<readonly string[]>;
-}
-
-/** All clients share the routes, which depend only on the host and its environment. */
-const transport = new ProxyFallback(systemClock);
-
-/** Creates an HTTP client that applies `tls` to HTTPS requests. */
-export function createHttpClient(tls: TlsOptions = {}): HttpSend {
-  /** The certificate name that matched for each address. */
-  const names = new Map<string, string>();
-  return async (request) => {
-    if (!request.url.startsWith("https:")) return send(request);
-    const host = new URL(request.url).hostname.replace(/^\[(.*)\]$/, "$1");
-    const options = await loadTlsFiles(tls);
-    const serverName = names.get(host) ?? tls.serverName;
-    try {
-      return await send(request, { ...options, ...(serverName !== undefined && { serverName }) });
-    } catch (error) {
-      const isByAddress = tls.caFile !== undefined && tryParseIp(host) !== undefined;
-      if (errorCode(error) !== "ERR_TLS_CERT_ALTNAME_INVALID" || !isByAddress) throw error;
-      const found = await sendByName(request, options, (await tls.namesOf?.(host)) ?? []);
-      if (found === undefined) throw error;
-      names.set(host, found.name);
-      return found.answer;
-    }
-  };
-}
-
-/** Tries each TLS server name and returns the first response. */
-async function sendByName(request: HttpRequest, options: TlsContent, names: readonly string[]) {
-  for (const name of names) {
-    const answer = await send(request, { ...options, serverName: name }).catch(() => undefined);
-    if (answer !== undefined) return { name, answer };
-  }
-  return undefined;
-}
-
-async function send({ method, url, headers, body, signal }: HttpRequest, tls?: TlsContent): Promise<HttpResponse> {
-  const options = { method, headers, signal, redirect: "manual" } as const;
-  const response = await transport.fetch(url, { ...options, ...(body !== undefined && { body }), ...(tls && { tls }) });
-  return {
-    status: response.status,
-    header: (name) => response.headers.get(name) ?? undefined,
-    body: response.body ?? emptyBody(),
-  };
+/** Creates an HTTP client whose errors refer to the Mesos settings. */
+export function createMesosClient(tls: TlsOptions = {}): HttpSend {
+  return createHttpClient(tls, {
+    tlsFile: "create the file, or correct mesos_ca_file, mesos_cert_file or mesos_key_file",
+    connection: (error) => REMEDIES[readString(error, "code") ?? ""],
+  });
 }
 
 /** Request settings shared by all calls from one source. */
@@ -136,15 +70,7 @@ export async function sendRequest(
   try {
     return await caller.http({ method, url, headers, signal, ...(body !== undefined && { body }) });
   } catch (error) {
-    if (error instanceof NetError) throw error;
-    const reason = timeout.signal.aborted ? messageOf(timeout.signal.reason) : fetchErrorMessage(error);
-    const remedy = REMEDIES[errorCode(error) ?? ""];
-    throw new NetError("unavailable", {
-      tried: `${method} ${url}`,
-      said: reason,
-      cause: error,
-      ...(remedy && { remedy }),
-    });
+    throw requestError(request, timeout.signal.aborted ? timeout.signal.reason : error);
   } finally {
     cancel();
   }
@@ -192,34 +118,6 @@ async function readStart(answer: HttpResponse): Promise<string> {
   return text.slice(0, SHOWN_BYTES).replace(/\s+/g, " ").trim();
 }
 
-interface TlsContent {
-  readonly ca?: string;
-  readonly cert?: string;
-  readonly key?: string;
-  readonly rejectUnauthorized: boolean;
-  readonly serverName?: string;
-}
-
-async function loadTlsFiles({ caFile, certFile, keyFile, verify = true }: TlsOptions): Promise<TlsContent> {
-  const [ca, cert, key] = await Promise.all([caFile, certFile, keyFile].map(readPemFile));
-  return {
-    rejectUnauthorized: verify,
-    ...(ca !== undefined && { ca }),
-    ...(cert !== undefined && { cert }),
-    ...(key !== undefined && { key }),
-  };
-}
-
-async function readPemFile(path: string | undefined): Promise<string | undefined> {
-  if (path === undefined) return undefined;
-  try {
-    return await Bun.file(path).text();
-  } catch (error) {
-    const remedy = "create the file, or correct mesos_ca_file, mesos_cert_file or mesos_key_file";
-    throw new NetError("io", { tried: `read ${path} for TLS`, said: messageOf(error), remedy, cause: error });
-  }
-}
-
 const CA_REMEDY = "set mesos_ca_file to the certificate of the CA that signed the Mesos certificates";
 
 /** Suggested fixes by fetch error code. */
@@ -232,14 +130,3 @@ const REMEDIES: Readonly<Record<string, string>> = {
   UNABLE_TO_VERIFY_LEAF_SIGNATURE: CA_REMEDY,
   UNABLE_TO_GET_ISSUER_CERT_LOCALLY: CA_REMEDY,
 };
-
-function errorCode(error: unknown): string | undefined {
-  return error instanceof Error && "code" in error && typeof error.code === "string" ? error.code : undefined;
-}
-
-/** Returns the message without Bun's debugging hint. */
-export function fetchErrorMessage(error: unknown): string {
-  return messageOf(error).replace(/ For more information, pass `verbose: true`.*$/s, "");
-}
-
-async function* emptyBody(): AsyncGenerator<Uint8Array> {}

@@ -1,4 +1,4 @@
-import { readMember, stringOrUndefined } from "../task-mesos-json.ts";
+import { readMember, stringOrUndefined } from "../../lib/lenient-json.ts";
 
 /**
  * Converts a Mesos credentials file to an Authorization header, or undefined if the file is empty. Accepts:

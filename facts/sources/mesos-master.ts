@@ -1,8 +1,8 @@
 import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import type { JsonObject } from "../../lib/lenient-json.ts";
 import { runSliced, TIME_SLICE_MS } from "../../lib/time-slice.ts";
-import type { JsonObject } from "../task-mesos-json.ts";
 import { MesosCluster } from "./mesos-cluster.ts";
 import { type GracePeriods, MesosEvents } from "./mesos-events.ts";
 import { Hostnames, type Resolve } from "./mesos-hostname.ts";

@@ -1,8 +1,9 @@
 import { messageOf, NetError } from "../../lib/error.ts";
+import type { HttpResponse } from "../../lib/http.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
+import { type JsonObject, readMember } from "../../lib/lenient-json.ts";
 import { asRecord } from "../../lib/object.ts";
-import { type JsonObject, readMember } from "../task-mesos-json.ts";
-import { type Caller, callMesos, type HttpResponse, readHttpError } from "./mesos-http.ts";
+import { type Caller, callMesos, readHttpError } from "./mesos-http.ts";
 import { redirectTarget } from "./mesos-leader.ts";
 import { RecordDecoder } from "./mesos-recordio.ts";
 

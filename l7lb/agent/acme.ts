@@ -5,8 +5,9 @@ import { formatHostPort } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import type { Files } from "../../lib/files.ts";
+import { fetchText } from "../../lib/http.ts";
+import { readString } from "../../lib/lenient-json.ts";
 import type { Log } from "../../lib/log.ts";
-import { readWhole } from "../../lib/stream.ts";
 import { VERSION } from "../../lib/version.ts";
 import { AcmeClient } from "../acme/client.ts";
 import { AcmeError } from "../acme/errors.ts";
@@ -136,20 +137,21 @@ export function createTransport(authorities: string): SessionOptions["sendReques
     if (URL.parse(url)?.protocol !== "https:") throw new AcmeError(tried, "ACME requires HTTPS", { reason: "other" });
     const ca = authorities === "" ? undefined : readAuthorities(authorities);
     try {
-      const response = await fetch(url, {
+      const { status, headers, text } = await fetchText(url, {
         method,
-        redirect: "manual",
-        signal: AbortSignal.timeout(REQUEST_TIMEOUT_MS),
+        proxy: "environment",
+        timeoutMs: REQUEST_TIMEOUT_MS,
+        maxBytes,
         headers: { "user-agent": `dcos-net/${VERSION}`, "content-type": "application/jose+json" },
         ...(method === "POST" && { body: content }),
         ...(ca !== undefined && { tls: { ca } }),
       });
-      return { status: response.status, headers: response.headers, body: await readBody(response, maxBytes) };
+      return { status, headers, body: text };
     } catch (error) {
-      if (error instanceof AcmeError) throw error;
-      const isUntrusted = error instanceof Error && "code" in error && VERIFICATION_ERROR.test(String(error.code));
+      const code = readString(error, "code") ?? "";
+      if (code === "EMSGSIZE") throw new AcmeError("read an ACME response", messageOf(error), { reason: "other" });
       const said = `the request to ${new URL(url).host} failed: ${messageOf(error)}`;
-      throw new AcmeError(tried, said, { reason: isUntrusted ? "untrusted" : "unreachable" });
+      throw new AcmeError(tried, said, { reason: VERIFICATION_ERROR.test(code) ? "untrusted" : "unreachable" });
     }
   };
 }
@@ -162,24 +164,13 @@ function readAuthorities(path: string): string[] {
   throw new AcmeError(`read ${path}`, `l7_acme_authorities: ${path}: ${problem}`, { reason: "untrusted" });
 }
 
-async function readBody({ body }: Response, maxBytes: number): Promise<string> {
-  const bytes = await readWhole(body, maxBytes);
-  if (bytes !== undefined) return new TextDecoder().decode(bytes);
-  throw new AcmeError("read an ACME response", `the response exceeds ${maxBytes} bytes`, { reason: "other" });
-}
-
 /** Checks that a load balancer serves the HTTP-01 challenge response. */
 async function isServed(address: string, port: number, name: string, token: string, answer: string): Promise<boolean> {
   const url = `http://${formatHostPort(address, port)}/.well-known/acme-challenge/${token}`;
   try {
-    const options = {
-      headers: { Host: name },
-      // A proxy that leads to the CA may be unable to reach the cluster's nodes.
-      proxy: false,
-      redirect: "manual",
-      signal: AbortSignal.timeout(PROBE_TIMEOUT_MS),
-    } as const;
-    return (await readBody(await fetch(url, options), answer.length)) === answer;
+    // A proxy that leads to the CA may be unable to reach the cluster's nodes.
+    const options = { proxy: "never", timeoutMs: PROBE_TIMEOUT_MS, maxBytes: answer.length } as const;
+    return (await fetchText(url, { ...options, headers: { Host: name } })).text === answer;
   } catch {
     return false;
   }

@@ -1,9 +1,9 @@
 import { createPrivateKey, type KeyObject, sign } from "node:crypto";
 import * as v from "valibot";
-import type { HttpResponse, HttpSend } from "../../facts/sources/mesos-http.ts";
 import { formatBasicAuth, toAuthorizationHeader } from "../../facts/sources/mesos-login.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import type { HttpResponse, HttpSend } from "../../lib/http.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { readWhole } from "../../lib/stream.ts";
 import type { MarathonCredentials } from "../marathon-lb/marathon-api.ts";

@@ -7,8 +7,8 @@ import type { Task } from "../../facts/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { readArray, readString } from "../../lib/lenient-json.ts";
 import type { Log } from "../../lib/log.ts";
-import { readArray, readString } from "../marathon-lb/json-fields.ts";
 import type { PoolProblem } from "../report.ts";
 import { HostAddresses } from "./marathon-hosts.ts";
 

@@ -1,11 +1,11 @@
 import type { Config } from "../../agent/config/config.ts";
-import { createMesosCaller } from "../../cluster/mesos-sources.ts";
-import { fetchErrorMessage, type HttpSend } from "../../facts/sources/mesos-http.ts";
+import { buildMesosTlsOptions, readAuthorization } from "../../cluster/mesos-sources.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { createHttpClient } from "../../lib/http.ts";
 import type { Log } from "../../lib/log.ts";
-import { readField } from "../../lib/shape.ts";
+import { isCertificateError } from "../../lib/proxy-fallback.ts";
 import { splitWords } from "../../lib/words.ts";
 import { DefinitionCache } from "../marathon-lb/definition-cache.ts";
 import { Marathon, type MarathonOptions } from "../marathon-lb/marathon.ts";
@@ -85,12 +85,17 @@ export function createMarathonApi({ config, files, login }: MarathonAccess): Mar
   if (login?.serviceAccount !== undefined) parseServiceAccount(login.serviceAccount);
   const remedies = login === undefined ? REMEDIES.settings : REMEDIES.options;
   const caFile = login?.authorities ?? config.l7_marathon_ca_file;
-  const mesos = createMesosCaller(config, files, systemClock, caFile === "" ? {} : { caFile, verify: true });
-  const http = withRemedies(mesos.http, remedies.authorities);
+  // The Mesos certificates and token are the defaults, because DC/OS uses them for Marathon too.
+  const tls = { ...buildMesosTlsOptions(config), ...(caFile !== "" && { caFile, verify: true }) };
+  const http = createHttpClient(tls, {
+    tlsFile: remedies.authorities,
+    connection: (error) => (isCertificateError(error) ? remedies.authorities : undefined),
+  });
   const readSecret = (): Secret => {
     if (login?.basic !== undefined || login?.serviceAccount !== undefined) return login;
-    const path = config.l7_marathon_credentials_file;
-    return path === "" ? { header: mesos.authorization?.() } : readCredentialsFile(files, path);
+    const { l7_marathon_credentials_file: path, mesos_token_file: tokenFile } = config;
+    if (path !== "") return readCredentialsFile(files, path);
+    return tokenFile === "" ? {} : { header: readAuthorization(files, tokenFile) };
   };
   return new MarathonApi({
     urls: parseMarathonUrls(config.l7_marathon),
@@ -105,21 +110,6 @@ function readCredentialsFile(files: Files, path: string): Secret {
   if (bytes !== undefined) return parseCredentialsFile(new TextDecoder().decode(bytes));
   const remedy = "create the file, or correct l7_marathon_credentials_file";
   throw new NetError("not-found", { tried: `read ${path}`, said: "the file does not exist", remedy });
-}
-
-/** Converts connection errors to NetErrors, and replaces the suggested fixes that are specific to Mesos. */
-function withRemedies(http: HttpSend, caRemedy: string): HttpSend {
-  return (request) =>
-    http(request).catch((error: unknown) => {
-      if (error instanceof NetError) {
-        throw new NetError(error.code, { tried: error.tried, said: error.said ?? "", remedy: caRemedy });
-      }
-      throw new NetError("unavailable", {
-        tried: `${request.method} ${request.url}`,
-        said: fetchErrorMessage(error),
-        ...(/CERT|SIGNATURE/.test(String(readField(error, "code"))) && { remedy: caRemedy }),
-      });
-    });
 }
 
 /** Throws a NetError `invalid` if a URL is invalid. */

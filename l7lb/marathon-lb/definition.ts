@@ -1,6 +1,7 @@
+import { readArray, readString } from "../../lib/lenient-json.ts";
 import { readField } from "../../lib/shape.ts";
 import type { DefinedCheck, Definition } from "./application.ts";
-import { readArray, readLabels, readString, readTime, readUnsigned } from "./json-fields.ts";
+import { readLabels, readTime, readUnsigned } from "./json-fields.ts";
 import { NO_CHECK, readVerdicts } from "./verdicts.ts";
 
 /** Information that an application's JSON does not contain. */

@@ -1,7 +1,7 @@
+import { readArray, readString } from "../../lib/lenient-json.ts";
 import { readField } from "../../lib/shape.ts";
 import type { Definition } from "./application.ts";
 import { type DefinitionContext, readDefinition, readPortNumber } from "./definition.ts";
-import { readArray, readString } from "./json-fields.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
 
 /** The number of hashed ports that marathon-lb tries before it takes the first free port. */

@@ -1,16 +1,7 @@
+import { readString } from "../../lib/lenient-json.ts";
 import { readField } from "../../lib/shape.ts";
 
 // Lenient readers for Marathon's JSON. A malformed field is treated as missing.
-
-export function readString(value: unknown, name: string): string | undefined {
-  const field = readField(value, name);
-  return typeof field === "string" ? field : undefined;
-}
-
-export function readArray(value: unknown, name: string): readonly unknown[] {
-  const field = readField(value, name);
-  return Array.isArray(field) ? field : [];
-}
 
 export function readUnsigned(value: unknown, name: string): number | undefined {
   const field = readField(value, name);

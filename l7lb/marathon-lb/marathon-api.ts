@@ -1,4 +1,5 @@
 import { messageOf, NetError } from "../../lib/error.ts";
+import type { HttpResponse } from "../../lib/http.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
 import { readField } from "../../lib/shape.ts";
 import { readWhole } from "../../lib/stream.ts";
@@ -12,12 +13,6 @@ const MAX_BYTES = 256 << 20;
 const MAX_ERROR_BYTES = 64 << 10;
 const MAX_REDIRECTS = 3;
 
-export interface MarathonResponse {
-  readonly status: number;
-  readonly header: (name: string) => string | undefined;
-  readonly body: AsyncIterable<Uint8Array>;
-}
-
 export interface MarathonCredentials {
   /** Returns the Authorization header, if any. Rejects if a login fails. */
   readonly authorization: (signal: AbortSignal) => Promise<string | undefined>;
@@ -29,11 +24,7 @@ export interface MarathonCredentials {
 
 export interface MarathonApiOptions extends Pick<MarathonUrlsOptions, "urls" | "clock"> {
   /** Sends a GET request without following redirects. */
-  readonly get: (
-    url: string,
-    headers: Readonly<Record<string, string>>,
-    signal: AbortSignal,
-  ) => Promise<MarathonResponse>;
+  readonly get: (url: string, headers: Readonly<Record<string, string>>, signal: AbortSignal) => Promise<HttpResponse>;
   readonly credentials: MarathonCredentials;
 }
 
@@ -69,7 +60,7 @@ export class MarathonApi {
   }
 
   /** Follows redirects. After a redirect to an untrusted server, no further request carries credentials. */
-  async #request(base: string, path: string, accept: string, signal: AbortSignal): Promise<MarathonResponse> {
+  async #request(base: string, path: string, accept: string, signal: AbortSignal): Promise<HttpResponse> {
     let url = new URL(`${base}${path}`);
     let isTrusted = true;
     for (let count = 0; ; count++) {
@@ -85,7 +76,7 @@ export class MarathonApi {
     }
   }
 
-  async #send(url: string, accept: string, isTrusted: boolean, signal: AbortSignal): Promise<MarathonResponse> {
+  async #send(url: string, accept: string, isTrusted: boolean, signal: AbortSignal): Promise<HttpResponse> {
     const { get, credentials } = this.#options;
     const authorization = isTrusted ? await credentials.authorization(signal) : undefined;
     return get(url, { accept, ...(authorization !== undefined && { authorization }) }, signal);
@@ -133,7 +124,7 @@ function parseRedirect(from: URL, location: string): URL {
   });
 }
 
-async function parseBody({ body }: MarathonResponse, url: string): Promise<unknown> {
+async function parseBody({ body }: HttpResponse, url: string): Promise<unknown> {
   const bytes = await readWhole(body, MAX_BYTES);
   const tried = `GET ${url}`;
   if (bytes === undefined) throw new NetError("exhausted", { tried, said: `the response exceeds ${MAX_BYTES} bytes` });

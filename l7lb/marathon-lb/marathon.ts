@@ -1,6 +1,7 @@
 import type { Task } from "../../facts/task.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { readString } from "../../lib/lenient-json.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { PoolProblem } from "../report.ts";
@@ -8,7 +9,6 @@ import { type Application, applicationOf, type Definition, type TaskVerdict } fr
 import { mayCheckReadiness, readDeployingApps } from "./definition.ts";
 import { DefinitionCache, type DefinitionCacheOptions } from "./definition-cache.ts";
 import { omitOwnApplication, readDefinitions } from "./definitions.ts";
-import { readString } from "./json-fields.ts";
 import { type MarathonApi, readApps } from "./marathon-api.ts";
 import { MarathonEvents } from "./marathon-events.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";

@@ -1,5 +1,6 @@
+import { readArray, readString } from "../../lib/lenient-json.ts";
 import type { PoolProblem } from "../report.ts";
-import { readArray, readLabels, readString } from "./json-fields.ts";
+import { readLabels } from "./json-fields.ts";
 import { type Labels, parseGroups } from "./port.ts";
 
 /**

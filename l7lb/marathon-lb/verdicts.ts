@@ -1,6 +1,7 @@
+import { readArray, readString } from "../../lib/lenient-json.ts";
 import { readField } from "../../lib/shape.ts";
 import type { Definition, TaskVerdict } from "./application.ts";
-import { readArray, readString, readTime } from "./json-fields.ts";
+import { readTime } from "./json-fields.ts";
 
 // Marathon keeps health and readiness results only in the leader's memory, and readiness results only for the current
 // step of a deployment. A missing result therefore does not change a task's previous verdict.

@@ -3,7 +3,7 @@ import { TaskSources } from "../../cluster/task-sources.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
 import { MesosAgentSource } from "../../facts/sources/mesos-agent.ts";
-import { createHttpClient } from "../../facts/sources/mesos-http.ts";
+import { createMesosClient } from "../../facts/sources/mesos-http.ts";
 import { createRedirectLeaderFinder } from "../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
 import { FactView } from "../../facts/view.ts";
@@ -24,7 +24,7 @@ function listen(mesos: FakeMesos, token: string) {
     now: () => Date.now(),
     write: (values) => view.apply(changesFromGossip("node", values, refuse)),
   });
-  const caller = { http: createHttpClient(), clock: systemClock, authorization: () => token };
+  const caller = { http: createMesosClient(), clock: systemClock, authorization: () => token };
   const common = { caller, resolve: async () => [], random: () => 0 };
   const sources = new TaskSources({
     sources: [

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { createHttpClient } from "../../facts/sources/mesos-http.ts";
+import { createMesosClient } from "../../facts/sources/mesos-http.ts";
 import type { LeaderFinder } from "../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../facts/sources/mesos-master.ts";
 import { createZooKeeperLeaderFinder } from "../../facts/sources/mesos-zookeeper.ts";
@@ -160,7 +160,7 @@ describeWithZooKeeper("the leading master in a real ZooKeeper (skipped without D
     const [leading] = [await join(first.url), await join(second.url)];
     const sink = new Collector();
     const source = new MesosMasterSource({
-      caller: { http: createHttpClient(), clock: systemClock },
+      caller: { http: createMesosClient(), clock: systemClock },
       leader: finderFor(url()),
       resolve: async () => [],
       random,

@@ -1,9 +1,10 @@
 import { NetError } from "../../../lib/error.ts";
+import { readArray, readString } from "../../../lib/lenient-json.ts";
 import { asRecord, isObject } from "../../../lib/object.ts";
 import { type MarathonLbOptions, parseMarathonLb } from "../../agent/standalone/options.ts";
 import type { FoundDefinition, JsonObject } from "../../check/definitions.ts";
 import { type CheckResult, type Finding, judge } from "../../check/report.ts";
-import { readArray, readLabels, readString } from "../../marathon-lb/json-fields.ts";
+import { readLabels } from "../../marathon-lb/json-fields.ts";
 import { parseGroups } from "../../marathon-lb/port.ts";
 import { checkApps } from "./apps.ts";
 import type { Target } from "./target.ts";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { type MesosAgentOptions, MesosAgentSource } from "../../../../facts/sources/mesos-agent.ts";
-import { createHttpClient } from "../../../../facts/sources/mesos-http.ts";
+import { createMesosClient } from "../../../../facts/sources/mesos-http.ts";
 import { FakeAgent } from "../../../fake-mesos/agent.ts";
 import { Collector, countingHttp } from "../../../fake-mesos/collector.ts";
 import { describeWithFixtures, fixtureText } from "../../../fake-mesos/fixtures.ts";
@@ -18,7 +18,7 @@ describe("MesosAgentSource", () => {
   let agent: FakeAgent;
   let source: MesosAgentSource;
   let sink: Collector;
-  const http = countingHttp(createHttpClient());
+  const http = countingHttp(createMesosClient());
 
   beforeEach(() => {
     clock = fakeClock();
@@ -156,7 +156,7 @@ describeWithFixtures("MesosAgentSource on captured answers", () => {
         },
       });
       const base = server.url.origin;
-      const caller = { http: createHttpClient(), clock };
+      const caller = { http: createMesosClient(), clock };
       const source = new MesosAgentSource({ caller, base, resolve: async () => [], random: () => 0.5 });
       source.start(sink);
       await until(() => {

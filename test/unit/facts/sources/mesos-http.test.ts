@@ -2,8 +2,9 @@ import { copyFileSync, mkdtempSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { callMesos, createHttpClient, readBody, type TlsOptions } from "../../../../facts/sources/mesos-http.ts";
+import { callMesos, createMesosClient, readBody } from "../../../../facts/sources/mesos-http.ts";
 import { systemClock } from "../../../../lib/clock.ts";
+import type { TlsOptions } from "../../../../lib/http.ts";
 import { FakeMaster } from "../../../fake-mesos/master.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 import { REPLY_MS } from "../../../support/wait.ts";
@@ -29,7 +30,7 @@ describe("networkHttp with TLS", () => {
   });
 
   const health = async (tls: TlsOptions, token = "Bearer t"): Promise<number | string> => {
-    const caller = { http: createHttpClient(tls), clock: systemClock, authorization: () => token };
+    const caller = { http: createMesosClient(tls), clock: systemClock, authorization: () => token };
     const call = { url: `${master.url}/api/v1`, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
     return callMesos(caller, call).then(
       ({ status }) => status,
@@ -51,7 +52,7 @@ describe("networkHttp with TLS", () => {
     const tls = { cert: readFileSync(cert ?? "", "utf8"), key: readFileSync(key ?? "", "utf8") };
     const named = new FakeMaster({ tls });
     const attempt = (names: readonly string[]): Promise<number | string> => {
-      const http = createHttpClient({ caFile: cert ?? "", namesOf: async () => names });
+      const http = createMesosClient({ caFile: cert ?? "", namesOf: async () => names });
       const call = { url: `${named.url}/api/v1`, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
       return callMesos({ http, clock: systemClock }, call).then(({ status }) => status, String);
     };
@@ -69,7 +70,7 @@ describe("networkHttp with TLS", () => {
     const tls = { cert, key, ca: cert, requestCert: true, rejectUnauthorized: true };
     const server = Bun.serve({ hostname: "127.0.0.1", port: 0, tls, fetch: () => new Response("{}") });
     const attempt = (own: TlsOptions): Promise<number | string> => {
-      const http = createHttpClient({ caFile: file("cert.pem"), ...own });
+      const http = createMesosClient({ caFile: file("cert.pem"), ...own });
       const call = { url: server.url.origin, type: "GET_HEALTH", timeoutMs: REPLY_MS, signal: forever };
       return callMesos({ http, clock: systemClock }, call).then(({ status }) => status, String);
     };

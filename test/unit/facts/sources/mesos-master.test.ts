@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { createHttpClient } from "../../../../facts/sources/mesos-http.ts";
+import { createMesosClient } from "../../../../facts/sources/mesos-http.ts";
 import { createRedirectLeaderFinder, type LeaderFinder } from "../../../../facts/sources/mesos-leader.ts";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import { type Clock, systemClock } from "../../../../lib/clock.ts";
@@ -35,7 +35,7 @@ function populate({ state }: FakeMaster): void {
 describe("MesosMasterSource", () => {
   const opened: { stop(): Promise<void> }[] = [];
   let clock: FakeClock;
-  const http = countingHttp(createHttpClient());
+  const http = countingHttp(createMesosClient());
 
   beforeEach(() => {
     clock = fakeClock();
@@ -131,7 +131,7 @@ describe("MesosMasterSource", () => {
     const follower = master({ role: { follows: leader.url } });
     const direct = follow(listedMasters([follower.url]));
     await until(() => direct.sink.ids().length === 2, "the tasks by redirect of the call");
-    const caller = { http: createHttpClient(), clock };
+    const caller = { http: createMesosClient(), clock };
     const tracked = follow(createRedirectLeaderFinder(() => [follower.url], caller));
     await until(() => tracked.sink.ids().length === 2, "the tasks by /redirect");
     expect(leader.subscriptions).to.equal(2);

@@ -1,10 +1,11 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { createHttpClient, type HttpSend } from "../../../../facts/sources/mesos-http.ts";
+import { createMesosClient } from "../../../../facts/sources/mesos-http.ts";
 import { MesosMasterSource } from "../../../../facts/sources/mesos-master.ts";
 import { DEFAULT_LIMITS, subscribe } from "../../../../facts/sources/mesos-subscribe.ts";
-import type { JsonObject } from "../../../../facts/task-mesos-json.ts";
 import { systemClock } from "../../../../lib/clock.ts";
+import type { HttpSend } from "../../../../lib/http.ts";
+import type { JsonObject } from "../../../../lib/lenient-json.ts";
 import { Collector } from "../../../fake-mesos/collector.ts";
 import type { Json } from "../../../fake-mesos/json.ts";
 import { listedMasters } from "../../../fake-mesos/listed-masters.ts";
@@ -72,7 +73,7 @@ describe("subscribe", () => {
     const { value } = await server.stdout.getReader().read();
     const sink = new Collector();
     const source = new MesosMasterSource({
-      caller: { http: createHttpClient(), clock: systemClock },
+      caller: { http: createMesosClient(), clock: systemClock },
       leader: listedMasters([new TextDecoder().decode(value).trim()]),
       resolve: async () => [],
       random: () => 0,

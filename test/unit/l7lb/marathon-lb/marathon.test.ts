@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
 import { Marathon, type MarathonOptions } from "../../../../l7lb/marathon-lb/marathon.ts";
-import { MarathonApi, type MarathonResponse } from "../../../../l7lb/marathon-lb/marathon-api.ts";
+import { MarathonApi } from "../../../../l7lb/marathon-lb/marathon-api.ts";
 import { findUnservedPods } from "../../../../l7lb/marathon-lb/pods.ts";
+import type { HttpResponse } from "../../../../lib/http.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 import { healthChecks, marathonApp, marathonTask, PASSING } from "../../../support/marathon-apps.ts";
@@ -19,9 +20,9 @@ class Fake {
   readonly streams: ((text: string | undefined) => void)[] = [];
   apps: readonly unknown[] = withPort(10_001);
   readonly documents: Record<string, unknown> = { "/v2/info": { name: "marathon" } };
-  answer: (url: string) => Partial<MarathonResponse> | undefined = () => undefined;
+  answer: (url: string) => Partial<HttpResponse> | undefined = () => undefined;
 
-  get = async (url: string, _: unknown, signal: AbortSignal): Promise<MarathonResponse> => {
+  get = async (url: string, _: unknown, signal: AbortSignal): Promise<HttpResponse> => {
     const { pathname, host } = new URL(url);
     this.requested.push(`${host}${pathname}`);
     const special = this.answer(url);

@@ -1,6 +1,6 @@
-import { isLoopback, tryParseIp } from "../../lib/address.ts";
-import type { Clock } from "../../lib/clock.ts";
-import { readField } from "../../lib/shape.ts";
+import { isLoopback, tryParseIp } from "./address.ts";
+import type { Clock } from "./clock.ts";
+import { readString } from "./lenient-json.ts";
 
 // On some hosts, the proxy in `http_proxy` is the only path to Mesos. On others it leads only to the internet, and must
 // not see the credentials. A server is therefore contacted through the proxy only if it accepts no direct connection,
@@ -112,20 +112,24 @@ async function respondsThroughProxy({ origin }: URL, { tls }: Options): Promise<
     return !mayBeProxyError(response);
   } catch (error) {
     // The tunnel works. The real request reports the certificate problem, or tries another server name.
-    return /CERT|SIGNATURE/.test(String(readField(error, "code")));
+    return isCertificateError(error);
   }
+}
+
+export function isCertificateError(error: unknown): boolean {
+  return /CERT|SIGNATURE/.test(readString(error, "code") ?? "");
 }
 
 function mayBeProxyError({ status }: Response): boolean {
   return status === 403 || status === 407 || status >= 500;
 }
 
-function isLocal(url: URL): boolean {
+export function isLocal(url: URL): boolean {
   const ip = tryParseIp(readHost(url));
   return ip === undefined ? url.hostname === "localhost" : isLoopback(ip);
 }
 
-function readHost({ hostname }: URL): string {
+export function readHost({ hostname }: URL): string {
   return hostname.replace(/^\[(.*)\]$/, "$1");
 }
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 
-const SOURCES = new URL("../../../../facts/sources/", import.meta.url).pathname;
+const ROOT = new URL("../../../", import.meta.url).pathname;
 
 /** Returns the results of two requests, and the credentials of each request that the proxy received. */
 async function requestTwice(isDirect: boolean, proxyStatuses: readonly number[], env: object = {}) {
@@ -18,8 +18,8 @@ async function requestTwice(isDirect: boolean, proxyStatuses: readonly number[],
   const url = `http://127.0.0.${isDirect ? 1 : 2}:${server.port}/state`;
   // A child process keeps the variable away from other tests.
   const script = `
-    (await import("${SOURCES}proxy-fallback.ts")).setProxyEnvironment(process.env);
-    const send = (await import("${SOURCES}mesos-http.ts")).createHttpClient();
+    (await import("${ROOT}lib/proxy-fallback.ts")).setProxyEnvironment(process.env);
+    const send = (await import("${ROOT}facts/sources/mesos-http.ts")).createMesosClient();
     const request = { method: "GET", url: "${url}", headers: { authorization: "token" }, signal: AbortSignal.any([]) };
     const attempt = () => send(request).then(({ status }) => status, () => "failed");
     console.log(JSON.stringify([await attempt(), await attempt()]));`;
