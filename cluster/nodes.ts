@@ -2,7 +2,8 @@ import type { Cancel, Clock } from "../lib/clock.ts";
 import { findDuplicateKeys } from "../lib/document.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import type { FileStat, Files } from "../lib/files.ts";
+import type { Files } from "../lib/files.ts";
+import { fileSignature } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { readTextFile } from "../lib/text-file.ts";
 import type { Cluster, ClusterNode } from "./networks/cluster.ts";
@@ -113,8 +114,4 @@ export class NodesFile {
     }
     this.#onChange();
   }
-}
-
-function fileSignature(stat: FileStat | undefined): string {
-  return stat === undefined ? "missing" : `${stat.device}:${stat.inode}:${stat.size}:${stat.modifiedNs}`;
 }

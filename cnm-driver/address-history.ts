@@ -1,13 +1,21 @@
+import * as v from "valibot";
 import type { Range } from "../ipam/range.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
+import { StateFile } from "../lib/state-file.ts";
 
 /** Maximum number of addresses per overlay. The least recently used address is dropped first. */
 const MAX_ENTRIES = 1024;
 const MAX_FILE_BYTES = 1 << 18;
 const VERSION = 1;
+
+const addressSchema = v.pipe(
+  v.string(),
+  v.check((text) => tryParseIp(text) !== undefined, "expected an IP address"),
+);
+const schema = v.object({ version: v.literal(VERSION), entries: v.array(v.tuple([addressSchema, v.string()])) });
 
 /** Maps each address to the key of its last holder, from the least to the most recently used address. */
 type Entries = Map<string, string>;
@@ -78,23 +86,20 @@ export class AddressHistory {
 
   remove(overlay: string): void {
     this.#overlays.delete(overlay);
-    this.#files.remove(this.#path(overlay));
+    this.#files.remove(this.#file(overlay).path);
   }
 
-  #path(overlay: string): string {
-    return `${this.#directory}/addresses-${overlay}.json`;
+  #file(overlay: string) {
+    const path = `${this.#directory}/addresses-${overlay}.json`;
+    return new StateFile(this.#files, path, { schema, maxBytes: MAX_FILE_BYTES, layout: "line" });
   }
 
   #load(overlay: string): Entries {
     let entries = this.#overlays.get(overlay);
     if (entries !== undefined) return entries;
-    try {
-      const bytes = this.#files.read(this.#path(overlay), MAX_FILE_BYTES);
-      entries = bytes === undefined ? new Map() : decodeEntries(new TextDecoder().decode(bytes));
-    } catch (error) {
-      this.#log.warn("Docker address history discarded", { overlay, problem: messageOf(error) });
-      entries = new Map();
-    }
+    const onFailure = (problem: string) =>
+      void this.#log.warn("Docker address history discarded", { overlay, problem });
+    entries = new Map(this.#file(overlay).tryRead(onFailure)?.entries);
     this.#overlays.set(overlay, entries);
     return entries;
   }
@@ -102,7 +107,7 @@ export class AddressHistory {
   /** A full disk must not prevent the release of an address, so a failure is only logged. */
   #save(overlay: string, entries: Entries): void {
     try {
-      this.#files.replace(this.#path(overlay), `${JSON.stringify({ version: VERSION, entries: [...entries] })}\n`);
+      this.#file(overlay).write({ version: VERSION, entries: [...entries] });
     } catch (error) {
       this.#log.warn("Docker address history not saved", { overlay, problem: messageOf(error) });
     }
@@ -112,18 +117,4 @@ export class AddressHistory {
 /** Reduces a container's identifying properties to a key of fixed length. */
 export function buildHistoryKey(identity: string): string {
   return Bun.CryptoHasher.hash("sha256", identity, "hex").slice(0, 16);
-}
-
-function decodeEntries(text: string): Entries {
-  const { version, entries } = JSON.parse(text) as { version?: unknown; entries?: unknown };
-  if (version !== VERSION || !Array.isArray(entries) || !entries.every(isEntry)) {
-    throw new Error("the file has an unknown format");
-  }
-  return new Map(entries);
-}
-
-function isEntry(entry: unknown): entry is [string, string] {
-  if (!Array.isArray(entry)) return false;
-  const [address, key] = entry as unknown[];
-  return typeof address === "string" && typeof key === "string" && tryParseIp(address) !== undefined;
 }

@@ -1,6 +1,7 @@
 import type Docker from "dockerode";
 import { openDockerClient } from "../lib/docker-client.ts";
 import { messageOf, NetError } from "../lib/error.ts";
+import { readMember } from "../lib/lenient-json.ts";
 import { NULL_IPAM } from "./binding.ts";
 
 /** A network as reported by Docker. */
@@ -170,19 +171,14 @@ async function ignoreNotFound<T>(response: Promise<T>): Promise<T | undefined> {
   try {
     return await response;
   } catch (error) {
-    if (errorStatusCode(error) === 404) return undefined;
+    if (readMember(error, "statusCode") === 404) return undefined;
     throw error;
   }
 }
 
-/** Returns the error's HTTP status, or undefined if no response arrived. */
-function errorStatusCode(error: unknown): unknown {
-  return typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
-}
-
 function toEngineError(tried: string, error: unknown, timedOut: boolean): NetError {
   if (timedOut) return new NetError("timeout", { tried, said: "the request timed out", cause: error });
-  const code = errorStatusCode(error) === undefined ? "unavailable" : "conflict";
+  const code = readMember(error, "statusCode") === undefined ? "unavailable" : "conflict";
   return new NetError(code, { tried, said: messageOf(error), cause: error });
 }
 

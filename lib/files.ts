@@ -57,3 +57,8 @@ export interface Files {
   /** Acquires an exclusive flock(2) on `path`, creating the file if necessary. Throws `busy` after `waitMs`. */
   lock(path: string, waitMs: number): FileLock;
 }
+
+/** Returns a text that changes when the file is modified or replaced. */
+export function fileSignature(stat: FileStat | undefined): string {
+  return stat === undefined ? "missing" : `${stat.device}:${stat.inode}:${stat.size}:${stat.modifiedNs}`;
+}

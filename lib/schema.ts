@@ -47,6 +47,15 @@ export const jsonObject = v.custom<Readonly<Record<string, unknown>>>(
   ({ input }) => `expected an object, got ${typeName(input)}`,
 );
 
+/** Converts an object to a Map. Unlike `v.record`, this keeps keys such as `constructor`. */
+export function objectAsMap<T>(value: v.GenericSchema<unknown, T>): v.GenericSchema<unknown, Map<string, T>> {
+  return v.pipe(
+    jsonObject,
+    v.transform((object) => new Map(Object.entries(object))),
+    v.map(v.string(), value),
+  );
+}
+
 /** An object that rejects unknown fields and suggests the intended name. */
 export function strictObject<const Entries extends v.ObjectEntries>(
   entries: Entries,

@@ -1,5 +1,6 @@
 import type { Files } from "../lib/files.ts";
-import { asRecord, isObject } from "../lib/object.ts";
+import { parseObjectOrEmpty } from "../lib/lenient-json.ts";
+import { isObject } from "../lib/object.ts";
 
 /** Far larger than any generated CNI configuration. */
 const MAX_FILE = 1024 * 1024;
@@ -29,7 +30,7 @@ export function planCniFileChanges(files: Files, dir: string, wanted: ReadonlyMa
   for (const [name, text] of wanted) {
     const path = `${dir}/${name}`;
     const present = read(files, path);
-    if (present === undefined || present === text || isManaged(present)) networks.add(parseJsonObject(text)["name"]);
+    if (present === undefined || present === text || isManaged(present)) networks.add(parseObjectOrEmpty(text)["name"]);
     if (present === text) continue;
     if (present === undefined || isManaged(present) || isDcosModuleFile(present)) write.push({ path, text });
     else
@@ -39,7 +40,7 @@ export function planCniFileChanges(files: Files, dir: string, wanted: ReadonlyMa
   for (const name of files.list(dir)) {
     if (!/\.conf(list)?$/.test(name) || wanted.has(name)) continue;
     const text = read(files, `${dir}/${name}`) ?? "";
-    const network = parseJsonObject(text)["name"];
+    const network = parseObjectOrEmpty(text)["name"];
     if (!isManaged(text)) continue;
     (network !== undefined && networks.has(network) ? superseded : remove).push(`${dir}/${name}`);
   }
@@ -68,13 +69,13 @@ function read(files: Files, path: string): string | undefined {
 }
 
 function isManaged(text: string): boolean {
-  const mark = parseJsonObject(text)["dcosNet"];
+  const mark = parseObjectOrEmpty(text)["dcosNet"];
   return isObject(mark) && mark["managed"] === true;
 }
 
 /** Recognizes the DC/OS module's file: a port mapper whose chain and delegate bridge are named after the network. */
 function isDcosModuleFile(text: string): boolean {
-  const { type, name, chain, delegate } = parseJsonObject(text);
+  const { type, name, chain, delegate } = parseObjectOrEmpty(text);
   const bridge = `m-${name}`;
   return (
     type === "mesos-cni-port-mapper" &&
@@ -82,13 +83,4 @@ function isDcosModuleFile(text: string): boolean {
     isObject(delegate) &&
     delegate["bridge"] === bridge
   );
-}
-
-/** Returns an empty object if the text is not a JSON object. */
-function parseJsonObject(text: string): Readonly<Record<string, unknown>> {
-  try {
-    return asRecord(JSON.parse(text));
-  } catch {
-    return {};
-  }
 }

@@ -1,6 +1,7 @@
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
-import type { FileLock, FileStat, Files } from "../../lib/files.ts";
+import type { FileLock, Files } from "../../lib/files.ts";
+import { fileSignature } from "../../lib/files.ts";
 import { checksum } from "./checksum.ts";
 import type { Change } from "./registry.ts";
 import type { LeaderStore, Term } from "./store.ts";
@@ -167,10 +168,6 @@ function readContent(files: Files, path: string): Content {
     throw unreadableDataError(path, "the epoch or the node list is missing or invalid");
   const state = { network: network === undefined ? undefined : readNetwork(network), records: nodes.map(readRecord) };
   return { epoch, state };
-}
-
-function fileSignature(stat: FileStat | undefined): string {
-  return stat === undefined ? "missing" : `${stat.device}:${stat.inode}:${stat.size}:${stat.modifiedNs}`;
 }
 
 function termEndedError(path: string, reason: string): NetError {

@@ -1,19 +1,23 @@
+import * as v from "valibot";
 import {
   formatIp,
   formatPrefix,
   type Ip,
   isNetwork,
   type Prefix,
+  parseIp,
+  parsePrefix,
   tryParseIp,
   tryParsePrefix,
 } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { readString } from "../../lib/lenient-json.ts";
 import { isObject } from "../../lib/object.ts";
-import type { NodeSubnets } from "../networks/cluster.ts";
+import { jsonObject, objectAsMap, validate } from "../../lib/schema.ts";
 import { pickClosedKeys } from "../networks/network-keys.ts";
 import { type OverlayNetwork, parseOverlayNetwork } from "./network.ts";
 import type { Change, NodeRecord } from "./registry.ts";
-import { type AllocationRequest, isNodeId } from "./types.ts";
+import { isNodeId } from "./types.ts";
 
 /** Storage format version. A store with a newer version is never modified. */
 export const STORED_FORMAT = 1;
@@ -58,27 +62,54 @@ export function serializeRecord(record: NodeRecord): object {
   };
 }
 
+function ipSchema(family?: 4 | 6) {
+  const isValid = (ip: Ip | undefined) => ip !== undefined && ip.family === (family ?? ip.family);
+  const message = `expected an ${family === undefined ? "IP" : `IPv${family}`} address`;
+  return v.pipe(
+    v.string(),
+    v.check((text) => isValid(tryParseIp(text)), message),
+    v.transform((text) => parseIp(text)),
+  );
+}
+
+function subnetSchema(family: 4 | 6) {
+  const isValid = (prefix: Prefix | undefined) => prefix?.ip.family === family && isNetwork(prefix);
+  return v.pipe(
+    v.string(),
+    v.check((text) => isValid(tryParsePrefix(text)), `expected an IPv${family} network`),
+    v.transform((text) => parsePrefix(text)),
+  );
+}
+
+const flag = v.fallback(v.boolean(), false);
+const subnetsSchema = v.object({ v4: v.optional(subnetSchema(4)), v6: v.optional(subnetSchema(6)) });
+const recordSchema = v.object({
+  id: v.pipe(v.string(), v.check(isNodeId, "expected a node ID")),
+  address: ipSchema(),
+  address6: v.optional(ipSchema()),
+  superseded: flag,
+  restored: flag,
+  wish: v.pipe(jsonObject, v.object({ allocateSubnet: flag, mesosBridge: flag, dockerBridge: flag })),
+  vtep: v.object({
+    ip: ipSchema(4),
+    ip6: v.optional(ipSchema(6)),
+    mac: v.pipe(v.string(), v.regex(/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/, "expected a lowercase MAC address")),
+  }),
+  subnets: objectAsMap(v.pipe(jsonObject, subnetsSchema)),
+});
+
 /** Parses {@link serializeRecord} output. Throws a NetError `invalid` that names the invalid field. */
 export function readRecord(value: unknown): NodeRecord {
-  const record = readObject(value, "a record");
-  const id = readString(record["id"], "id");
-  if (!isNodeId(id)) throw invalidFieldError(`id ${JSON.stringify(id)}`);
-  const vtep = readObject(record["vtep"], `vtep of ${id}`);
-  const mac = readString(vtep["mac"], `mac of ${id}`);
-  if (!/^([0-9a-f]{2}:){5}[0-9a-f]{2}$/.test(mac)) throw invalidFieldError(`mac of ${id}`);
+  const { address6, restored, wish, vtep, subnets, ...rest } = validate(recordSchema, value, (problem) =>
+    unreadableDataError(`the stored record of node ${JSON.stringify(readString(value, "id") ?? "?")}`, problem),
+  );
   return {
-    id,
-    address: readIp(record["address"], `address of ${id}`),
-    address6: optional(record["address6"], (part) => readIp(part, `address6 of ${id}`)),
-    superseded: record["superseded"] === true,
-    ...(record["restored"] === true && { restored: true }),
-    allocationRequest: readAllocationRequest(record["wish"], id),
-    vtep: {
-      ip: readIp(vtep["ip"], `endpoint of ${id}`, 4),
-      ip6: optional(vtep["ip6"], (part) => readIp(part, `endpoint of ${id}`, 6)),
-      mac,
-    },
-    subnets: readSubnets(record["subnets"], id),
+    ...rest,
+    address6,
+    ...(restored && { restored }),
+    allocationRequest: wish,
+    vtep: { ip: vtep.ip, ip6: vtep.ip6, mac: vtep.mac },
+    subnets: new Map([...subnets].map(([name, { v4, v6 }]) => [name, { v4, v6 }])),
   };
 }
 
@@ -132,55 +163,4 @@ export function parseStored(bytes: Uint8Array, source: string): Readonly<Record<
 export function unreadableDataError(source: string, reason: string): NetError {
   const remedy = "restore the data from a backup; nothing was changed, and allocation is suspended";
   return new NetError("invalid", { tried: `read ${source}`, said: reason, remedy });
-}
-
-function readAllocationRequest(value: unknown, id: string): AllocationRequest {
-  const allocationRequest = readObject(value, `wish of ${id}`);
-  return {
-    allocateSubnet: allocationRequest["allocateSubnet"] === true,
-    mesosBridge: allocationRequest["mesosBridge"] === true,
-    dockerBridge: allocationRequest["dockerBridge"] === true,
-  };
-}
-
-function readSubnets(value: unknown, id: string): Map<string, NodeSubnets> {
-  const subnets = new Map<string, NodeSubnets>();
-  for (const [name, held] of Object.entries(readObject(value, `subnets of ${id}`))) {
-    const { v4, v6 } = readObject(held, `subnets of ${id}`);
-    subnets.set(name, {
-      v4: optional(v4, (part) => readSubnet(part, `subnet of ${id} in ${name}`, 4)),
-      v6: optional(v6, (part) => readSubnet(part, `subnet of ${id} in ${name}`, 6)),
-    });
-  }
-  return subnets;
-}
-
-function optional<T>(value: unknown, read: (value: unknown) => T): T | undefined {
-  return value === undefined ? undefined : read(value);
-}
-
-function readObject(value: unknown, field: string): Readonly<Record<string, unknown>> {
-  if (isObject(value)) return value;
-  throw invalidFieldError(field);
-}
-
-function readString(value: unknown, field: string): string {
-  if (typeof value === "string") return value;
-  throw invalidFieldError(field);
-}
-
-function readIp(value: unknown, field: string, family?: 4 | 6): Ip {
-  const found = tryParseIp(readString(value, field));
-  if (found === undefined || (family !== undefined && found.family !== family)) throw invalidFieldError(field);
-  return found;
-}
-
-function readSubnet(value: unknown, field: string, family: 4 | 6): Prefix {
-  const found = tryParsePrefix(readString(value, field));
-  if (found === undefined || found.ip.family !== family || !isNetwork(found)) throw invalidFieldError(field);
-  return found;
-}
-
-function invalidFieldError(field: string): NetError {
-  return unreadableDataError("a stored node record", `${field} is missing or invalid`);
 }

@@ -4,6 +4,7 @@ import type { RangeSet } from "../../ipam/range.ts";
 import { readDocument } from "../../lib/document.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { readMember } from "../../lib/lenient-json.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 
 /** A network's IPAM settings, read from its CNI configuration file. */
@@ -60,6 +61,6 @@ function listPlugins(config: ConfigObject): ConfigObject[] {
 
 function hasHostLocal({ fields }: ConfigObject): boolean {
   const { ipam } = fields;
-  const type = typeof ipam === "object" && ipam !== null && "type" in ipam ? ipam.type : undefined;
+  const type = readMember(ipam, "type");
   return type === "host-local" || type === "dcos-ipam";
 }

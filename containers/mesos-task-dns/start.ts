@@ -1,3 +1,4 @@
+import * as v from "valibot";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import type { FeatureState } from "../../agent/http/state.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -8,7 +9,7 @@ import {
   type MesosTaskDns,
   mesosTaskDnsPath,
 } from "../../lib/mesos-task-dns.ts";
-import { asRecord } from "../../lib/object.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { listNameservers } from "../../overlay/agent/container-services.ts";
 
 /** The flags change only when Mesos restarts, but must be known before it starts the next task. */
@@ -88,14 +89,11 @@ export class RunningMesosTaskDns implements RunningFeature {
   }
 
   #readSavedFlags(): MesosDnsFlags | undefined {
-    try {
-      const text = new TextDecoder().decode(this.#dependencies.files.read(this.#path, MAX_TASK_DNS_BYTES));
-      const { exceptNetworks, hasImages } = asRecord(JSON.parse(text));
-      if (!Array.isArray(exceptNetworks)) return undefined;
-      return { exceptNetworks: exceptNetworks.map(String), hasImages: hasImages === true };
-    } catch {
-      // The first poll replaces a missing or damaged file.
-      return undefined;
-    }
+    const schema = v.object({
+      exceptNetworks: v.array(v.pipe(v.unknown(), v.transform(String))),
+      hasImages: v.fallback(v.boolean(), false),
+    });
+    // The first poll replaces a missing or damaged file.
+    return new StateFile(this.#dependencies.files, this.#path, { schema, maxBytes: MAX_TASK_DNS_BYTES }).tryRead();
   }
 }

@@ -3,7 +3,7 @@ import { bootId } from "../../agent/host/process.ts";
 import { isPreviousBootFile, PODMAN_FRAMEWORK, podmanFileName } from "../../facts/sources/podman-files.ts";
 import { contains, formatIp, type Prefix, parsePrefix, tryParseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
-import { isObject } from "../../lib/object.ts";
+import { readArray } from "../../lib/lenient-json.ts";
 import type { Attached, Attachment } from "./attach.ts";
 
 export const SEARCH_DOMAIN = `${PODMAN_FRAMEWORK}.containerip.dcos.thisdcos.directory`;
@@ -54,9 +54,8 @@ export class ContainerNames {
   #readAddresses(id: string): string[] {
     const bytes = this.#files.read(this.#path(id));
     const file: unknown = bytes === undefined ? undefined : JSON.parse(new TextDecoder().decode(bytes));
-    const task: unknown = isObject(file) && Array.isArray(file["tasks"]) ? file["tasks"][0] : undefined;
-    const addresses = isObject(task) && Array.isArray(task["addresses"]) ? task["addresses"] : [];
-    return addresses.filter((address): address is string => typeof address === "string");
+    const [task] = readArray(file, "tasks");
+    return readArray(task, "addresses").filter((address): address is string => typeof address === "string");
   }
 
   #removeStaleFiles(): void {

@@ -3,6 +3,7 @@ import { asRangeSet } from "../../cni/request.ts";
 import { formatIp, formatPrefix, networkPrefix, offsetIp, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { readArray } from "../../lib/lenient-json.ts";
 import { isObject } from "../../lib/object.ts";
 import { conflistFileName } from "../../overlay/cni-config.ts";
 
@@ -87,7 +88,7 @@ export function readOverlayConfig(
   const bytes = files.read(`${cniDir}/${conflistFileName(overlay)}`);
   if (bytes === undefined) return undefined;
   const list = parseObject(new TextDecoder().decode(bytes), conflistFileName(overlay));
-  const plugin = Array.isArray(list["plugins"]) ? (list["plugins"][0] as unknown) : undefined;
+  const [plugin] = readArray(list, "plugins");
   const isManaged = isObject(list["dcosNet"]) && isObject(plugin);
   return isManaged ? { ...plugin, cniVersion: "1.0.0", name: list["name"] } : undefined;
 }

@@ -1,5 +1,6 @@
 import { closeSync, constants, openSync, readSync, statSync } from "node:fs";
 import { OWN_ERROR } from "../../cni/error.ts";
+import { parseObjectOrEmpty } from "../../lib/lenient-json.ts";
 import type { FailedAdd } from "../rules/capacity.ts";
 
 /** Consecutive failures that make a finding. Runtimes cause single failures, for example if a container exits early. */
@@ -24,7 +25,8 @@ export class FailedAdds {
   /** `now` is the monotonic time in milliseconds. */
   read(now: number): FailedAdd[] {
     for (const [key, { at }] of this.#failures) if (now - at > MEMORY_MS) this.#failures.delete(key);
-    for (const line of this.#readNewLines()) if (line.includes('"verb":"ADD"')) this.#record(parseLine(line), now);
+    for (const line of this.#readNewLines())
+      if (line.includes('"verb":"ADD"')) this.#record(parseObjectOrEmpty(line), now);
     return [...this.#failures.values()].flatMap(({ add, count }) => (count >= MIN_FAILURES ? add : []));
   }
 
@@ -62,14 +64,6 @@ export class FailedAdds {
     } finally {
       closeSync(descriptor);
     }
-  }
-}
-
-function parseLine(line: string): Readonly<Record<string, unknown>> {
-  try {
-    return { ...JSON.parse(line) };
-  } catch {
-    return {};
   }
 }
 

@@ -5,7 +5,7 @@ import { type AddressData, type DnsRecord, writeAddress } from "../record.ts";
 import { encodeReply } from "../reply.ts";
 import { buildNegativeSoa, type Zone } from "../zone.ts";
 import type { NameData } from "../zones.ts";
-import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, OTHER_TYPES } from "./layout.ts";
+import { A_BYTES, AAAA_BYTES, ENTRY_WORDS, OTHER_TYPES, put16 } from "./layout.ts";
 
 /** The table entry for a local name, before encoding. */
 export interface LocalEntry {
@@ -51,11 +51,6 @@ function writeAddressRecord({ ttl, data }: DnsRecord, bytes: Uint8Array, at: num
   put16(bytes, at + 10, length);
   writeAddress(data as AddressData, bytes, at + 12);
   return at + 12 + length;
-}
-
-function put16(bytes: Uint8Array, offset: number, value: number): void {
-  bytes[offset] = value >> 8;
-  bytes[offset + 1] = value & 0xff;
 }
 
 /** Builds table entries from zone data. */

@@ -82,3 +82,8 @@ export const MAX_WAITING = 4096;
 
 /** Timeout of a blocking receive, which is the maximum delay before a worker notices a stop request or a new socket. */
 export const RECEIVE_TIMEOUT_MS = 100;
+
+export function put16(bytes: Uint8Array, offset: number, value: number): void {
+  bytes[offset] = value >> 8;
+  bytes[offset + 1] = value & 0xff;
+}

@@ -13,6 +13,7 @@ import {
   LIFETIME_BITS,
   MAX_HITS,
   OTHER_TYPES,
+  put16,
   REGION_WORDS,
   REMOVED,
 } from "./layout.ts";
@@ -283,9 +284,4 @@ export class Responder {
 
 function u16(bytes: Uint8Array, offset: number): number {
   return ((bytes[offset] ?? 0) << 8) | (bytes[offset + 1] ?? 0);
-}
-
-function put16(bytes: Uint8Array, offset: number, value: number): void {
-  bytes[offset] = value >> 8;
-  bytes[offset + 1] = value & 0xff;
 }

@@ -1,5 +1,6 @@
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { asList } from "../../lib/lenient-json.ts";
 import { asRecord } from "../../lib/object.ts";
 import { TimeSlice } from "../../lib/time-slice.ts";
 import type { IpSource } from "./config.ts";
@@ -66,12 +67,12 @@ export async function readState(value: unknown, onSkipped: (description: string)
   }
   const timeSlice = await TimeSlice.begin();
   const agents: StateAgent[] = [];
-  await timeSlice.each(asArray(state["slaves"]), (each) => agents.push(...readAgent(asRecord(each), onSkipped)));
+  await timeSlice.each(asList(state["slaves"]), (each) => agents.push(...readAgent(asRecord(each), onSkipped)));
   const frameworks: StateFramework[] = [];
-  for (const each of asArray(state["frameworks"])) {
+  for (const each of asList(state["frameworks"])) {
     const framework = asRecord(each);
     const tasks: StateTask[] = [];
-    await timeSlice.each(asArray(framework["tasks"]), (task) => tasks.push(...readTask(asRecord(task))));
+    await timeSlice.each(asList(framework["tasks"]), (task) => tasks.push(...readTask(asRecord(task))));
     frameworks.push(...readFramework(framework, tasks, onSkipped));
   }
   return { leader, agents, frameworks };
@@ -122,8 +123,8 @@ function readTask(task: Json): StateTask[] {
       agentId: asString(task["slave_id"]),
       ports: readPorts(asString(asRecord(task["resources"])["ports"])),
       discovery:
-        name === "" ? undefined : { name, ports: asArray(asRecord(discovery["ports"])["ports"]).flatMap(readPort) },
-      addresses: readAddresses(asArray(task["statuses"]).map(asRecord)),
+        name === "" ? undefined : { name, ports: asList(asRecord(discovery["ports"])["ports"]).flatMap(readPort) },
+      addresses: readAddresses(asList(task["statuses"]).map(asRecord)),
     },
   ];
 }
@@ -149,12 +150,12 @@ function readAddresses(statuses: readonly Json[]): StateTask["addresses"] {
   const running = statuses.filter((status) => status["state"] === "TASK_RUNNING");
   const time = (status: Json): number => (typeof status["timestamp"] === "number" ? status["timestamp"] : 0);
   const newest = running.reduce<Json>((a, b) => (time(b) > time(a) ? b : a), running[0] ?? {});
-  const labels = asArray(newest["labels"]).map(asRecord);
+  const labels = asList(newest["labels"]).map(asRecord);
   const getLabelValues = (key: string): string[] =>
     labels.filter((each) => each["key"] === key).map((each) => asString(each["value"]));
   return {
     netinfo: parseAddresses(
-      asArray(asRecord(newest["container_status"])["network_infos"]).flatMap(readNetworkAddresses),
+      asList(asRecord(newest["container_status"])["network_infos"]).flatMap(readNetworkAddresses),
     ),
     docker: parseAddresses(getLabelValues("Docker.NetworkSettings.IPAddress")),
     mesos: parseAddresses(getLabelValues("MesosContainerizer.NetworkSettings.IPAddress")),
@@ -163,7 +164,7 @@ function readAddresses(statuses: readonly Json[]): StateTask["addresses"] {
 
 function readNetworkAddresses(value: unknown): string[] {
   const network = asRecord(value);
-  const addresses = asArray(network["ip_addresses"]).map((each) => asString(asRecord(each)["ip_address"]));
+  const addresses = asList(network["ip_addresses"]).map((each) => asString(asRecord(each)["ip_address"]));
   return addresses.length > 0 ? addresses : [asString(network["ip_address"])];
 }
 
@@ -177,10 +178,6 @@ function parseAddresses(texts: readonly string[]): string[] {
 function normalizeHost(host: string): string {
   const ip = tryParseIp(host);
   return ip === undefined ? host.toLowerCase() : formatIp(ip);
-}
-
-function asArray(value: unknown): readonly unknown[] {
-  return Array.isArray(value) ? value : [];
 }
 
 function asString(value: unknown): string {

@@ -1,6 +1,7 @@
 import type Docker from "dockerode";
 import { openDockerClient } from "../../lib/docker-client.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { readMember, readString } from "../../lib/lenient-json.ts";
 import type { ContainerInspection } from "./docker-container.ts";
 
 /** A container event. */
@@ -151,7 +152,7 @@ class SocketEngine implements DockerEngine {
       ];
       return new NetError("timeout", { tried: operation, said: reason, remedy, cause: error });
     }
-    const status = typeof error === "object" && error !== null && "statusCode" in error ? error.statusCode : undefined;
+    const status = readMember(error, "statusCode");
     if (status === 404) return new NetError("not-found", { tried: operation, said: messageOf(error), cause: error });
     const remedy = "start Docker or correct the socket path; tasks keep their last known state";
     return new NetError("unavailable", { tried: operation, said: messageOf(error), remedy, cause: error });
@@ -174,24 +175,19 @@ class EventLines {
     try {
       if (this.#partialLine.length > MAX_EVENT_BYTES)
         throw new Error(`an event is longer than ${MAX_EVENT_BYTES} bytes`);
-      for (const line of lines) if (line.trim() !== "") this.#handleMessage(JSON.parse(line) as EngineMessage);
+      for (const line of lines) if (line.trim() !== "") this.#handleMessage(JSON.parse(line));
     } catch (error) {
       fail(error);
     }
   }
 
-  #handleMessage({ Type, Action = "", Actor }: EngineMessage): void {
-    const attributes = Actor?.Attributes ?? {};
-    const id = Type === "network" ? attributes["container"] : Actor?.ID;
+  #handleMessage(message: unknown): void {
+    const actor = readMember(message, "Actor");
+    const attributes = readMember(actor, "Attributes");
+    const isNetwork = readMember(message, "Type") === "network";
+    const id = isNetwork ? readString(attributes, "container") : readString(actor, "ID");
     if (id === undefined || id === "") return;
-    const signal = attributes["signal"];
-    this.#emit({ id, action: Action, ...(signal !== undefined && { signal }) });
+    const signal = readString(attributes, "signal");
+    this.#emit({ id, action: readString(message, "Action") ?? "", ...(signal !== undefined && { signal }) });
   }
-}
-
-/** An event from `GET /events`. */
-interface EngineMessage {
-  readonly Type?: string;
-  readonly Action?: string;
-  readonly Actor?: { readonly ID?: string; readonly Attributes?: Readonly<Record<string, string>> };
 }

@@ -1,3 +1,4 @@
+import { readString } from "../../lib/lenient-json.ts";
 import type { Release } from "../../lib/releases.ts";
 import {
   flag,
@@ -8,7 +9,6 @@ import {
   object,
   oneOf,
   type Parser,
-  readField,
   ShapeError,
   text,
   textRecord,
@@ -170,22 +170,17 @@ export function parseTaskDefinitions(content: unknown, stem: string, agent: Loca
   const refused: RefusedTask[] = [];
   for (const [index, entry] of entries.entries()) {
     const at = `tasks[${index}]`;
-    const id = textAt(entry, "id") ?? `${stem}.${index}`;
+    const id = readString(entry, "id") ?? `${stem}.${index}`;
     try {
       const parsedTask = buildTask(task(entry, at), id, framework, agent, at);
       if (tasks.has(id)) throw new ShapeError(`${at}.id`, `${JSON.stringify(id)} is the id of two tasks`);
       tasks.set(id, shareTaskFields(parsedTask));
     } catch (error) {
       if (!(error instanceof ShapeError)) throw error;
-      refused.push({ error, id, name: textAt(entry, "name") });
+      refused.push({ error, id, name: readString(entry, "name") });
     }
   }
   return { tasks: [...tasks.values()], refused };
-}
-
-function textAt(entry: unknown, key: string): string | undefined {
-  const found = readField(entry, key);
-  return typeof found === "string" ? found : undefined;
 }
 
 function buildTask(definition: TaskDefinition, id: string, framework: Framework, agent: LocalAgent, at: string): Task {

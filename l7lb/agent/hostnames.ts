@@ -1,8 +1,11 @@
 import { lookup, Resolver } from "node:dns/promises";
+import * as v from "valibot";
 import type { Config } from "../../agent/config/config.ts";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
 import type { Files } from "../../lib/files.ts";
-import { readField } from "../../lib/shape.ts";
+import { readMember } from "../../lib/lenient-json.ts";
+import { objectAsMap } from "../../lib/schema.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { splitWords } from "../../lib/words.ts";
 import { endpointOf } from "../pool.ts";
 
@@ -36,16 +39,12 @@ async function queryServer(server: string, host: string): Promise<string[]> {
 }
 
 function emptyIfMissing(error: unknown): never[] {
-  if (/NOTFOUND|NODATA/.test(String(readField(error, "code")))) return [];
+  if (/NOTFOUND|NODATA/.test(String(readMember(error, "code")))) return [];
   throw error;
 }
 
 /** Reads the saved addresses by hostname. The file is only a cache, so invalid content counts as empty. */
 export function readSavedAddresses(files: Files, path: string): Map<string, string[]> {
-  try {
-    const entries = Object.entries(JSON.parse(new TextDecoder().decode(files.read(path))) as Record<string, string[]>);
-    return new Map(entries.map(([host, addresses]) => [host, addresses.filter((each) => tryParseIp(each))]));
-  } catch {
-    return new Map();
-  }
+  const saved = new StateFile(files, path, { schema: objectAsMap(v.array(v.string())) }).tryRead() ?? [];
+  return new Map([...saved].map(([host, addresses]) => [host, addresses.filter((each) => tryParseIp(each))]));
 }

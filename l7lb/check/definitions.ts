@@ -1,9 +1,8 @@
+import type { JsonObject } from "../../lib/lenient-json.ts";
 import { isObject } from "../../lib/object.ts";
 import { unwrapDefinitions } from "../edge-lb/document.ts";
 
 // Finds Marathon and Edge-LB definitions in the JSON values that their APIs, their CLIs and their users produce.
-
-export type JsonObject = Readonly<Record<string, unknown>>;
 
 /** One application, pod or pool definition. */
 export interface FoundDefinition {

@@ -1,5 +1,5 @@
+import type { JsonObject } from "../../lib/lenient-json.ts";
 import { readLabels } from "../marathon-lb/json-fields.ts";
-import type { JsonObject } from "./definitions.ts";
 import type { Finding } from "./report.ts";
 
 const STARTED_AT = "HAPROXY_DEPLOYMENT_STARTED_AT";

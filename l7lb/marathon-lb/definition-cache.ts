@@ -1,10 +1,16 @@
+import * as v from "valibot";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
+import { isObject } from "../../lib/object.ts";
+import { validateJson } from "../../lib/schema.ts";
 import type { Definition } from "./application.ts";
 
 /** Minimum time between writes. Results change with every task. */
 const SAVE_GAP_MS = 2000;
+
+const entrySchema = v.object({ id: v.string(), definition: v.custom<Definition>(isObject, "expected an object") });
+const cacheSchema = v.object({ framework: v.string(), definitions: v.array(entrySchema) });
 
 export interface DefinitionCacheOptions {
   readonly clock: Clock;
@@ -27,9 +33,7 @@ export class DefinitionCache {
     try {
       this.#load(options.saved());
     } catch (error) {
-      // The parser's message can quote labels, which may contain password hashes.
-      const problem = error instanceof SyntaxError ? "the file is not valid JSON" : messageOf(error);
-      options.log.warn("saved Marathon applications not read", { problem });
+      options.log.warn("saved Marathon applications not read", { problem: messageOf(error) });
     }
   }
 
@@ -76,10 +80,7 @@ export class DefinitionCache {
 
   #load(bytes: Uint8Array | undefined): void {
     if (bytes === undefined) return;
-    const { framework, definitions } = JSON.parse(new TextDecoder().decode(bytes)) as {
-      readonly framework: string;
-      readonly definitions: readonly { readonly id: string; readonly definition: Definition }[];
-    };
+    const { framework, definitions } = validateJson(cacheSchema, bytes, Error);
     this.#definitions = new Map(definitions.map(({ id, definition }) => [id, definition]));
     this.#framework = framework;
   }

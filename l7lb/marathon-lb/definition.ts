@@ -1,5 +1,4 @@
-import { readArray, readString } from "../../lib/lenient-json.ts";
-import { readField } from "../../lib/shape.ts";
+import { readArray, readMember, readString } from "../../lib/lenient-json.ts";
 import type { DefinedCheck, Definition } from "./application.ts";
 import { readLabels, readTime, readUnsigned } from "./json-fields.ts";
 import { NO_CHECK, readVerdicts } from "./verdicts.ts";
@@ -34,7 +33,7 @@ export function readDefinition(
       checks,
       labels,
       instances: readUnsigned(app, "instances") ?? 0,
-      scaledAt: readTime(readField(app, "versionInfo"), "lastScalingAt") ?? 0,
+      scaledAt: readTime(readMember(app, "versionInfo"), "lastScalingAt") ?? 0,
       checkId,
       hasReadinessCheck: readArray(app, "readinessChecks").length > 0,
       ...(tasks !== undefined && { tasks }),
@@ -65,8 +64,8 @@ function identifyChecks(checks: readonly DefinedCheck[], labels: Readonly<Record
 
 /** With container networking, each port mapping has a `servicePort`. Otherwise the defined port is the service port. */
 function readServicePorts(app: unknown): number[] {
-  const container = readField(app, "container");
-  const docker = readField(container, "docker");
+  const container = readMember(app, "container");
+  const docker = readMember(container, "docker");
   const mappings = [readArray(docker, "portMappings"), readArray(container, "portMappings")];
   const mapped = mappings.find((list) => list.length > 0) ?? [];
   if (!isHostMode(app, docker) && mapped.length > 0) {
@@ -79,7 +78,7 @@ function readServicePorts(app: unknown): number[] {
 
 function isHostMode(app: unknown, docker: unknown): boolean {
   const networks = readArray(app, "networks");
-  if (networks.length > 0) return networks.every((network) => readField(network, "mode") === "host");
+  if (networks.length > 0) return networks.every((network) => readMember(network, "mode") === "host");
   const network = readString(docker, "network");
   return network === undefined || network === "HOST";
 }

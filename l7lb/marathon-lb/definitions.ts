@@ -1,5 +1,4 @@
-import { readArray, readString } from "../../lib/lenient-json.ts";
-import { readField } from "../../lib/shape.ts";
+import { readArray, readMember, readString } from "../../lib/lenient-json.ts";
 import type { Definition } from "./application.ts";
 import { type DefinitionContext, readDefinition, readPortNumber } from "./definition.ts";
 import type { StandaloneOptions } from "./standalone-options.ts";
@@ -43,7 +42,7 @@ export function readDefinitions(
 
 function listDiscoveryPorts(app: unknown): number[] {
   if (readArray(app, "tasks").length === 0) return [];
-  const ports = readArray(readField(readField(app, "ipAddress"), "discovery"), "ports");
+  const ports = readArray(readMember(app, "ipAddress", "discovery"), "ports");
   return ports.flatMap((port) => readPortNumber(port, "number") ?? []);
 }
 

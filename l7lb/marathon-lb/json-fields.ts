@@ -1,15 +1,14 @@
-import { readString } from "../../lib/lenient-json.ts";
-import { readField } from "../../lib/shape.ts";
+import { readMember, readString } from "../../lib/lenient-json.ts";
 
 // Lenient readers for Marathon's JSON. A malformed field is treated as missing.
 
 export function readUnsigned(value: unknown, name: string): number | undefined {
-  const field = readField(value, name);
+  const field = readMember(value, name);
   return typeof field === "number" && Number.isSafeInteger(field) && field >= 0 ? field : undefined;
 }
 
 export function readLabels(value: unknown): Readonly<Record<string, string>> {
-  const labels = readField(value, "labels");
+  const labels = readMember(value, "labels");
   const entries = typeof labels === "object" && labels !== null ? Object.entries(labels) : [];
   return Object.fromEntries(entries.filter((entry): entry is [string, string] => typeof entry[1] === "string"));
 }

@@ -1,7 +1,7 @@
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { HttpResponse } from "../../lib/http.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
-import { readField } from "../../lib/shape.ts";
+import { readMember } from "../../lib/lenient-json.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { MarathonUrls, type MarathonUrlsOptions } from "./marathon-urls.ts";
 
@@ -90,7 +90,7 @@ export class MarathonApi {
     const url = `${base}/v2/leader`;
     try {
       const response = await this.#send(url, "application/json", true, signal);
-      const leader = readField(await parseBody(response, url), "leader");
+      const leader = readMember(await parseBody(response, url), "leader");
       return response.status === 200 && URL.parse(`${target.protocol}//${String(leader)}`)?.origin === target.origin;
     } catch {
       return false;
@@ -138,7 +138,7 @@ async function parseBody({ body }: HttpResponse, url: string): Promise<unknown> 
 
 /** Reads all applications. A response without a list is an error, because it does not mean "no applications". */
 export async function readApps(api: Pick<MarathonApi, "readJson">, stop?: AbortSignal): Promise<unknown[]> {
-  const apps = readField(await api.readJson(APPS_PATH, stop), "apps");
+  const apps = readMember(await api.readJson(APPS_PATH, stop), "apps");
   if (Array.isArray(apps)) return apps;
   throw new NetError("invalid", {
     tried: "read Marathon's applications",

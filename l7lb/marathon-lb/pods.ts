@@ -1,4 +1,4 @@
-import { readArray, readString } from "../../lib/lenient-json.ts";
+import { asList, readArray, readString } from "../../lib/lenient-json.ts";
 import type { PoolProblem } from "../report.ts";
 import { readLabels } from "./json-fields.ts";
 import { type Labels, parseGroups } from "./port.ts";
@@ -8,7 +8,7 @@ import { type Labels, parseGroups } from "./port.ts";
  * labels on the Mesos executor, and only a container's labels on the task.
  */
 export function findUnservedPods(pods: unknown, groups: readonly string[], isStandalone: boolean): PoolProblem[] {
-  return (Array.isArray(pods) ? pods : []).flatMap((pod): PoolProblem[] => {
+  return asList(pods).flatMap((pod): PoolProblem[] => {
     const object = readString(pod, "id");
     const hasPodLabels = selectsGroup(readLabels(pod), groups);
     const hasContainerLabels = readArray(pod, "containers").some((each) => selectsGroup(readLabels(each), groups));

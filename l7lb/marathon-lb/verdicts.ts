@@ -1,5 +1,4 @@
-import { readArray, readString } from "../../lib/lenient-json.ts";
-import { readField } from "../../lib/shape.ts";
+import { readArray, readMember, readString } from "../../lib/lenient-json.ts";
 import type { Definition, TaskVerdict } from "./application.ts";
 import { readTime } from "./json-fields.ts";
 
@@ -28,9 +27,9 @@ export interface VerdictContext {
 
 /** Returns each task's verdict by task ID, or undefined if the response has no task list. */
 export function readVerdicts(app: unknown, context: VerdictContext): Record<string, TaskVerdict> | undefined {
-  if (!Array.isArray(readField(app, "tasks"))) return undefined;
+  if (!Array.isArray(readMember(app, "tasks"))) return undefined;
   const readiness = new Map(
-    readArray(app, "readinessCheckResults").map((each) => [readField(each, "taskId"), readField(each, "ready")]),
+    readArray(app, "readinessCheckResults").map((each) => [readMember(each, "taskId"), readMember(each, "ready")]),
   );
   const entries = readArray(app, "tasks").flatMap((task): [string, TaskVerdict][] => {
     const id = readString(task, "id");
@@ -59,7 +58,7 @@ function findOlderCheckId(app: unknown, task: unknown, previous: TaskVerdict | u
   const [version, latest] = [readTime(task, "version"), readTime(app, "version")];
   if (version === undefined || latest === undefined) return current;
   if (previous !== undefined) return previous.checkId;
-  const configuredAt = readTime(readField(app, "versionInfo"), "lastConfigChangeAt") ?? latest;
+  const configuredAt = readTime(readMember(app, "versionInfo"), "lastConfigChangeAt") ?? latest;
   return version >= configuredAt && version <= latest ? current : UNKNOWN_CHECK;
 }
 
@@ -67,10 +66,10 @@ function readHealth(task: unknown, checkId: string, previous: TaskVerdict | unde
   if (checkId === NO_CHECK) return "unchecked";
   const results = readArray(task, "healthCheckResults").filter((result) => result !== null);
   if (results.length === 0) return previous?.health ?? (checkId === UNKNOWN_CHECK ? "unchecked" : "starting");
-  const failing = results.filter((result) => readField(result, "alive") !== true);
+  const failing = results.filter((result) => readMember(result, "alive") !== true);
   if (failing.length < results.length) return failing.length === 0 ? "healthy" : "partial";
   // Marathon does not count failures during the grace period.
-  return failing.every((result) => readField(result, "consecutiveFailures") === 0) ? "starting" : "unhealthy";
+  return failing.every((result) => readMember(result, "consecutiveFailures") === 0) ? "starting" : "unhealthy";
 }
 
 function readReadiness(

@@ -2,11 +2,12 @@ import { createPublishingSink } from "../../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../../facts/task.ts";
 import { messageOf } from "../../../lib/error.ts";
+import { type JsonObject, readArray } from "../../../lib/lenient-json.ts";
 import { asRecord } from "../../../lib/object.ts";
 import { createLabelTable } from "../../agent/label-pool.ts";
 import { labelPoolName, listManagementListeners } from "../../agent/settings.ts";
 import { createStandaloneSource } from "../../agent/standalone/prepare.ts";
-import type { FoundDefinition, JsonObject } from "../../check/definitions.ts";
+import type { FoundDefinition } from "../../check/definitions.ts";
 import { findUnorderedColors } from "../../check/deployment-groups.ts";
 import { type CheckConflict, type CheckResult, type Finding, judge, skip } from "../../check/report.ts";
 import { simulateDeployment } from "../../check/simulate.ts";
@@ -171,7 +172,7 @@ export function checkPod(pod: FoundDefinition, { config, standalone }: Target): 
   const groups = parseGroups(config.l7_groups);
   const problems = findUnservedPods([pod.value], groups, standalone !== undefined);
   if (problems.length > 0) return judge(pod, false, problems);
-  const containers = Array.isArray(pod.value["containers"]) ? pod.value["containers"] : [];
+  const containers = readArray(pod.value, "containers");
   const all = [pod.value, ...containers].map(readLabels).filter((labels) => listGroups(labels).length > 0);
   if (!all.some((labels) => selectsGroups(labels, groups))) {
     return skip(pod, describeGroups([...new Set(all.flatMap(listGroups))]));

@@ -1,8 +1,8 @@
 import { NetError } from "../../../lib/error.ts";
-import { readArray, readString } from "../../../lib/lenient-json.ts";
+import { type JsonObject, readArray, readString } from "../../../lib/lenient-json.ts";
 import { asRecord, isObject } from "../../../lib/object.ts";
 import { type MarathonLbOptions, parseMarathonLb } from "../../agent/standalone/options.ts";
-import type { FoundDefinition, JsonObject } from "../../check/definitions.ts";
+import type { FoundDefinition } from "../../check/definitions.ts";
 import { type CheckResult, type Finding, judge } from "../../check/report.ts";
 import { readLabels } from "../../marathon-lb/json-fields.ts";
 import { parseGroups } from "../../marathon-lb/port.ts";

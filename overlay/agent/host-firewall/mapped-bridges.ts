@@ -1,10 +1,15 @@
+import * as v from "valibot";
 import type { Files } from "../../../lib/files.ts";
-import { isObject } from "../../../lib/object.ts";
+import { StateFile } from "../../../lib/state-file.ts";
 
 const PORT_MAPPER = "mesos-cni-port-mapper";
 const MAX_FILE_BYTES = 64 * 1024;
 /** Interface names that need no quoting in a rule. */
 const SAFE_LINK_NAME = /^[\w.-]{1,15}$/;
+const schema = v.object({
+  type: v.literal(PORT_MAPPER),
+  delegate: v.object({ bridge: v.pipe(v.string(), v.regex(SAFE_LINK_NAME)) }),
+});
 
 /**
  * Lists the bridges of CNI networks that use the Mesos port mapper, such as `ucr-br0` in DC/OS. These bridges need
@@ -12,18 +17,8 @@ const SAFE_LINK_NAME = /^[\w.-]{1,15}$/;
  */
 export function listPortMapperBridges(files: Files, directory: string): string[] {
   return files.list(directory).flatMap((name) => {
-    const { type, delegate } = readCniConfig(files, `${directory}/${name}`);
-    const bridge = isObject(delegate) ? delegate["bridge"] : undefined;
-    return type === PORT_MAPPER && typeof bridge === "string" && SAFE_LINK_NAME.test(bridge) ? bridge : [];
+    // Skip invalid files, which Mesos reports itself.
+    const config = new StateFile(files, `${directory}/${name}`, { schema, maxBytes: MAX_FILE_BYTES }).tryRead();
+    return config?.delegate.bridge ?? [];
   });
-}
-
-/** Returns an empty object for an invalid file. Mesos reports such files itself. */
-function readCniConfig(files: Files, path: string): Readonly<Record<string, unknown>> {
-  try {
-    const value: unknown = JSON.parse(new TextDecoder().decode(files.read(path, MAX_FILE_BYTES)));
-    return isObject(value) ? value : {};
-  } catch {
-    return {};
-  }
 }
