@@ -46,7 +46,10 @@ export async function fetchText(
     if (bytes !== undefined) return { status, headers, text: new TextDecoder().decode(bytes) };
   } catch (error) {
     if (signal.aborted) throw failure(`no response within ${timeoutMs / 1000} s`, "ETIMEDOUT");
-    throw failure(describeFailure(error), readString(error, "code"));
+    const code = readString(error, "code");
+    // Bun describes a failed connection with a guess such as "Was there a typo in the url or port?".
+    const isGuess = code !== undefined && messageOf(error).endsWith("?");
+    throw failure(isGuess ? `connect ${code} ${new URL(url).host}` : describeFailure(error), code);
   }
   throw failure(`the response is larger than ${maxBytes} bytes`, "EMSGSIZE");
 }
