@@ -1,10 +1,10 @@
 import { resolve } from "node:path";
-import { setProxyEnvironment } from "../../facts/sources/proxy-fallback.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { DEFAULT_CONFIG_FILE, inspectConfig, requireValid, type Settings } from "../config/config.ts";
 import { CONFIG_VARIABLE, readConfigSources } from "../config/config-sources.ts";
+import { setProxyEnvironment } from "../../lib/proxy-fallback.ts";
 import { withInheritedValues } from "../config/inherited.ts";
 import { readReleaseHistory } from "../config/release-history.ts";
 import { buildSchema } from "../config/schema.ts";

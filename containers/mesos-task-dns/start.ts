@@ -1,3 +1,4 @@
+import * as v from "valibot";
 import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
@@ -8,7 +9,7 @@ import {
   type MesosTaskDns,
   mesosTaskDnsPath,
 } from "../../lib/mesos-task-dns.ts";
-import { asRecord } from "../../lib/object.ts";
+import { StateFile } from "../../lib/state-file.ts";
 import { listNameservers } from "../../overlay/agent/container-services.ts";
 import { FLAGS_REFUSAL_STATE } from "./rules.ts";
 
@@ -89,14 +90,11 @@ export class RunningMesosTaskDns implements RunningFeature {
   }
 
   #readSavedFlags(): MesosDnsFlags | undefined {
-    try {
-      const text = new TextDecoder().decode(this.#dependencies.files.read(this.#path, MAX_TASK_DNS_BYTES));
-      const { exceptNetworks, hasImages } = asRecord(JSON.parse(text));
-      if (!Array.isArray(exceptNetworks)) return undefined;
-      return { exceptNetworks: exceptNetworks.map(String), hasImages: hasImages === true };
-    } catch {
-      // The first poll replaces a missing or damaged file.
-      return undefined;
-    }
+    const schema = v.object({
+      exceptNetworks: v.array(v.pipe(v.unknown(), v.transform(String))),
+      hasImages: v.fallback(v.boolean(), false),
+    });
+    // The first poll replaces a missing or damaged file.
+    return new StateFile(this.#dependencies.files, this.#path, { schema, maxBytes: MAX_TASK_DNS_BYTES }).tryRead();
   }
 }
