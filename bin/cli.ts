@@ -24,7 +24,7 @@ import { addToken } from "./commands/token.ts";
 import { addVersion } from "./commands/version.ts";
 import { addExamples } from "./examples.ts";
 import { groupCommands } from "./help-groups.ts";
-import { createProgram, runProcess, runProgram } from "./program.ts";
+import { createProgram, runProcess } from "./program.ts";
 import { addCommonAliases } from "./verbs.ts";
 
 const AFTER_HELP = `
@@ -79,11 +79,6 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addCommonAliases(program);
   groupCommands(program);
   return program;
-}
-
-/** Runs one command line (without the program's name) and returns its exit status. */
-export function runCommandLine(args: readonly string[], app: App): Promise<number> {
-  return runProgram(buildCommandTree(app, args), args, app);
 }
 
 /** Runs the CLI with this process's arguments and environment. */

@@ -2,7 +2,7 @@ import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
-import { type Cancel, type Clock, systemClock } from "../lib/clock.ts";
+import type { Cancel, Clock } from "../lib/clock.ts";
 import { every } from "../lib/every.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
@@ -70,6 +70,7 @@ const CONTAINERS_POLL_MS = 10_000;
 const HOST_POLL_MS = 1000;
 
 export interface ClusterModeOptions {
+  readonly clock: Clock;
   readonly config: MemberSettings;
   /** Display name of this node. */
   readonly name: string;
@@ -107,13 +108,13 @@ interface ClusterModeDependencies extends ClusterModeOptions {
 export async function startClusterMode(options: ClusterModeOptions): Promise<ClusterMode> {
   // The task sources are created only after the first background work has started.
   checkMesosUrls(options.config);
-  const { name, config, kernel, files, log } = options;
-  const masterList = hasDcosMasters(config) ? new DcosMasterList({ ...options, clock: systemClock }) : undefined;
+  const { clock, name, config, kernel, files, log } = options;
+  const masterList = hasDcosMasters(config) ? new DcosMasterList(options) : undefined;
   const lock = lockStateDir(config, files);
   try {
     const saved = loadPreviousState(files, snapshotPath(config.state_dir), log);
     const isExcluded = (seed: string): boolean => isDiscovered(seed, masterList?.addresses ?? []);
-    const seedOptions = { ...options, isExcluded, clock: systemClock };
+    const seedOptions = { ...options, isExcluded };
     const seedWatch = new SeedWatch(parseSeeds(config.join, config.gossip_port), seedOptions);
     await Promise.all([seedWatch.resolveAtStartup(), masterList?.start()]);
     const prepared = await prepare({
@@ -123,12 +124,12 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       files,
       seeds: seedWatch.endpoints,
       state: saved,
-      clock: systemClock,
+      clock,
       log,
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);
-    const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock: systemClock, log });
+    const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock, log });
     validateStore(config.overlay_store);
     let onChange = () => {};
     let mode: ClusterMode | undefined;
@@ -149,7 +150,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       keys: keyring.keys(),
       state,
       log,
-      clock: systemClock,
+      clock,
       random: Math.random,
       contacts: () => definition.list(contactKind),
       hasLeft: (node) => hasLeft(definition, node),
@@ -206,7 +207,7 @@ export class ClusterMode implements ClusterSource {
   #sources: TaskSources;
   #restarted: Promise<void> = Promise.resolve();
   readonly #options: ClusterModeDependencies;
-  readonly #clock: Clock = systemClock;
+  readonly #clock: Clock;
   readonly #initialSync: InitialSync;
   readonly #snapshots: SnapshotWriter;
   readonly #replicator: Replicator;
@@ -227,6 +228,7 @@ export class ClusterMode implements ClusterSource {
 
   constructor(options: ClusterModeDependencies) {
     const { config, files, log, retries, prepared, member } = options;
+    this.#clock = options.clock;
     this.#options = options;
     this.facts = member;
     this.rpc = options.rpc;

@@ -2,7 +2,7 @@ import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Wire } from "../gossip/connection.ts";
 import type { RpcHandler } from "../gossip/transport.ts";
 import { equalBytes } from "../lib/bytes.ts";
-import { systemClock } from "../lib/clock.ts";
+import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { ConnectionSlot } from "../lib/listeners/limiter.ts";
 import type { Log } from "../lib/log.ts";
@@ -27,6 +27,7 @@ interface ServiceHost {
 }
 
 export interface PeerServicesOptions {
+  readonly clock: Clock;
   readonly member: ClusterMember;
   readonly definition: ClusterDefinition;
   readonly identityKey: IdentityKey;
@@ -47,8 +48,7 @@ export class PeerServices {
   readonly #tls: TlsTransport;
 
   constructor(options: PeerServicesOptions) {
-    const { member, keyring, identityKey, files, stateDir, log, host } = options;
-    const clock = systemClock;
+    const { clock, member, keyring, identityKey, files, stateDir, log, host } = options;
     const tokens = new JoinTokens(files, stateDir, clock.now);
     this.#tls = new TlsTransport({
       self: member.id,

@@ -18,8 +18,7 @@ const MAX_PAUSE_MS = 5000;
 const MAX_LOAD_DELAY_MS = 15_000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
 const MAX_GAP_MS = 300_000;
-const FIRST_RETRY_MS = 5000;
-const MAX_RETRY_MS = 60_000;
+const BACKOFF_MS = { first: 5000, max: 60_000 };
 
 export interface SnapshotWriterOptions {
   readonly path: string;
@@ -72,8 +71,7 @@ export class SnapshotWriter {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: MAX_GAP_MS,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => retries.note(SAVE_OPERATION, messageOf(error)),
     });
   }

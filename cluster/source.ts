@@ -1,5 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
-import type { NodeBody, NodeEncryption } from "../facts/kinds/node.ts";
+import type { NodeBody } from "../facts/kinds/node.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Tunnel } from "./allocation/fact-body.ts";
 import type { OverlayNetwork } from "./allocation/network.ts";

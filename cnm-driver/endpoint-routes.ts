@@ -70,24 +70,16 @@ export function addSandboxRoutes(
   routes: readonly EndpointRoute[],
   findEngineRoot: () => string | undefined,
 ): string[] {
-  const netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
+  using netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
   if (netns === undefined) return [];
-  try {
-    const container = kernel.within(netns);
-    try {
-      const errors = container.attempt(
-        routes.map(({ destination, gateway }) => ({
-          do: "route.replace",
-          route: { dst: parsePrefix(destination), gateway },
-        })),
-      );
-      return routes.filter((_route, index) => errors[index] === undefined).map(({ destination }) => destination);
-    } finally {
-      container.close();
-    }
-  } finally {
-    netns.close();
-  }
+  using container = kernel.within(netns);
+  const errors = container.attempt(
+    routes.map(({ destination, gateway }) => ({
+      do: "route.replace",
+      route: { dst: parsePrefix(destination), gateway },
+    })),
+  );
+  return routes.filter((_route, index) => errors[index] === undefined).map(({ destination }) => destination);
 }
 
 /** Returns the gateways of the pools in which the endpoint has an address. */

@@ -1,6 +1,7 @@
 import { findMissingTable, GUARD_POLL_MS, GUARD_WAIT_MS, missingTableError } from "../firewall/guard.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import type { Clock } from "../lib/clock.ts";
+import { sleep } from "../lib/poll.ts";
 import type { DockerOverlay } from "./overlay.ts";
 
 /** Resolves once the agent's rules cover the overlay. Rejects with `unavailable` after a limited time. */
@@ -10,6 +11,6 @@ export async function awaitGuard(kernel: Kernel, clock: Clock, { name, bridge, g
     const table = guard && findMissingTable(kernel, guard, bridge);
     if (table === undefined) return;
     if (clock.monotonic() >= deadline) throw missingTableError(name, table);
-    await new Promise<void>((resolve) => clock.schedule(GUARD_POLL_MS, resolve));
+    await sleep(clock, GUARD_POLL_MS);
   }
 }

@@ -30,20 +30,12 @@ export function forgetNeighbors(
 }
 
 function deleteEntries(kernel: Kernel, sandbox: string, ips: readonly Ip[]): void {
-  const netns = kernel.openNetns(sandbox);
+  using netns = kernel.openNetns(sandbox);
   if (netns === undefined) return;
-  try {
-    const container = kernel.within(netns);
-    try {
-      const links = container.links().filter(({ kind }) => kind === "veth");
-      // Most of the entries do not exist, so the errors are expected.
-      container.attempt(
-        links.flatMap(({ name: dev }) => ips.map((ip) => ({ do: "neighbor.delete", neighbor: { dev, ip } }) as const)),
-      );
-    } finally {
-      container.close();
-    }
-  } finally {
-    netns.close();
-  }
+  using container = kernel.within(netns);
+  const links = container.links().filter(({ kind }) => kind === "veth");
+  // Most of the entries do not exist, so the errors are expected.
+  container.attempt(
+    links.flatMap(({ name: dev }) => ips.map((ip) => ({ do: "neighbor.delete", neighbor: { dev, ip } }) as const)),
+  );
 }

@@ -1,7 +1,6 @@
 import { release } from "node:os";
 import { type Check, type CheckResult, withPackets } from "../agent/cli/preflight-check.ts";
 import type { MigrationMode } from "../agent/config/dcos.ts";
-import { listDcosVipChecks } from "../dcos/cli/preflight-dcos.ts";
 import { buildAddCommands } from "../firewall/commands.ts";
 import { buildAllowCommands, findBlockingChains, type RequiredPorts } from "../firewall/host/closed.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
@@ -16,6 +15,7 @@ import { parseIp, parsePrefix } from "../lib/address.ts";
 import { systemClock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { isReleaseAtLeast, type KernelVersion } from "../lib/kernel-release.ts";
+import { listDcosVipChecks } from "./preflight-dcos.ts";
 
 /** Returns the nftables commands that publish a container's host port. */
 function buildHostPortCommands(number: number, address: string, overrides: Partial<HostPortsRequest>): string[] {

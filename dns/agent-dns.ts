@@ -1,7 +1,7 @@
 import type { FactView } from "../facts/view.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Prefix, parseIp } from "../lib/address.ts";
-import { systemClock } from "../lib/clock.ts";
+import type { Clock } from "../lib/clock.ts";
 import { formatEndpoint } from "../lib/endpoint.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
@@ -67,6 +67,7 @@ export interface Handover {
 }
 
 export interface AgentDnsOptions {
+  readonly clock: Clock;
   readonly settings: DnsSettings;
   /** Address pools for virtual IPs. */
   readonly vipRanges: readonly Prefix[];
@@ -96,6 +97,7 @@ export class AgentDns {
   #overlayRanges: readonly Prefix[];
   #upstreams: readonly string[] = [];
   readonly #reconciler: DnsReconciler;
+  readonly #clock: Clock;
   readonly #log: Log;
   readonly #view: FactView;
   readonly #isLoading: () => boolean;
@@ -117,7 +119,20 @@ export class AgentDns {
   #isFrozen = false;
 
   constructor(options: AgentDnsOptions) {
-    const { settings, vipRanges, overlayRanges = [], kernel, log, node, view, mesos, dcosMasters, isLoading } = options;
+    this.#clock = options.clock;
+    const {
+      clock,
+      settings,
+      vipRanges,
+      overlayRanges = [],
+      kernel,
+      log,
+      node,
+      view,
+      mesos,
+      dcosMasters,
+      isLoading,
+    } = options;
     const { workers, cacheBytes, custom } = settings;
     const listen = [...settings.listen, ...(mesos?.listen ?? [])];
     this.#mesosListen = mesos?.listen ?? [];
@@ -157,12 +172,11 @@ export class AgentDns {
     });
     this.#loop = startLoop({
       run: () => this.#reconcile(),
-      clock: systemClock,
+      clock,
       random: Math.random,
       minGapMs: FIRST_RETRY_MS,
       maxGapMs: POLL_INTERVAL_MS,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: { first: FIRST_RETRY_MS, max: MAX_RETRY_MS },
       onFailure: () => {},
     });
   }
@@ -264,7 +278,7 @@ export class AgentDns {
   }
 
   #applyRanges(): void {
-    const steps = runSliced(this.names.ranges([...this.#vipRanges, ...this.#overlayRanges]), systemClock);
+    const steps = runSliced(this.names.ranges([...this.#vipRanges, ...this.#overlayRanges]), this.#clock);
     this.server.publish();
     void steps.then(() => this.#isFrozen || this.server.publish());
   }
@@ -329,7 +343,7 @@ export class AgentDns {
       workers,
       tableBytes: TABLE_BYTES,
       preloadedNames: PRELOADED_NAMES,
-      clock: systemClock,
+      clock: this.#clock,
       log: this.#log,
     });
   }
@@ -378,7 +392,7 @@ export class AgentDns {
     const objects = this.#reconciler.pass();
     if (objects.length > 0 && this.#hasReconciled) {
       this.#log.warn("foreign change repaired", { objects });
-      this.#repairs = [{ at: systemClock.now(), objects }, ...this.#repairs].slice(0, MAX_REPAIR_HISTORY);
+      this.#repairs = [{ at: this.#clock.now(), objects }, ...this.#repairs].slice(0, MAX_REPAIR_HISTORY);
     } else if (objects.length > 0) this.#log.info("DNS set up in the kernel", { objects });
     this.#hasReconciled = true;
   }

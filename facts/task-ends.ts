@@ -1,4 +1,5 @@
 import type { Cancel, Clock } from "../lib/clock.ts";
+import { Deferred } from "../lib/deferred.ts";
 import { every } from "../lib/every.ts";
 import { isEndMarker, stateTimestamp } from "./choose.ts";
 import type { Publisher } from "./publisher.ts";
@@ -49,7 +50,11 @@ export class TaskEnds {
   /** Reports that a joining node may be about to deliver, with their monotonic expiry time. */
   readonly #expected = new Map<string, { readonly at: number; readonly task: Task; readonly until: number }>();
   readonly #cancels: Cancel[];
-  #cancelUpdate: Cancel | undefined;
+  readonly #pendingUpdate = new Deferred(() => {
+    for (const each of this.#reported) this.#updateMarker(each);
+    this.#reported.clear();
+    this.#options.publisher.flush();
+  });
 
   constructor(options: TaskEndsOptions) {
     this.#options = options;
@@ -65,7 +70,7 @@ export class TaskEnds {
   }
 
   stop(): void {
-    this.#cancelUpdate?.();
+    this.#pendingUpdate.cancel();
     for (const cancel of this.#cancels) cancel();
   }
 
@@ -149,12 +154,7 @@ export class TaskEnds {
   #scheduleMarkerUpdate(key: string): void {
     if (!this.#ended.has(key)) return;
     this.#reported.add(key);
-    this.#cancelUpdate ??= this.#options.clock.schedule(0, () => {
-      this.#cancelUpdate = undefined;
-      for (const each of this.#reported) this.#updateMarker(each);
-      this.#reported.clear();
-      this.#options.publisher.flush();
-    });
+    this.#pendingUpdate.request(this.#options.clock, 0);
   }
 
   /** Publishes the end marker if an older report still shows the task as alive. Otherwise withdraws the marker. */

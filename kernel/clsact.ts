@@ -1,8 +1,7 @@
 import { fromCString } from "../lib/bytes.ts";
 import { type Attributes, MessageWriter, readAttributes, readU32 } from "./attribute.ts";
 import type { Kernel, Link } from "./kernel.ts";
-import { NETLINK_ROUTE, type Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { NETLINK_ROUTE, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h, linux/pkt_sched.h and linux/pkt_cls.h. */
 const RTM = { newQdisc: 36, deleteQdisc: 37, getQdisc: 38, newFilter: 44, deleteFilter: 45, getFilter: 46 } as const;
@@ -47,7 +46,7 @@ export interface Qdisc {
 }
 
 export function withRouteSocket<T>(kernel: Kernel, action: (socket: Netlink) => T): T {
-  using socket = kernel.enter(() => openScopedNetlink(NETLINK_ROUTE));
+  using socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
   return action(socket);
 }
 

@@ -1,9 +1,8 @@
 import { formatIp, ipBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { MessageWriter } from "./attribute.ts";
-import { NETLINK_NETFILTER, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
 import { NESTED, u32 } from "./nft/expression.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
 import type { Destination } from "./socket-diag.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
@@ -26,7 +25,7 @@ export interface OpenConnection {
 
 /** Tracks open connections in the current namespace, unless they are tracked already. Returns the number added. */
 export function adoptConnections(connections: readonly OpenConnection[]): number {
-  using socket = openScopedNetlink(NETLINK_NETFILTER);
+  using socket = Netlink.open(NETLINK_NETFILTER);
   const errors = socket.transact(connections.map((connection) => encodeRequest(connection, writeNewState, true)));
   const adopted = connections.filter((_, index) => errors[index] === undefined);
   // Kernels disagree on whether a new entry's status must include IPS_CONFIRMED, so a second request sets it.

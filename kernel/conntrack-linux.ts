@@ -66,16 +66,12 @@ export function openConntrack(enter: <T>(action: () => T) => T): Conntrack & { c
       return deleteRequests.length === 0 ? 0 : finishDeletion(socket().transact(deleteRequests));
     },
     async deleteAsync(family, match, only) {
-      const dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
-      try {
-        const deleteRequests = await dedicatedSocket.dumpAsync(
-          buildDumpRequest(family, only),
-          createDeleteMapper(family, match),
-        );
-        return deleteRequests.length === 0 ? 0 : finishDeletion(dedicatedSocket.transact(deleteRequests));
-      } finally {
-        dedicatedSocket.close();
-      }
+      using dedicatedSocket = enter(() => Netlink.open(NETLINK_NETFILTER));
+      const deleteRequests = await dedicatedSocket.dumpAsync(
+        buildDumpRequest(family, only),
+        createDeleteMapper(family, match),
+      );
+      return deleteRequests.length === 0 ? 0 : finishDeletion(dedicatedSocket.transact(deleteRequests));
     },
     deleteUnanswered(family, matchSource) {
       const deleteRequests = socket().dump(buildDumpRequest(family), (answer) => {

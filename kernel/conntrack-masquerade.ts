@@ -10,8 +10,7 @@ import {
   writeTuple,
 } from "./conntrack-linux.ts";
 import type { Kernel } from "./kernel.ts";
-import { NETLINK_NETFILTER, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "./netlink.ts";
 
 /** Constants from linux/netfilter/nfnetlink_conntrack.h, nf_conntrack_common.h and nf_conntrack_tcp.h. */
 const IPCTNL_MSG_CT_NEW = 1 << 8;
@@ -32,7 +31,7 @@ const NESTED = 0x8000;
  * Affects the connections that are masqueraded as `address` and whose server matches. Returns their number.
  */
 export function pinMasqueradedFlows(kernel: Kernel, address: Ip, matchServer: (server: Ip) => boolean): number {
-  using socket = kernel.enter(() => openScopedNetlink(NETLINK_NETFILTER));
+  using socket = kernel.enter(() => Netlink.open(NETLINK_NETFILTER));
   const pairs = socket.dump(buildDumpRequest(address.family), (message): Request[] | undefined => {
     const attributes = messageAttributes(message);
     const [original, reply] = [decodeTuple(attributes.get(CTA.original)), decodeTuple(attributes.get(CTA.reply))];
@@ -61,7 +60,7 @@ function encodeEntry(attributes: Attributes, original: Tuple, reply: Tuple): Uin
   writer.u8(AF[original.source.family]).u8(0).u16(0);
   writeTuple(writer, CTA.original, original);
   // The kernel applies the translations to the reply direction.
-  writeTuple(writer, CTA.reply, invert(original));
+  writeTuple(writer, CTA.reply, invertTuple(original));
   writeTranslation(writer, CTA.snat, reply.destination, reply.destinationPort);
   if (hasDnat) writeTranslation(writer, CTA.dnat, reply.source, reply.sourcePort);
   writer.attribute(CTA.status, Uint8Array.of(0, 0, 0, status & (STATUS.seenReply | STATUS.assured | STATUS.confirmed)));
@@ -82,7 +81,7 @@ function writeTcpInfo(writer: MessageWriter, state: Uint8Array): void {
   );
 }
 
-function invert({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Tuple {
+export function invertTuple({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Tuple {
   return {
     protocol,
     source: destination,

@@ -2,11 +2,10 @@ import { contains, formatIp, formatPrefix, type Ip, ipFromBytes, type Prefix } f
 import { fromCString } from "../lib/bytes.ts";
 import { AF } from "./address.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16, readU32 } from "./attribute.ts";
-import { type Message, NETLINK_ROUTE, type Netlink, NLM_F_REQUEST } from "./netlink.ts";
+import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 import { RT_TABLE_MAIN } from "./route.ts";
 import type { RoutedPacket } from "./route-lookup.ts";
 import { encodeRuleDump } from "./rule.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
 
 // A route lookup names neither the policy rule that it used nor a route that rejects the packet. This file reads all
 // rules and routes that apply to a packet, of any type and from any program, and repeats the kernel's selection.
@@ -86,7 +85,7 @@ export function isRejection(typeOrAction: string | undefined): boolean {
 /** Reads the current namespace. */
 export function readFib(packet: RoutedPacket): Fib {
   const { family } = packet.to;
-  using socket = openScopedNetlink(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "list routes and policy rules";
   const incoming = packet.incoming === undefined ? "lo" : socket.linkName(packet.incoming);
   const rules = socket.dump({ message: encodeRuleDump(family), tried }, (each) => decodeRule(each, packet, incoming));

@@ -6,13 +6,8 @@ export function inNamespace<T>(
   path: string,
   action: (inner: Kernel, netns: Netns) => T,
 ): T | undefined {
-  const netns = kernel.openNetns(path);
+  using netns = kernel.openNetns(path);
   if (netns === undefined) return undefined;
-  const inner = kernel.within(netns);
-  try {
-    return action(inner, netns);
-  } finally {
-    inner.close();
-    netns.close();
-  }
+  using inner = kernel.within(netns);
+  return action(inner, netns);
 }

@@ -252,7 +252,7 @@ export type Operation =
   | { readonly do: "fdb.delete"; readonly entry: FdbEntry };
 
 /** An open network namespace handle. Handles to the same namespace have the same `id`. */
-export interface Netns {
+export interface Netns extends Disposable {
   /** The path that was opened, for use in messages. */
   readonly path: string;
   /** The namespace's device and inode numbers. */
@@ -272,7 +272,7 @@ export interface Watch {
  * Methods are synchronous because requests take microseconds and because a thread must return to its own namespace
  * before it yields to the event loop. Failures are NetErrors with the errno name and the kernel's message.
  */
-export interface Kernel {
+export interface Kernel extends Disposable {
   /**
    * Applies operations in order, in batches where possible, and continues after failures. Returns one entry per
    * operation: an error, or undefined on success. An operation may refer to a link created earlier in the same call.

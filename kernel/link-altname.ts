@@ -1,7 +1,6 @@
 import { MessageWriter } from "./attribute.ts";
 import type { Kernel } from "./kernel.ts";
-import { NETLINK_ROUTE, NLM_F_REQUEST } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h and linux/if_link.h. */
 const RTM_NEWLINKPROP = 108;
@@ -16,6 +15,6 @@ export function addAlternativeName(kernel: Kernel, index: number, name: string):
   message.u32(0).u32(index).u32(0).u32(0);
   message.nest(IFLA_PROP_LIST | NLA_F_NESTED, (list) => list.attributeText(IFLA_ALT_IFNAME, name));
   const request = { message: message.finish(), tried: () => `add the alternative name ${name}` };
-  using socket = kernel.enter(() => openScopedNetlink(NETLINK_ROUTE));
+  using socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
   return socket.transact([request])[0];
 }

@@ -3,7 +3,6 @@ import { MessageWriter, readAttributes, readU32 } from "./attribute.ts";
 import type { Link, Mac, Netns } from "./kernel.ts";
 import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
 import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
 
 /** Constants from linux/if_link.h, linux/rtnetlink.h and linux/net_namespace.h. */
 const IFLA_LINK_NETNSID = 37;
@@ -19,7 +18,7 @@ const HEADER = 4;
  * because they are unique only within a namespace.
  */
 export function isPeerInNetns(index: number, netns: Netns): boolean {
-  using socket = openScopedNetlink(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "find the namespace of a link's peer";
   const peerNsid = socket.get(
     { message: encodeLinkGet(index), tried },
@@ -30,7 +29,7 @@ export function isPeerInNetns(index: number, netns: Netns): boolean {
 
 /** Returns the ID by which the current namespace knows `netns`. */
 export function readNetnsId(netns: Netns): number | undefined {
-  using socket = openScopedNetlink(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "read the ID of a network namespace";
   const request = new MessageWriter(RTM_GETNSID, NLM_F_REQUEST).u32(0);
   request.attributeU32(NETNSA_FD, (netns as OpenNetns).descriptor);
@@ -39,7 +38,7 @@ export function readNetnsId(netns: Netns): number | undefined {
 
 /** Lists all links of the current namespace. `netnsId` is set if the link's peer is in another namespace. */
 export function listPeerNetnsIds(): { readonly link: Link; readonly netnsId: number | undefined }[] {
-  using socket = openScopedNetlink(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   const decodeId = createU32Decoder(LINK_HEADER, IFLA_LINK_NETNSID);
   return socket.dump({ message: encodeLinkDump(), tried: () => "list links" }, (message) => ({
     link: decodeLink(message),

@@ -5,8 +5,7 @@ import { type Attributes, readAttributes, readU16, readU32 } from "./attribute.t
 import type { Mac } from "./kernel.ts";
 import { encodeLinkGet } from "./link.ts";
 import { encodeFdbDump, encodeNeighborDump } from "./neighbor.ts";
-import { type Message, NETLINK_ROUTE, type Netlink } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
 
 // Link layer state that only the diagnosis and probes read. All functions use the current namespace.
 
@@ -95,6 +94,6 @@ function tried(): string {
 }
 
 function query<T>(action: (socket: Netlink) => T): T {
-  using socket = openScopedNetlink(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   return action(socket);
 }

@@ -275,6 +275,10 @@ class LinuxKernel implements Kernel {
     this.ipvsClient = undefined;
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   private get routeSocket(): Netlink {
     this.socket ??= this.enter(() => Netlink.open(NETLINK_ROUTE));
     return this.socket;

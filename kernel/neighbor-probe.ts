@@ -2,8 +2,7 @@ import { formatIp, type Ip } from "../lib/address.ts";
 import type { Kernel, Link } from "./kernel.ts";
 import { readLinkFlags } from "./link-state.ts";
 import { decodeResolution, encodeNeighborDump, encodeNeighborUse, type Resolution } from "./neighbor.ts";
-import { NETLINK_ROUTE } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { NETLINK_ROUTE, Netlink } from "./netlink.ts";
 
 const POLL_INTERVAL_MS = 500;
 /** By default, the kernel gives up after 3 s, or after 8 s if it has a stale entry. */
@@ -22,7 +21,7 @@ export async function probeNeighbors(
   // A point-to-point link has one entry for all addresses.
   if (kernel.enter(() => readLinkFlags(index))?.isArpOff)
     return addresses.map((ip) => ({ ip, state: "resolved", mac: undefined }));
-  using socket = kernel.enter(() => openScopedNetlink(NETLINK_ROUTE));
+  using socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
   const tried = (): string => `resolve neighbors on ${name}`;
   const pending = new Map(addresses.map((ip) => [formatIp(ip), ip]));
   const collect = (...states: Resolution["state"][]): Resolution[] =>

@@ -302,6 +302,10 @@ export class Netlink {
     trySystemCall("close", this.descriptor);
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   /** Closes the socket on another thread. After an nftables change, closing waits for an RCU grace period. */
   closeAsync(): Promise<void> {
     const { close } = require("node:fs") as typeof import("node:fs");

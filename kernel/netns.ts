@@ -57,6 +57,9 @@ function openIf(path: string, isAccepted: (descriptor: number) => boolean): Open
       if (open) trySystemCall("close", descriptor);
       open = false;
     },
+    [Symbol.dispose]() {
+      this.close();
+    },
   };
 }
 

@@ -45,3 +45,8 @@ export function neighborKey({ dev, ip }: Pick<Neighbor, "dev" | "ip">): string {
 export function fdbKey({ dev, mac }: Pick<FdbEntry, "dev" | "mac">): string {
   return `${dev} ${mac}`;
 }
+
+export function subtract<T>(items: readonly T[], others: readonly T[], identify: (item: T) => string): T[] {
+  const keys = new Set(others.map(identify));
+  return items.filter((item) => !keys.has(identify(item)));
+}

@@ -50,19 +50,15 @@ function replaceRoot(kernel: Kernel, dev: string, kind: string, addOptions: (mes
   // struct tcmsg: family, link, handle, parent, info.
   message.u32(0).u32(index).u32(0).u32(TC_H_ROOT).u32(0).attributeText(TCA_KIND, kind);
   addOptions(message);
-  const socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
-  try {
-    const [error] = socket.transact([{ message: message.finish(), tried: () => tried }]);
-    if (error instanceof NetError && error.errno === "ENOENT") {
-      const remedy = `load or build the kernel module sch_${kind}`;
-      throw new NetError("unsupported", {
-        tried,
-        said: "the kernel does not support this queueing discipline",
-        remedy,
-      });
-    }
-    if (error !== undefined) throw error;
-  } finally {
-    socket.close();
+  using socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
+  const [error] = socket.transact([{ message: message.finish(), tried: () => tried }]);
+  if (error instanceof NetError && error.errno === "ENOENT") {
+    const remedy = `load or build the kernel module sch_${kind}`;
+    throw new NetError("unsupported", {
+      tried,
+      said: "the kernel does not support this queueing discipline",
+      remedy,
+    });
   }
+  if (error !== undefined) throw error;
 }

@@ -2,8 +2,7 @@ import { type Ip, ipBytes } from "../lib/address.ts";
 import { hasErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU32 } from "./attribute.ts";
-import { type Message, NETLINK_ROUTE, type Netlink, NLM_F_REQUEST } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { type Message, NETLINK_ROUTE, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 
 /** Constants from linux/rtnetlink.h. */
 const RTM_GETROUTE = 26;
@@ -47,7 +46,7 @@ export interface RouteLookupResult {
  * undefined for an unroutable packet.
  */
 export function lookUpRoutes(packets: readonly RoutedPacket[]): (RouteLookupResult | undefined)[] {
-  using socket = openScopedNetlink(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   return packets.map((packet) => lookUp(socket, packet));
 }
 

@@ -196,6 +196,10 @@ export class SocketDiag {
   close(): void {
     this.netlink.close();
   }
+
+  [Symbol.dispose](): void {
+    this.close();
+  }
 }
 
 const noId = new Uint8Array(ID_BYTES);

@@ -14,8 +14,7 @@ import {
 } from "./attribute.ts";
 import { GENL_HEADER_LENGTH, resolveGenericFamily, startGenericMessage } from "./genetlink.ts";
 import type { Kernel } from "./kernel.ts";
-import { NETLINK_GENERIC, type Netlink } from "./netlink.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
+import { NETLINK_GENERIC, Netlink } from "./netlink.ts";
 import { encodeSocketAddress } from "./socket.ts";
 import type {
   Wireguard,
@@ -59,7 +58,7 @@ export function hasKernelWireguard(kernel: Pick<Kernel, "enter">): boolean {
 }
 
 function withFamily<T>(kernel: Pick<Kernel, "enter">, action: (socket: Netlink, family: number) => T): T {
-  using socket = kernel.enter(() => openScopedNetlink(NETLINK_GENERIC));
+  using socket = kernel.enter(() => Netlink.open(NETLINK_GENERIC));
   return action(socket, resolveGenericFamily(socket, "wireguard", "load the WireGuard module (modprobe wireguard)"));
 }
 

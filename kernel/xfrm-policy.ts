@@ -2,9 +2,8 @@ import { contains, formatPrefix, type Ip, ipFromBytes } from "../lib/address.ts"
 import { hasErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU16, readU16Network, readU32 } from "./attribute.ts";
-import { type Message, NLM_F_REQUEST } from "./netlink.ts";
+import { type Message, Netlink, NLM_F_REQUEST } from "./netlink.ts";
 import type { RoutedPacket } from "./route-lookup.ts";
-import { openScopedNetlink } from "./scoped-netlink.ts";
 
 /** Constants from linux/netlink.h and linux/xfrm.h. */
 const NETLINK_XFRM = 6;
@@ -58,7 +57,7 @@ function readDirection({ payload }: Message): (typeof DIRECTIONS)[number] | unde
 }
 
 function dumpPolicies<T>(decode: (message: Message) => T | undefined): T[] {
-  using socket = openScopedNetlink(NETLINK_XFRM);
+  using socket = Netlink.open(NETLINK_XFRM);
   const message = new MessageWriter(XFRM_MSG_GETPOLICY, NLM_F_REQUEST).finish();
   return socket.dump({ message, tried: () => "list the IPsec policies" }, decode);
 }

@@ -4,6 +4,7 @@ import type { FactView } from "../facts/view.ts";
 import { equalIp, type Ip, parseIp } from "../lib/address.ts";
 import type { SharedClaim } from "../lib/bindings.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
+import { Deferred } from "../lib/deferred.ts";
 import { messageOf } from "../lib/error.ts";
 import { every, scheduleWithin, WAKE_UP_MS } from "../lib/every.ts";
 import { type Log, truncateList } from "../lib/log.ts";
@@ -42,8 +43,7 @@ const STARTUP_TICK_MS = 250;
 const DRIFT_CHECK_MS = 2000;
 const IDLE_GAP_FACTOR = 100;
 const MIN_GAP_MS = 200;
-const FIRST_RETRY_MS = 500;
-const MAX_RETRY_MS = 4000;
+const BACKOFF_MS = { first: 500, max: 4000 };
 const MAX_REPAIRS = 20;
 const MAX_REPAIR_OBJECTS = 20;
 
@@ -93,7 +93,7 @@ export class Vips implements VipReport {
   /** Changes waiting for the next batch. */
   readonly #pendingChanges = new Map<string, ServiceChange>();
   readonly #changedNames = new Set<string>();
-  #cancelBatch: Cancel | undefined;
+  readonly #pendingBatch = new Deferred(() => this.#applyBatch());
   #firstUpdateAt = 0;
   #wasComplete = false;
   #isSettled = false;
@@ -145,8 +145,7 @@ export class Vips implements VipReport {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: 3_600_000,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => this.#handleFailure(error),
     });
   }
@@ -286,7 +285,7 @@ export class Vips implements VipReport {
     this.#isStopped = true;
     for (const cancel of this.#cancels) cancel();
     this.#retired.clear();
-    this.#cancelBatch?.();
+    this.#pendingBatch.cancel();
     this.#cancelNextPass?.();
     await this.#loop.stop();
     this.#options.chosen.dataplane.close();
@@ -317,10 +316,7 @@ export class Vips implements VipReport {
     if (this.#pendingChanges.size === 0) this.#firstUpdateAt = clock.monotonic();
     for (const [name, change] of services) this.#pendingChanges.set(name, change);
     for (const { name } of names) this.#changedNames.add(name);
-    this.#cancelBatch ??= clock.schedule(BATCH_DELAY_MS, () => {
-      this.#cancelBatch = undefined;
-      this.#applyBatch();
-    });
+    this.#pendingBatch.request(clock, BATCH_DELAY_MS);
   }
 
   /** Applies a batch incrementally, in order: claims, DNS withdrawals, kernel changes, DNS additions. */

@@ -100,8 +100,7 @@ export class Balancer {
       random,
       minGapMs: DEBOUNCE_MS,
       maxGapMs: DRIFT_INTERVAL_MS,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: { first: FIRST_RETRY_MS, max: MAX_RETRY_MS },
       onFailure: (error) => this.#handleFailure(error),
     });
   }

@@ -2,7 +2,7 @@ import { readdirSync } from "node:fs";
 import type { Output } from "../agent/cli/output.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { NetError } from "../lib/error.ts";
-import type { FileLock, Files } from "../lib/files.ts";
+import type { Files } from "../lib/files.ts";
 import { readText } from "../lib/text-file.ts";
 import { type LabLayout, labLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
@@ -90,7 +90,7 @@ export async function inNamespace<T>(
   path: string,
   action: (kernel: Kernel) => T | Promise<T>,
 ): Promise<T> {
-  const netns = kernel.openNetns(path);
+  using netns = kernel.openNetns(path);
   if (netns === undefined) {
     throw new NetError("not-found", {
       tried: `enter the network namespace ${path}`,
@@ -98,18 +98,13 @@ export async function inNamespace<T>(
       remedy: "remove the lab with `dcos-net lab down`, then start it again",
     });
   }
-  const inside = kernel.within(netns);
-  try {
-    return await action(inside);
-  } finally {
-    inside.close();
-    netns.close();
-  }
+  using inside = kernel.within(netns);
+  return await action(inside);
 }
 
 /** Runs `action` while no other command changes the lab. */
 export async function withLabLock<T>({ files }: LabContext, layout: LabLayout, action: () => Promise<T>): Promise<T> {
-  const lock: FileLock = files.lock(layout.lock, MAX_STEP_MS);
+  const lock = files.lock(layout.lock, MAX_STEP_MS);
   try {
     return await action();
   } finally {

@@ -302,3 +302,7 @@ function longestZeroRun(groups: readonly number[]): { start: number; length: num
 export function isLoopback({ family, value }: Ip): boolean {
   return family === 6 ? value === 1n : value >> 24n === 127n;
 }
+
+export function sameIp(a: Ip | undefined, b: Ip | undefined): boolean {
+  return a === undefined || b === undefined ? a === b : equalIp(a, b);
+}

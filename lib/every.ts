@@ -64,14 +64,7 @@ export function every(clock: Clock, gapMs: number, action: (lateMs: number) => v
 }
 
 function everyInScope(scope: ClockScope, gapMs: number, action: (lateMs: number) => void): Cancel {
-  const stopTimer = every(scope.parent, gapMs, (lateMs) => {
-    try {
-      action(lateMs);
-      scope.report(cancel, undefined);
-    } catch (error) {
-      scope.report(cancel, messageOf(error));
-    }
-  });
+  const stopTimer = every(scope.parent, gapMs, (lateMs) => runInScope(scope, cancel, () => action(lateMs)));
   const cancel = (): void => {
     stopTimer();
     scope.report(cancel, undefined);
@@ -90,4 +83,16 @@ export function scheduleWithin(clock: Clock, maxDelayMs: number, action: () => v
   if (maxDelayMs < 2 * WAKE_UP_MS) return clock.schedule(maxDelayMs, action);
   const due = Math.floor((clock.monotonic() + maxDelayMs) / WAKE_UP_MS) * WAKE_UP_MS;
   return scheduleShared(clock.scope?.parent ?? clock, due, () => action());
+}
+
+/** Runs a timer's action unless the scope has ended, and reports its error to the scope. */
+export function runInScope(scope: ClockScope | undefined, timer: object, action: () => void): void {
+  if (scope?.signal.aborted) return;
+  try {
+    action();
+    scope?.report(timer, undefined);
+  } catch (error) {
+    if (scope === undefined) throw error;
+    scope.report(timer, messageOf(error));
+  }
 }

@@ -1,4 +1,4 @@
-import { backoffMs } from "./backoff.ts";
+import { type Backoff, backoffMs } from "./backoff.ts";
 import type { Cancel, Clock } from "./clock.ts";
 import { scheduleWithin, WAKE_UP_MS } from "./every.ts";
 
@@ -12,10 +12,8 @@ export interface LoopOptions {
   readonly minGapMs: number;
   /** Maximum idle time between passes. */
   readonly maxGapMs: number;
-  /** Maximum delay before the first retry. It doubles with each consecutive failure. */
-  readonly firstRetryMs: number;
-  /** Upper limit of the retry delay. */
-  readonly maxRetryMs: number;
+  /** The retry delays. By default, they grow from `minGapMs` to `maxGapMs`. */
+  readonly backoff?: Backoff;
   /** Called after each failed pass with the delay until the retry. */
   readonly onFailure: (error: unknown, retryMs: number) => void;
 }
@@ -43,13 +41,13 @@ export interface Loop {
 }
 
 /**
- * Starts a reconciliation loop with these guarantees: 1. The first pass starts in the next event loop iteration. Passes
- * never overlap. 2. Every request is followed by a complete pass, even if the request arrives during a pass. Requests
- * are coalesced. 3. Passes, including retries, start at least `minGapMs` apart, except after `requestUrgently`. 4.
- * Without requests, a pass starts at most `maxGapMs` after the previous pass ends. 5. Failed passes are retried with
- * exponential backoff from `firstRetryMs` to `maxRetryMs`. Random jitter shortens each delay by up to 50%, so that
- * nodes do not retry in lockstep. 6. A request does not shorten the retry delay, so that requests cannot cause rapid
- * retries of a failing kernel operation. 7. No pass starts after `stop`, or after the clock's scope has ended.
+ * Starts a reconciliation loop. Its first pass starts in the next event loop iteration.
+ * 1. Passes never overlap. They start at least `minGapMs` apart, except after `requestUrgently`.
+ * 2. Every request is followed by a complete pass, even if the request arrives during a pass. Requests are coalesced.
+ * 3. Without requests, a pass starts at most `maxGapMs` after the previous pass ends.
+ * 4. Failed passes are retried with backoff and jitter. A request does not shorten the delay, so that requests cannot
+ *    cause rapid retries of a failing kernel operation.
+ * 5. No pass starts after `stop`, or after the clock's scope has ended.
  */
 export function startLoop(options: LoopOptions): Loop {
   return new Runner(options);
@@ -148,10 +146,11 @@ class Runner implements Loop {
   }
 
   #handleFailure(error: unknown): void {
-    const { clock, random, firstRetryMs: first, maxRetryMs: max, minGapMs, onFailure } = this.#options;
+    const { clock, random, minGapMs, maxGapMs, onFailure } = this.#options;
+    const backoff = this.#options.backoff ?? { first: minGapMs, max: maxGapMs };
     this.#failures += 1;
     this.#failuresInARow += 1;
-    const retryMs = Math.max(minGapMs, backoffMs({ first, max }, this.#failuresInARow, random));
+    const retryMs = Math.max(minGapMs, backoffMs(backoff, this.#failuresInARow, random));
     this.#notBefore = clock.monotonic() + retryMs;
     onFailure(error, retryMs);
   }

@@ -72,6 +72,16 @@ export class Retries {
     });
   }
 
+  /** Runs `work` and records its outcome with `note`. */
+  track(what: string, work: () => void): void {
+    try {
+      work();
+      this.note(what, undefined);
+    } catch (error) {
+      this.note(what, messageOf(error));
+    }
+  }
+
   list(): readonly PendingRetry[] {
     return [...this.#pending.values()];
   }

@@ -13,7 +13,7 @@ import type {
   VxlanSpec,
 } from "../kernel/kernel.ts";
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
-import { equalIp, firstAddress, hostPrefix, type Ip } from "../lib/address.ts";
+import { equalIp, firstAddress, hostPrefix, sameIp } from "../lib/address.ts";
 import { isCanaryLink } from "../lib/canary.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
@@ -411,11 +411,7 @@ function planRouteChanges(route: Route, present: readonly Route[], desired: Desi
 function sameRoute(wanted: Route, found: Route, { scope }: DesiredState): boolean {
   const hasProtocol = found.protocol === wanted.protocol || (scope.isShared && found.protocol === DCOS_ROUTE_PROTOCOL);
   const isSame = wanted.dev === found.dev && hasProtocol && found.mtu === wanted.mtu;
-  return isSame && sameGateway(wanted.gateway, found.gateway);
-}
-
-function sameGateway(a: Ip | undefined, b: Ip | undefined): boolean {
-  return a === undefined || b === undefined ? a === b : equalIp(a, b);
+  return isSame && sameIp(wanted.gateway, found.gateway);
 }
 
 function planIsolation(desired: DesiredState, observed: KernelState): readonly string[] {

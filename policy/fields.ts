@@ -1,3 +1,4 @@
+import { MAX_POLICY_BYTES } from "../cluster/definition/kinds/policy.ts";
 import { findClosestMatch } from "../lib/nearest.ts";
 import { isObject } from "../lib/object.ts";
 

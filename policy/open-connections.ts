@@ -30,22 +30,18 @@ export function* adoptBridgedConnections(kernel: Kernel, bridges: readonly strin
 
 /** The server is the end that listens on its port. If neither end does, it is the end with the lower port. */
 function collectConnections(netns: OpenNetns, subnets: readonly Prefix[], found: Map<string, OpenConnection>): void {
-  const sockets = inNetns(netns, () => SocketDiag.open());
-  try {
-    const bridged = sockets
-      .established()
-      .filter(({ local, peer }) => subnets.some((subnet) => isBetweenContainers(subnet, local, peer)));
-    if (bridged.length === 0) return;
-    const listening = new Set(sockets.listening().map(({ protocol, port }) => `${protocol} ${port}`));
-    for (const { protocol, local, peer } of bridged) {
-      const key = [protocol, ...[local, peer].map(({ ip, port }) => `${ip.value} ${port}`).sort()].join();
-      const isListening = listening.has(`${protocol} ${local.port}`);
-      if (!isListening && found.has(key)) continue;
-      const [client, server] = isListening || local.port < peer.port ? [peer, local] : [local, peer];
-      found.set(key, { protocol, client, server });
-    }
-  } finally {
-    sockets.close();
+  using sockets = inNetns(netns, () => SocketDiag.open());
+  const bridged = sockets
+    .established()
+    .filter(({ local, peer }) => subnets.some((subnet) => isBetweenContainers(subnet, local, peer)));
+  if (bridged.length === 0) return;
+  const listening = new Set(sockets.listening().map(({ protocol, port }) => `${protocol} ${port}`));
+  for (const { protocol, local, peer } of bridged) {
+    const key = [protocol, ...[local, peer].map(({ ip, port }) => `${ip.value} ${port}`).sort()].join();
+    const isListening = listening.has(`${protocol} ${local.port}`);
+    if (!isListening && found.has(key)) continue;
+    const [client, server] = isListening || local.port < peer.port ? [peer, local] : [local, peer];
+    found.set(key, { protocol, client, server });
   }
 }
 

@@ -52,5 +52,5 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
   const readExhibitor = async (url: string) => (await import("./exhibitor.ts")).readExhibitorMasters(url, lookUpHost);
   const probeHost = (address: string) => probeMesosHost(kernel, clock, address);
-  return startClusterMode({ ...options, probeHost, reachesAny, lookUpHost, readExhibitor, kernel });
+  return startClusterMode({ ...options, probeHost, reachesAny, lookUpHost, readExhibitor, kernel, clock });
 }

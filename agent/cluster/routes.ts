@@ -5,7 +5,7 @@ import { changeNode, moveStore, showStore } from "../http/masters.ts";
 import { listClusterHosts } from "../http/nodes.ts";
 import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
-import { get, ok, post, watchable, withoutQuery } from "../http/route-builders.ts";
+import { getJson, ok, post, watchable, watchJson } from "../http/route-builders.ts";
 import { secretRoutes } from "../http/secrets.ts";
 import type { ApiState } from "../http/state.ts";
 import { buildTaskPage } from "../http/tasks.ts";
@@ -22,16 +22,10 @@ export function clusterRoutes(state: ApiState): Route[] {
     post("/v1/nodes/promote", (body) => changeNode(state, "promote", body)),
     post("/v1/nodes/demote", (body) => changeNode(state, "demote", body)),
     post("/v1/nodes/renumber", (body) => changeNode(state, "renumber", body)),
-    get("/v1/store", async ({ query }) => {
-      readQuery(query, []);
-      return ok(await showStore(state));
-    }),
+    getJson("/v1/store", () => showStore(state)),
     post("/v1/store", (body) => moveStore(state, body)),
     ...secretRoutes(state),
-    watchable(
-      "/v1/drains",
-      withoutQuery(() => listDrainEntries(state)),
-    ),
+    watchJson("/v1/drains", () => listDrainEntries(state)),
     post("/v1/drains", (body) => changeDrain(state, body)),
     watchable("/v1/tasks", ({ query }) => ok(buildTaskPage(state, query))),
     watchable("/v1/facts", ({ query }) => ok(buildFactPage(state, query))),

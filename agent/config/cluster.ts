@@ -2,58 +2,70 @@ import { choice, clusterDefault, integer, list, live, optionalPath, path, since,
 
 /** Node discovery, authentication and subnet allocation settings. */
 export const CLUSTER_SETTINGS = {
-...since("eb7dac5", {
-nodes_file: path("/etc/dcos-net/nodes.json", "File that defines the nodes and overlays of a static cluster."),
-nodes_poll_ms: integer(1000, "ms", 100, 60_000, "Interval between checks for changes to the nodes file."),
-cluster_secret_file: {
-...live(optionalPath(
-    "Cluster secret file: at least 16 bytes, readable only by root. If set, gossip replaces nodes_file.",
-  )),
-// Adding or removing the secret switches between gossip and a static cluster.
-fixedPart: (config: { cluster_secret_file: string }) => config.cluster_secret_file === ""},
-old_cluster_secret_file: live(optionalPath(
-    "File with a second secret to accept during secret rotation, if the file exists.",
-  )),
-cluster_identity: text("", "Optional cluster name. Nodes with a different or missing name are rejected."),
-join: live(list(
-    "",
-    "Nodes to join through, usually the masters, as HOST[:PORT] with an IP address or hostname. The default port is gossip_port.",
-    4000,
-  )),
-advertise_address: text(
-    "",
-    "IPv4 or IPv6 address that other nodes connect to. If empty, the source address of the route to them is used.",
-  ),
-gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
-gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
-overlay_network_file: live(optionalPath(
-    "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
-  )),
-overlay_subnets: choice(
-    ["by-role", "yes", "no"],
-    "by-role",
-    "Whether this node gets container subnets: yes, no or by-role (agents do, masters do not).",
-  ),
-overlay_store: text(
-    "file",
-    "Masters only. Allocation store: file for a single master, or zk://[user:password@]host:port,.../path.",
-    4000,
-  ),
-overlay_mtu: clusterDefault(integer(0, "bytes", 0, 65_535, "MTU of bridges and containers. 0 derives it from the underlay link.")),
-vxlan_vni: {
-...uniform(integer(1024, "number", 1, 16_777_215, "VXLAN network identifier. Must match on all nodes.")),
-inDcosMode: { values: [1024], reason: "DC/OS supports no other value" }},
-vxlan_port: {
-...uniform(integer(64_000, "port", 1, 65_535, "VXLAN UDP port. Must match on all nodes.")),
-inDcosMode: { values: [64_000], reason: "DC/OS supports no other value" }},
-}),
-...since("0.4.0", {
-secret_passphrase: {
-...choice(
-    ["on", "off"],
-    "on",
-    "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
-  ),
-inherited: { value: "off", keeps: "a secret that starts with scrypt: produces the same key as before" }},
-}),
+  ...since("eb7dac5", {
+    nodes_file: path("/etc/dcos-net/nodes.json", "File that defines the nodes and overlays of a static cluster."),
+    nodes_poll_ms: integer(1000, "ms", 100, 60_000, "Interval between checks for changes to the nodes file."),
+    cluster_secret_file: {
+      ...live(
+        optionalPath(
+          "Cluster secret file: at least 16 bytes, readable only by root. If set, gossip replaces nodes_file.",
+        ),
+      ),
+      // Adding or removing the secret switches between gossip and a static cluster.
+      fixedPart: (config: { cluster_secret_file: string }) => config.cluster_secret_file === "",
+    },
+    old_cluster_secret_file: live(
+      optionalPath("File with a second secret to accept during secret rotation, if the file exists."),
+    ),
+    cluster_identity: text("", "Optional cluster name. Nodes with a different or missing name are rejected."),
+    join: live(
+      list(
+        "",
+        "Nodes to join through, usually the masters, as HOST[:PORT] with an IP address or hostname. The default port is gossip_port.",
+        4000,
+      ),
+    ),
+    advertise_address: text(
+      "",
+      "IPv4 or IPv6 address that other nodes connect to. If empty, the source address of the route to them is used.",
+    ),
+    gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
+    gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
+    overlay_network_file: live(
+      optionalPath(
+        "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
+      ),
+    ),
+    overlay_subnets: choice(
+      ["by-role", "yes", "no"],
+      "by-role",
+      "Whether this node gets container subnets: yes, no or by-role (agents do, masters do not).",
+    ),
+    overlay_store: text(
+      "file",
+      "Masters only. Allocation store: file for a single master, or zk://[user:password@]host:port,.../path.",
+      4000,
+    ),
+    overlay_mtu: clusterDefault(
+      integer(0, "bytes", 0, 65_535, "MTU of bridges and containers. 0 derives it from the underlay link."),
+    ),
+    vxlan_vni: {
+      ...uniform(integer(1024, "number", 1, 16_777_215, "VXLAN network identifier. Must match on all nodes.")),
+      inDcosMode: { values: [1024], reason: "DC/OS supports no other value" },
+    },
+    vxlan_port: {
+      ...uniform(integer(64_000, "port", 1, 65_535, "VXLAN UDP port. Must match on all nodes.")),
+      inDcosMode: { values: [64_000], reason: "DC/OS supports no other value" },
+    },
+  }),
+  ...since("0.4.0", {
+    secret_passphrase: {
+      ...choice(
+        ["on", "off"],
+        "on",
+        "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
+      ),
+      inherited: { value: "off", keeps: "a secret that starts with scrypt: produces the same key as before" },
+    },
+  }),
 };

@@ -1,16 +1,15 @@
-import { isKey, type Key, listKeys, type Schema, suggestKey } from "./schema.ts";
 import { findDuplicateKeys, readDocument, syntaxForPath } from "../../lib/document.ts";
 import { DocumentError, formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import { findDcosModeConflict } from "./dcos-mode.ts";
 import type { Setting } from "./kinds.ts";
+import { isKey, type Key, listKeys, type Schema, suggestKey } from "./schema.ts";
 
 /** Used if `--config` is absent. The file is optional. */
 export const DEFAULT_CONFIG_FILE = "/etc/dcos-net/config.json";
 const ENVIRONMENT_PREFIX = "DCOS_NET_";
 const DEFAULT_PREFIX = `${ENVIRONMENT_PREFIX}DEFAULT_`;
-
 
 /** A validated value for every key. */
 export type Config = { readonly [K in Key]: Schema[K]["fallback"] };
@@ -36,7 +35,6 @@ export interface Settings {
   readonly warnings: readonly string[];
 }
 
-
 /** Environment variable that overrides a key: `DCOS_NET_RUN_DIR` for `run_dir`. */
 export function environmentVariable(key: Key): string {
   return `${ENVIRONMENT_PREFIX}${key.toUpperCase()}`;
@@ -49,7 +47,6 @@ export function environmentVariable(key: Key): string {
 function defaultEnvironmentVariable(key: Key): string {
   return `${DEFAULT_PREFIX}${key.toUpperCase()}`;
 }
-
 
 /**
  * Returns the effective settings. Throws a NetError `invalid` that lists every invalid value and unknown key, with
@@ -75,7 +72,8 @@ export function readConfigFromEnv(schema: Schema, env: ConfigSources["env"]): Co
 export function inspectConfig(schema: Schema, { text, file, env }: ConfigSources): Settings {
   const { given, positionOf, problems, warnings = [] } = openFile(text, file);
   for (const key of Object.keys(given)) {
-    if (!isKey(schema, key)) problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`);
+    if (!isKey(schema, key))
+      problems.push(`${positionOf(key)}: unknown setting ${JSON.stringify(key)}${suggestKey(schema, key)}`);
   }
   const values: Partial<Record<Key, string | number>> = {};
   const origins: Partial<Record<Key, string>> = {};
@@ -112,7 +110,6 @@ function findRawValue(
 }
 
 const REMEDY = "list the settings with `dcos-net config show`, or look one up with `dcos-net config explain KEY`";
-
 
 export function describeType({ article, type }: Setting): string {
   return article === undefined ? type : `${article} ${type}`;

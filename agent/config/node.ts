@@ -1,6 +1,6 @@
-import { choice, clusterDefault, integer, list, listOf, live, path, since, text } from "./kinds.ts";
 import type { Level } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
+import { choice, clusterDefault, integer, list, listOf, live, path, since, text } from "./kinds.ts";
 
 /** A master can become the leader and allocate subnets. An agent runs containers. */
 export type Role = "master" | "agent";
@@ -15,60 +15,72 @@ export function keepsResources(config: { readonly keep_disabled: string }, featu
 }
 
 export const NODE_SETTINGS = {
-...since("eb7dac5", {
-node: text("", "Node name. Must match the nodes file in a static cluster. If empty, the hostname is used."),
-role: choice(
-    ROLES,
-    "agent",
-    "Node role. An agent runs containers. A master can become the leader and allocate subnets.",
-  ),
-log_level: clusterDefault(choice(LEVELS, "info", "Minimum log level: debug, info, warn or error.")),
-run_dir: path("/run/dcos-net", "Directory for the agent's status and lock files, which need not survive a reboot."),
-state_dir: path("/var/lib/dcos-net", "Directory for the node ID, saved view and allocations. Must survive a reboot."),
-kernel_poll_ms: integer(500, "ms", 50, 5000, "Interval between checks for kernel changes."),
-resync_ms: integer(30_000, "ms", 1000, 3_600_000, "Maximum interval between full reconciliation passes."),
-api_address: text("127.0.0.1", "HTTP API listen address. If empty, the API is disabled."),
-api_port: integer(62_080, "port", 1, 65_535, "HTTP API port."),
-lab_dir: live(path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot.")),
-cni_dir: path(
-    "/etc/cni/net.d",
-    "Directory for generated CNI files: <overlay>.conf for Mesos and <overlay>-net.conflist for other runtimes.",
-  ),
-data_dir: path(
-    "/var/lib/cni/networks",
-    "Directory for address leases, compatible with the reference host-local plugin.",
-  ),
-}),
-...since("a5a9f4e", {
-api_names: live(list(
-    "",
-    "Hostnames that proxies may use for the HTTP API, in addition to IP addresses and localhost.",
-    4000,
-  )),
-api_users: live(list("", "User names or IDs that may make changes through the HTTP API, in addition to root.", 4000)),
-api_remote_changes: live(choice(["yes", "no"], "no", "Accept HTTP API changes from proxies and other hosts.")),
-}),
-...since("0.3.0", {
-protect_tables: live(choice(
-    ["on", "off"],
-    "on",
-    "Keep other programs from changing or flushing the isolation rules while the agent runs. Needs Linux 6.9.",
-  )),
-}),
-...since("0.4.0", {
-api_proxy_routes: {
-...live(choice(
-    ["daemon", "all"],
-    "daemon",
-    "Routes that a proxy can reach by IP address or as localhost on a host migrated from DC/OS.",
-  )),
-inherited: { value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" }},
-keep_disabled: {
-...listOf(
-    `entries from ${KEEPABLE_FEATURES.join(", ")}`,
-    new RegExp(`^(?:${KEEPABLE_FEATURES.join("|")})$`),
-    "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
-  ),
-inherited: { value: "dns,docker,host_firewall,l7", keeps: "the rules, links and processes of these features stay if they are off" }},
-}),
+  ...since("eb7dac5", {
+    node: text("", "Node name. Must match the nodes file in a static cluster. If empty, the hostname is used."),
+    role: choice(
+      ROLES,
+      "agent",
+      "Node role. An agent runs containers. A master can become the leader and allocate subnets.",
+    ),
+    log_level: clusterDefault(choice(LEVELS, "info", "Minimum log level: debug, info, warn or error.")),
+    run_dir: path("/run/dcos-net", "Directory for the agent's status and lock files, which need not survive a reboot."),
+    state_dir: path(
+      "/var/lib/dcos-net",
+      "Directory for the node ID, saved view and allocations. Must survive a reboot.",
+    ),
+    kernel_poll_ms: integer(500, "ms", 50, 5000, "Interval between checks for kernel changes."),
+    resync_ms: integer(30_000, "ms", 1000, 3_600_000, "Maximum interval between full reconciliation passes."),
+    api_address: text("127.0.0.1", "HTTP API listen address. If empty, the API is disabled."),
+    api_port: integer(62_080, "port", 1, 65_535, "HTTP API port."),
+    lab_dir: live(path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot.")),
+    cni_dir: path(
+      "/etc/cni/net.d",
+      "Directory for generated CNI files: <overlay>.conf for Mesos and <overlay>-net.conflist for other runtimes.",
+    ),
+    data_dir: path(
+      "/var/lib/cni/networks",
+      "Directory for address leases, compatible with the reference host-local plugin.",
+    ),
+  }),
+  ...since("a5a9f4e", {
+    api_names: live(
+      list("", "Hostnames that proxies may use for the HTTP API, in addition to IP addresses and localhost.", 4000),
+    ),
+    api_users: live(
+      list("", "User names or IDs that may make changes through the HTTP API, in addition to root.", 4000),
+    ),
+    api_remote_changes: live(choice(["yes", "no"], "no", "Accept HTTP API changes from proxies and other hosts.")),
+  }),
+  ...since("0.3.0", {
+    protect_tables: live(
+      choice(
+        ["on", "off"],
+        "on",
+        "Keep other programs from changing or flushing the isolation rules while the agent runs. Needs Linux 6.9.",
+      ),
+    ),
+  }),
+  ...since("0.4.0", {
+    api_proxy_routes: {
+      ...live(
+        choice(
+          ["daemon", "all"],
+          "daemon",
+          "Routes that a proxy can reach by IP address or as localhost on a host migrated from DC/OS.",
+        ),
+      ),
+      inherited: { value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },
+    },
+    keep_disabled: {
+      ...listOf(
+        `entries from ${KEEPABLE_FEATURES.join(", ")}`,
+        new RegExp(`^(?:${KEEPABLE_FEATURES.join("|")})$`),
+        "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
+      ),
+      inherited: {
+        value: "dns,docker,host_firewall,l7",
+        keeps: "the rules, links and processes of these features stay if they are off",
+      },
+    },
+  }),
 };

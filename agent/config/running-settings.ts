@@ -1,6 +1,6 @@
-import { type Key, listKeys, needsRestart } from "./schema.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Config, Settings } from "./config.ts";
+import { type Key, listKeys, needsRestart } from "./schema.ts";
 import { type ClusterValues, withClusterValues } from "./scope.ts";
 
 /** The settings of a running agent: the values in effect, and the changes that are waiting for a restart. */

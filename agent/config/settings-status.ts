@@ -1,9 +1,9 @@
-import { type Key, listKeys, needsRestart } from "./schema.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import type { Config, Settings } from "./config.ts";
-import type { RunningSettings } from "./running-settings.ts";
-import { CLUSTER_ORIGIN, isSetLocally } from "./scope.ts";
 import type { SettingValue } from "./kinds.ts";
+import type { RunningSettings } from "./running-settings.ts";
+import { type Key, listKeys, needsRestart } from "./schema.ts";
+import { CLUSTER_ORIGIN, isSetLocally } from "./scope.ts";
 
 interface ValueWithOrigin {
   readonly value: SettingValue;
@@ -41,10 +41,12 @@ export function buildSettingsStatus(settings: RunningSettings): SettingsStatus {
     value: withoutPassword(from.config[key]),
     origin: from.origins[key],
   });
-  const entries = listKeys(local.schema).filter((key) => origins[key] !== "default").map((key) => {
-    const isOverridden = origins[key] === CLUSTER_ORIGIN && local.origins[key] !== "default";
-    return [key, { ...read(settings, key), ...(isOverridden && { local: read(local, key) }) }];
-  });
+  const entries = listKeys(local.schema)
+    .filter((key) => origins[key] !== "default")
+    .map((key) => {
+      const isOverridden = origins[key] === CLUSTER_ORIGIN && local.origins[key] !== "default";
+      return [key, { ...read(settings, key), ...(isOverridden && { local: read(local, key) }) }];
+    });
   return { values: Object.fromEntries(entries), pendingRestart, ...(problem !== undefined && { problem }) };
 }
 
@@ -75,7 +77,9 @@ export function findChanges(
   effective: Settings,
   isLeader: boolean,
 ): PendingChange[] {
-  const config = Object.fromEntries(listKeys(local.schema).map((key) => [key, values[key]?.value ?? local.schema[key].fallback])) as Config;
+  const config = Object.fromEntries(
+    listKeys(local.schema).map((key) => [key, values[key]?.value ?? local.schema[key].fallback]),
+  ) as Config;
   return listKeys(local.schema).flatMap((key): PendingChange[] => {
     const running = config[key];
     if (local.schema[key].scope === "cluster" && effective.origins[key] === CLUSTER_ORIGIN) {
@@ -88,6 +92,13 @@ export function findChanges(
     }
     const next = withoutPassword(effective.config[key]);
     if (next === running) return [];
-    return [{ key, running, next, appliedBy: needsRestart(local.schema[key], config, effective.config) ? "restart" : "reload" }];
+    return [
+      {
+        key,
+        running,
+        next,
+        appliedBy: needsRestart(local.schema[key], config, effective.config) ? "restart" : "reload",
+      },
+    ];
   });
 }

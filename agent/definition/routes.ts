@@ -1,9 +1,8 @@
 import * as v from "valibot";
 import { strictObject } from "../../lib/schema.ts";
 import { validateBody } from "../http/body.ts";
-import { readQuery } from "../http/query.ts";
 import type { Route } from "../http/route.ts";
-import { get, ok, post } from "../http/route-builders.ts";
+import { getJson, post } from "../http/route-builders.ts";
 import type { ApiState } from "../http/state.ts";
 import { BACKUP_STATE } from "./state.ts";
 
@@ -11,10 +10,7 @@ const restoreRequest = strictObject({ id: v.pipe(v.string(), v.uuid()) });
 
 export function backupRoutes(state: ApiState): Route[] {
   return [
-    get("/v1/backup", async ({ query }) => {
-      readQuery(query, []);
-      return ok(await BACKUP_STATE.get(state).backUp());
-    }),
+    getJson("/v1/backup", () => BACKUP_STATE.get(state).backUp()),
     post("/v1/restore", async (body) =>
       BACKUP_STATE.get(state).restore(validateBody(restoreRequest, body, "restore the backup", '{"id": "UUID"}').id),
     ),

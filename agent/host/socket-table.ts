@@ -45,12 +45,8 @@ function parseHexAddress(digits: string): Ip {
 
 /** Lists the listening sockets in the calling thread's network namespace. */
 export function listListeningSockets(): ListeningSocket[] {
-  const diag = SocketDiag.open();
-  try {
-    return discountResets(diag.listening());
-  } finally {
-    diag.close();
-  }
+  using diag = SocketDiag.open();
+  return discountResets(diag.listening());
 }
 
 /**

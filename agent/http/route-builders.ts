@@ -35,12 +35,17 @@ export function coalesceRequests(answer: (query: URLSearchParams) => Promise<Rou
   };
 }
 
-/** Creates a handler that accepts no query parameters. */
-export function withoutQuery(body: () => object): Route["answer"] {
-  return ({ query }) => {
+/** Creates a GET route that accepts no query parameters. */
+export function getJson(path: string, read: (name: string) => object | Promise<object>): Route {
+  return get(path, ({ query, name }) => {
     readQuery(query, []);
-    return ok(body());
-  };
+    const body = read(name);
+    return body instanceof Promise ? body.then(ok) : ok(body);
+  });
+}
+
+export function watchJson(path: string, read: () => object): Route {
+  return { ...getJson(path, read), isWatchable: true };
 }
 
 export function ok(body: object): RouteResponse {

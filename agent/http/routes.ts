@@ -4,7 +4,7 @@ import type { Metric } from "./metric.ts";
 import { METRICS_TYPE, type MetricsPage } from "./metrics.ts";
 import { readQuery } from "./query.ts";
 import type { Route } from "./route.ts";
-import { get, withoutQuery } from "./route-builders.ts";
+import { get, getJson } from "./route-builders.ts";
 import type { ApiState } from "./state.ts";
 
 /** The routes and metrics that a feature adds to the API. */
@@ -24,10 +24,7 @@ export function routes(
 ): readonly Route[] {
   const all: Route[] = [
     ...extensions.flatMap((extension) => extension.routes?.(state, metrics) ?? []),
-    get(
-      "/v1/version",
-      withoutQuery(() => ({ Service: "dcos-net", Version: VERSION })),
-    ),
+    getJson("/v1/version", () => ({ Service: "dcos-net", Version: VERSION })),
     get("/v1/events", ({ query }) => events.answer(query, all)),
     get("/metrics", async ({ query }) => {
       readQuery(query, []);
@@ -37,11 +34,5 @@ export function routes(
   const list = all
     .filter((route) => !route.isPlaceholder && !route.isUnlisted)
     .map(({ method, path }) => `${method} ${path}`);
-  return [
-    get(
-      "/",
-      withoutQuery(() => ({ routes: list })),
-    ),
-    ...all,
-  ];
+  return [getJson("/", () => ({ routes: list })), ...all];
 }

@@ -3,7 +3,7 @@ import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/schema.ts";
 import { validateBody } from "./body.ts";
 import type { Route } from "./route.ts";
-import { get, post, withoutQuery } from "./route-builders.ts";
+import { getJson, post } from "./route-builders.ts";
 import type { ApiState, TrustOperations } from "./state.ts";
 
 const nodeId = v.pipe(v.string(), v.nonEmpty(), v.maxLength(256));
@@ -22,10 +22,7 @@ export function secretRoutes(state: ApiState): Route[] {
       return requireTrust(state).report();
     });
   return [
-    get(
-      "/v1/secrets",
-      withoutQuery(() => requireTrust(state).report()),
-    ),
+    getJson("/v1/secrets", () => requireTrust(state).report()),
     change("/v1/secrets/rotate", (body) => {
       validateBody(rotateRequest, body, "rotate the cluster secret", "{}");
       return requireTrust(state).rotate();

@@ -1,4 +1,4 @@
-import { type Clock, systemClock } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import type { Access } from "./access.ts";
@@ -58,7 +58,7 @@ export async function startApi({ state, extensions, address, port, access, clock
     port,
     application({ routes: all, traffic, access, clock, log }),
   );
-  const unwatch = watchLoop(systemClock, delays);
+  const unwatch = watchLoop(clock, delays);
   log.info("API listens", { address, port: bound });
   return {
     port: bound,

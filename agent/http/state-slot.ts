@@ -1,5 +1,5 @@
 /** The values that a running feature puts into slots. */
-export type SlotValues = { readonly [slot: symbol]: () => unknown };
+export type SlotValues = { readonly [slot: symbol]: () => unknown; readonly [name: string]: never };
 
 /** A typed place in the agent's state that one feature fills, so that no shared type has to name the feature. */
 export class StateSlot<Value> {

@@ -1,4 +1,3 @@
-import { listKeys } from "../config/schema.ts";
 import { readStoredState } from "../../cluster/allocation/file-store.ts";
 import type { OverlayNetwork } from "../../cluster/allocation/network.ts";
 import { currentAllocations } from "../../cluster/backup/create.ts";
@@ -18,6 +17,7 @@ import type { Files } from "../../lib/files.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import type { Host } from "../cleanup/host.ts";
 import type { Settings } from "../config/config.ts";
+import { listKeys } from "../config/schema.ts";
 import { withClusterValues } from "../config/scope.ts";
 import { readStatus } from "../status/status-file.ts";
 import type { RollbackContext, RollbackEffect } from "./effects.ts";

@@ -2,7 +2,6 @@ import { isSynced } from "../../cluster/change-support.ts";
 import { listClusterValues, settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { messageOf } from "../../lib/error.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../config/schema.ts";
 import { isSetLocally, listClusterKeys } from "../config/scope.ts";
@@ -39,7 +38,7 @@ export class SharedSettings implements RunningFeature {
       })),
     };
     if (isStatic) return;
-    // This node could import its local values as the leader. If cluster-wide values override them, no feature reads them.
+    // This node could import its local values as the leader, even if cluster-wide values override them now.
     for (const feature of options.features)
       if (feature.isEnabled?.(settings.config) !== false) feature.parseSettings?.(settings.local.config);
     this.#edits = new LocalEdits({ ...options, definition, path: `${settings.config.state_dir}/local-settings.json` });
@@ -52,14 +51,9 @@ export class SharedSettings implements RunningFeature {
   }
 
   stateChanged(): void {
-    if (this.#edits === undefined) return;
-    const operation = "update the cluster-wide settings";
-    try {
-      this.#reconcile(this.#edits);
-      this.#options.retries.note(operation, undefined);
-    } catch (error) {
-      this.#options.retries.note(operation, messageOf(error));
-    }
+    const edits = this.#edits;
+    if (edits === undefined) return;
+    this.#options.retries.track("update the cluster-wide settings", () => this.#reconcile(edits));
   }
 
   async stop(): Promise<void> {

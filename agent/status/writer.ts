@@ -1,5 +1,6 @@
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Cancel } from "../../lib/clock.ts";
+import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { buildSettingsStatus } from "../config/settings-status.ts";
@@ -34,7 +35,7 @@ export class StatusWriter implements RunningFeature {
   readonly #process: ProcessId;
   readonly #startedAt: string;
   #cancelHeartbeat: Cancel | undefined;
-  #cancelPendingWrite: Cancel | undefined;
+  readonly #pendingWrite = new Deferred(() => this.#write());
   #written: { readonly text: string; readonly at: number } | undefined;
 
   constructor(options: StatusOptions) {
@@ -55,15 +56,12 @@ export class StatusWriter implements RunningFeature {
   }
 
   stateChanged(): void {
-    this.#cancelPendingWrite ??= this.#options.clock.schedule(DEBOUNCE_MS, () => {
-      this.#cancelPendingWrite = undefined;
-      this.#write();
-    });
+    this.#pendingWrite.request(this.#options.clock, DEBOUNCE_MS);
   }
 
   stop(): void {
     this.#cancelHeartbeat?.();
-    this.#cancelPendingWrite?.();
+    this.#pendingWrite.cancel();
   }
 
   #write(): void {

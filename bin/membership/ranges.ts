@@ -1,8 +1,8 @@
-import { SCHEMA } from "../features.ts";
 import { DEFAULT_NETWORK } from "../../cluster/allocation/network.ts";
 import { findFreeRange, type UsedRange } from "../../cluster/networks/free-range.ts";
-import { formatIp, formatPrefix, lastAddress, overlaps, parsePrefix, type Prefix } from "../../lib/address.ts";
+import { formatIp, formatPrefix, lastAddress, overlaps, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { SCHEMA } from "../features.ts";
 
 /** The address ranges selected for a new cluster. */
 export interface ChosenRanges {

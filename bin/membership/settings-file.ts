@@ -1,12 +1,12 @@
 import { statSync } from "node:fs";
 import type { Config } from "../../agent/config/config.ts";
-import { SCHEMA } from "../features.ts";
 import type { Key } from "../../agent/config/schema.ts";
 import { membershipCopyPath, membershipPath } from "../../agent/host/membership-files.ts";
 import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { SCHEMA } from "../features.ts";
 
 export type Settings = Readonly<Partial<Record<Key, string | number>>>;
 

@@ -1,11 +1,11 @@
-import { SCHEMA } from "../features.ts";
 import type { JoinResponse } from "../../cluster/join/protocol.ts";
-import { secretFingerprint, SHARED_SETTINGS } from "../../cluster/join/response.ts";
+import { SHARED_SETTINGS, secretFingerprint } from "../../cluster/join/response.ts";
 import type { UsedRange } from "../../cluster/networks/free-range.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { isPassphrase } from "../../gossip/key.ts";
-import { formatPrefix, overlaps, parseIp, parsePrefix, type Prefix, prefixesBetween } from "../../lib/address.ts";
+import { formatPrefix, overlaps, type Prefix, parseIp, parsePrefix, prefixesBetween } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { SCHEMA } from "../features.ts";
 import type { Settings } from "./settings-file.ts";
 
 type SharedSettings = { readonly [K in (typeof SHARED_SETTINGS)[number]]: (typeof SCHEMA)[K]["fallback"] };

@@ -1,6 +1,7 @@
 import { formatAge } from "../../lib/age.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
 import { asNetError, type ErrorCode, NetError } from "../../lib/error.ts";
+import { sleep } from "../../lib/poll.ts";
 
 const RETRY_MS = 2000;
 /**
@@ -32,7 +33,7 @@ export async function waitForCluster<T>(
       if (reason !== lastReason) note(`waiting: ${reason}`);
       lastReason = reason;
       const delayMs = Math.min(remainingMs, code === "busy" ? BUSY_RETRY_MS : RETRY_MS);
-      await new Promise<void>((resolve) => clock.schedule(delayMs, resolve));
+      await sleep(clock, delayMs);
     }
   }
 }

@@ -83,12 +83,8 @@ function stringifyAddress(value: unknown): unknown {
 }
 
 function dumpRuleset(): string {
-  const listing = NftListing.open();
-  try {
-    return listing.text("ruleset");
-  } finally {
-    listing.close();
-  }
+  using listing = NftListing.open();
+  return listing.text("ruleset");
 }
 
 /** Reads the agent's log from its output file or from the systemd journal. */

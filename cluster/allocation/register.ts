@@ -1,4 +1,4 @@
-import { contains, equalIp, type Family, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { contains, equalIp, type Family, formatIp, formatPrefix, type Prefix, sameIp } from "../../lib/address.ts";
 import type { NodeSubnets, Overlay } from "../networks/cluster.ts";
 import { findOverlayContaining, overlayRange, vtepMac } from "../networks/subnet.ts";
 import { isDcosNodeId } from "./dcos-id.ts";
@@ -224,10 +224,6 @@ function sameRecord(a: NodeRecord, b: NodeRecord): boolean {
       return sameIp(other?.v4?.ip, v4?.ip) && sameIp(other?.v6?.ip, v6?.ip);
     })
   );
-}
-
-function sameIp(a: Ip | undefined, b: Ip | undefined): boolean {
-  return a === undefined || b === undefined ? a === b : equalIp(a, b);
 }
 
 function poolExhaustedRefusal({ key, space, max, min }: Pool, overlay: string | undefined): Refusal {

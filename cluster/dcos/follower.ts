@@ -74,8 +74,6 @@ export class AllocationFollower {
       random: () => 1 / 2,
       minGapMs: FIRST_RETRY_MS,
       maxGapMs: POLL_MS,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: POLL_MS,
     });
     const stop = (): void => {
       abort.abort();

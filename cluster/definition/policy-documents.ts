@@ -1,7 +1,6 @@
 import { gunzipSync } from "node:zlib";
 import * as v from "valibot";
-import { POLICY_LIMIT } from "../../policy/fields.ts";
-import { POLICY_NAME, policyKind, type StoredPolicies } from "./kinds/policy.ts";
+import { MAX_POLICY_BYTES, POLICY_NAME, policyKind, type StoredPolicies } from "./kinds/policy.ts";
 import type { DefinitionReader } from "./record-set.ts";
 
 export const MAX_DECODED_BYTES = 4 * 1024 * 1024;

@@ -1,4 +1,5 @@
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { Deferred } from "../../lib/deferred.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
@@ -29,7 +30,10 @@ export class DefinitionStorage {
   #hasUnreadableFile: boolean;
   #saveProblem: string | undefined;
   #lastSave: Promise<void> = Promise.resolve();
-  #cancelSave: Cancel | undefined;
+  readonly #pendingSave = new Deferred(() => {
+    // #save reports and retries a failure.
+    this.flush().catch(() => {});
+  });
 
   constructor(options: StorageOptions) {
     const { files, stateDir, log } = options;
@@ -83,18 +87,14 @@ export class DefinitionStorage {
   async stop(): Promise<void> {
     const saved = this.flush();
     this.#isStopped = true;
-    this.#cancelSave?.();
+    this.#pendingSave.cancel();
     await saved.catch(() => {});
   }
 
   #scheduleSave(delayMs: number): void {
     this.#isDirty = true;
     if (this.#isStopped) return;
-    this.#cancelSave ??= this.#options.clock.schedule(delayMs, () => {
-      this.#cancelSave = undefined;
-      // #save reports and retries a failure.
-      this.flush().catch(() => {});
-    });
+    this.#pendingSave.request(this.#options.clock, delayMs);
   }
 
   async #save(): Promise<void> {

@@ -102,8 +102,7 @@ export class NodeTrust {
       random,
       minGapMs: 100,
       maxGapMs: 600_000,
-      firstRetryMs: 250,
-      maxRetryMs: 5000,
+      backoff: { first: 250, max: 5000 },
       onFailure: (error) => this.#reportPending(messageOf(error)),
     });
     this.#loop = loop;

@@ -1,6 +1,6 @@
 import { choice, since } from "../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../agent/feature.ts";
-import { counter, type Metric } from "../../agent/http/metric.ts";
+import { counter, labelled, type Metric } from "../../agent/http/metric.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import { CHILD_LISTENERS } from "../../agent/listeners/feature.ts";
 import { CNI_SERVER_RULES, type CniServerObservations, type CniServerReport } from "./rules.ts";
@@ -25,17 +25,13 @@ declare module "../../agent/config/schema.ts" {
 }
 
 const METRICS: readonly Metric[] = [
-  {
-    name: "dcos_net_cni_server_calls_total",
-    type: "counter",
-    help: "Number of calls to the CNI server (served, declined or other_mount_namespace).",
-    labels: ["outcome"],
-    read: ({ state }) =>
-      Object.entries(CNI_SERVER_STATE.read(state)?.status?.calls ?? {}).map(([outcome, value]) => ({
-        labels: { outcome },
-        value,
-      })),
-  },
+  labelled(
+    "counter",
+    "dcos_net_cni_server_calls_total",
+    "outcome",
+    "Number of calls to the CNI server (served, declined or other_mount_namespace).",
+    ({ state }) => Object.entries(CNI_SERVER_STATE.read(state)?.status?.calls ?? {}),
+  ),
   counter(
     "dcos_net_cni_server_restarts_total",
     "Number of times that the agent replaced a failed CNI server.",

@@ -1,8 +1,7 @@
+import type { FeatureContext } from "../../agent/feature.ts";
 import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
-import type { Log } from "../../lib/log.ts";
-import type { Retries } from "../../lib/retries.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import type { CniServerReport, CniServerStatus } from "./rules.ts";
 
@@ -36,11 +35,8 @@ export interface ServerProcess {
   kill(): void;
 }
 
-export interface SupervisorOptions {
+export interface SupervisorOptions extends Pick<FeatureContext, "log" | "clock" | "retries"> {
   readonly spawn: (onStatus: (status: CniServerStatus) => void) => ServerProcess;
-  readonly retries: Retries;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 interface Incident {

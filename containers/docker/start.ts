@@ -29,8 +29,7 @@ import { removeAbandonedEndpoints } from "./uninstalled.ts";
 
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
-const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 10_000;
+const BACKOFF_MS = { first: 1000, max: 10_000 };
 
 export interface DockerDependencies extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress"> {
   readonly config: Config;
@@ -219,8 +218,7 @@ function startReconcileLoop(
     random: Math.random,
     minGapMs: MIN_GAP_MS,
     maxGapMs: MAX_GAP_MS,
-    firstRetryMs: FIRST_RETRY_MS,
-    maxRetryMs: MAX_RETRY_MS,
+    backoff: BACKOFF_MS,
     onFailure: (error) => retries.note(what, messageOf(error)),
   });
 }

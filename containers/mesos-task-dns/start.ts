@@ -47,8 +47,7 @@ export class RunningMesosTaskDns implements RunningFeature {
       random,
       minGapMs: RETRY_MS,
       maxGapMs: POLL_INTERVAL_MS,
-      firstRetryMs: RETRY_MS,
-      maxRetryMs: RETRY_MS,
+      backoff: { first: RETRY_MS, max: RETRY_MS },
       // The task source reports an unavailable Mesos agent.
       onFailure: (error) => log.debug("cannot read the Mesos agent's flags", { problem: messageOf(error) }),
     });

@@ -1,5 +1,4 @@
-import type { Config } from "../../agent/config/config.ts";
-import type { RunningFeature } from "../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
@@ -8,10 +7,6 @@ import { createClientNames } from "../../dns/client-names.ts";
 import type { SandboxHandover } from "../../dns/sandbox/handover.ts";
 import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "../../dns/sandbox/resolver.ts";
 import { ShortNames } from "../../dns/short-names.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
-import type { Clock } from "../../lib/clock.ts";
-import type { Log } from "../../lib/log.ts";
-import type { Retries } from "../../lib/retries.ts";
 import { createEngineRootFinder } from "../docker/engine-root.ts";
 import type { DockerService } from "../docker/start.ts";
 import { locateEndpoints } from "./namespaces.ts";
@@ -20,12 +15,8 @@ const SERVE_OPERATION = "resolve short names in Docker containers";
 const RESTORE_OPERATION = "resolve short names in running Docker containers";
 const IMPACT = "the container cannot resolve the names of containers on other hosts";
 
-export interface ShortNamesDependencies {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly retries: Retries;
+export interface ShortNamesDependencies
+  extends Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "retries"> {
   readonly source: ClusterSource;
   readonly dns: RunningDns;
   readonly docker: DockerService | undefined;

@@ -1,14 +1,15 @@
 import { choice, optionalPath, since } from "../../agent/config/kinds.ts";
 
 export const DCOS_SETTINGS = since("0.3.0", {
-dcos_ipset: choice(
+  dcos_ipset: choice(
     ["on", "off"],
     "on",
     "In the DC/OS mode, use IP sets to exempt virtual IPs from host ports that have the same port number.",
   ),
-dcos_plugin_dir: {
-...optionalPath("Directory in which the agent keeps its CNI plugins installed in the full mode."),
-inDcosMode: { values: [""], reason: "Mesos uses the CNI plugins of DC/OS" }},
+  dcos_plugin_dir: {
+    ...optionalPath("Directory in which the agent keeps its CNI plugins installed in the full mode."),
+    inDcosMode: { values: [""], reason: "Mesos uses the CNI plugins of DC/OS" },
+  },
 });
 
 declare module "../../agent/config/schema.ts" {

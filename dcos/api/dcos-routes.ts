@@ -2,7 +2,7 @@ import { HttpError } from "../../agent/http/http-error.ts";
 import { METRICS_TYPE, type MetricsPage } from "../../agent/http/metrics.ts";
 import { readChoice, readQuery } from "../../agent/http/query.ts";
 import type { Route, RouteResponse } from "../../agent/http/route.ts";
-import { get, withoutQuery } from "../../agent/http/route-builders.ts";
+import { get, getJson } from "../../agent/http/route-builders.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
@@ -27,10 +27,7 @@ export function dcosRoutes(state: ApiState, metrics: MetricsPage): Route[] {
   return [
     get("/v1/metrics", ({ query }) => renderRegistry("default", query)),
     get("/v1/metrics/{name}", ({ name, query }) => renderRegistry(name, query)),
-    get(
-      "/lashup/key",
-      withoutQuery(() => buildKeyBody(state)),
-    ),
+    getJson("/lashup/key", () => buildKeyBody(state)),
     get("/status", ({ query }) => reportApplication(state, query)),
     ...["/v1/config", "/v1/enumerate"].map(unimplemented),
   ];

@@ -1,7 +1,7 @@
-import { listKeys } from "../../agent/config/schema.ts";
 import type { Settings } from "../../agent/config/config.ts";
 import type { MigrationMode } from "../../agent/config/dcos.ts";
 import { findDcosModeConflict } from "../../agent/config/dcos-mode.ts";
+import { listKeys } from "../../agent/config/schema.ts";
 import { isSetLocally } from "../../agent/config/scope.ts";
 
 /** A blocker or limitation with its suggested fix. */
@@ -58,7 +58,9 @@ export function chooseMode({ requested, settings, findUnmet }: ModeRequest): Mod
 
 function findUnsupportedSettings(settings: Settings, mode: MigrationMode): PlanIssue[] {
   const { config } = settings;
-  const keys = listKeys(settings.schema).filter((key) => isSetLocally(settings, key) && findDcosModeConflict(settings.schema[key], config[key]));
+  const keys = listKeys(settings.schema).filter(
+    (key) => isSetLocally(settings, key) && findDcosModeConflict(settings.schema[key], config[key]),
+  );
   return keys.flatMap((key) => {
     const setting = `the setting ${key}=${config[key]}`;
     if (key === "vxlan_vni" || key === "vxlan_port")

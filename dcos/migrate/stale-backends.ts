@@ -9,6 +9,7 @@ import { type ServiceKey, serviceName } from "../../l4lb/service.ts";
 import { contains, equalIp, formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
 import { hasErrno, NetError } from "../../lib/error.ts";
+import { sleep } from "../../lib/poll.ts";
 import { fetchSnapshot } from "./dns-snapshot.ts";
 import type { Report } from "./step.ts";
 
@@ -123,7 +124,7 @@ export async function pruneInheritedServices(
   if (!isFinal(result) && !isConverged)
     report(`waiting up to ${CONVERGENCE_MS / 1000} s for the DC/OS daemon to adopt all backends`);
   while (!isFinal(result) && clock.monotonic() < deadline) {
-    await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
+    await sleep(clock, POLL_INTERVAL_MS);
     result = await check();
   }
   for (const error of kernel.ipvs.attempt(result.deletions)) {

@@ -66,13 +66,9 @@ export function listBridgePorts(kernel: Kernel, bridges: readonly string[]): Map
 
 /** Inspects a known container whose port is unchanged. Returns nothing if the process is no longer in the container. */
 export function reinspectContainer(kernel: Kernel, { pid, port }: ContainerInspection): ContainerInspection[] {
-  const hostNetns = kernel.netns();
-  try {
-    const ports = new Map([[port.index, port]]);
-    return inspectNamespace(kernel, hostNetns, { path: `/proc/${pid}/ns/net`, pid, ports, inspected: new Set() });
-  } finally {
-    hostNetns.close();
-  }
+  using hostNetns = kernel.netns();
+  const ports = new Map([[port.index, port]]);
+  return inspectNamespace(kernel, hostNetns, { path: `/proc/${pid}/ns/net`, pid, ports, inspected: new Set() });
 }
 
 interface InspectionTarget {
@@ -89,45 +85,40 @@ function inspectNamespace(
   hostNetns: Netns,
   { path, pid, ports, inspected }: InspectionTarget,
 ): ContainerInspection[] {
-  const netns = kernel.openNetns(path);
+  using netns = kernel.openNetns(path);
   if (netns === undefined) return [];
-  const containerKernel = kernel.within(netns);
-  try {
-    // A plugin or runtime can enter a container after it was listed, so two paths can open the same namespace.
-    if (inspected.has(netns.id)) return [];
-    inspected.add(netns.id);
-    const links = containerKernel.links();
-    const containerLink = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
-    const port = containerLink?.peer === undefined ? undefined : ports.get(containerLink.peer);
-    if (
-      containerLink === undefined ||
-      port === undefined ||
-      !containerKernel.enter(() => isPeerInNetns(containerLink.index, hostNetns))
-    )
-      return [];
-    const addresses = containerKernel.addresses().filter(({ scope }) => scope === "global");
-    const safeNames = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
-    return [
-      {
-        id: port.alias?.split(" ")[2] ?? port.name,
-        pid,
-        link: shellSafeLinkName(containerLink),
-        isUp: containerLink.up,
-        mtu: containerLink.mtu,
-        port,
-        routedFamilies: containerKernel
-          .enter(() => lookUpRoutes(EXTERNAL_ADDRESSES.map((to) => ({ to }))))
-          .flatMap((route, index) => (route && EXTERNAL_ADDRESSES[index]?.family) ?? []),
-        addresses: addresses.map(({ address, dev }) => {
-          return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: safeNames.get(dev) ?? "" };
-        }),
-        sockets: containerKernel.enter(listListeningSockets),
-      },
-    ];
-  } finally {
-    containerKernel.close();
-    netns.close();
-  }
+  using containerKernel = kernel.within(netns);
+  // A plugin or runtime can enter a container after it was listed, so two paths can open the same namespace.
+  if (inspected.has(netns.id)) return [];
+  inspected.add(netns.id);
+  const links = containerKernel.links();
+  const containerLink = links.find(({ index, peer }) => peer !== undefined && ports.get(peer)?.peer === index);
+  const port = containerLink?.peer === undefined ? undefined : ports.get(containerLink.peer);
+  if (
+    containerLink === undefined ||
+    port === undefined ||
+    !containerKernel.enter(() => isPeerInNetns(containerLink.index, hostNetns))
+  )
+    return [];
+  const addresses = containerKernel.addresses().filter(({ scope }) => scope === "global");
+  const safeNames = new Map(links.map((link) => [link.name, shellSafeLinkName(link)]));
+  return [
+    {
+      id: port.alias?.split(" ")[2] ?? port.name,
+      pid,
+      link: shellSafeLinkName(containerLink),
+      isUp: containerLink.up,
+      mtu: containerLink.mtu,
+      port,
+      routedFamilies: containerKernel
+        .enter(() => lookUpRoutes(EXTERNAL_ADDRESSES.map((to) => ({ to }))))
+        .flatMap((route, index) => (route && EXTERNAL_ADDRESSES[index]?.family) ?? []),
+      addresses: addresses.map(({ address, dev }) => {
+        return { ip: formatIp(address.ip), prefix: formatPrefix(address), dev: safeNames.get(dev) ?? "" };
+      }),
+      sockets: containerKernel.enter(listListeningSockets),
+    },
+  ];
 }
 
 /**

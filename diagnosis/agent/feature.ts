@@ -2,7 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { choice, live, path, since } from "../../agent/config/kinds.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { readQuery } from "../../agent/http/query.ts";
-import { watchable, withoutQuery } from "../../agent/http/route-builders.ts";
+import { watchable, watchJson } from "../../agent/http/route-builders.ts";
 import { FINDINGS_STATE } from "../../agent/http/state.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { wireguardFeature } from "../../overlay/encryption/agent/wireguard/feature.ts";
@@ -60,10 +60,7 @@ export const diagnosisFeature: Feature<RunningFeature & Pick<RunningDiagnosis, "
     };
   },
   routes: (state) => [
-    watchable(
-      "/v1/findings",
-      withoutQuery(() => state.findings()),
-    ),
+    watchJson("/v1/findings", () => state.findings()),
     watchable("/health", ({ query }) => {
       readQuery(query, []);
       const body = buildHealthBody(state);

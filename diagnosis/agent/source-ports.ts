@@ -30,18 +30,14 @@ export function findPortExhaustion(kernel: Kernel): PortExhaustion | undefined {
   const range = readPortRange(kernel);
   if (range === undefined) return undefined;
   const reuse = kernel.sysctl("net/ipv4/tcp_tw_reuse");
-  const diag = kernel.enter(() => SocketDiag.open());
-  try {
-    const blocking = diag.tcpConnections().filter(({ local, peer, isTimeWait }) => {
-      const isReusable = isTimeWait && (reuse === "1" || (reuse === "2" && isLoopback(peer.ip)));
-      return !isReusable && local.port >= range.low && local.port <= range.high;
-    });
-    const groups = Map.groupBy(blocking, ({ local, peer }) => `${local.ip.value} ${peer.ip.value} ${peer.port}`);
-    const full = [...groups.values()].find(({ length }) => length >= (range.high - range.low + 1) * EXHAUSTED_FRACTION);
-    if (full?.[0] === undefined) return undefined;
-    const closed = full.filter(({ isTimeWait }) => isTimeWait).length;
-    return { ...range, destination: formatEndpoint(full[0].peer), connections: full.length, closed };
-  } finally {
-    diag.close();
-  }
+  using diag = kernel.enter(() => SocketDiag.open());
+  const blocking = diag.tcpConnections().filter(({ local, peer, isTimeWait }) => {
+    const isReusable = isTimeWait && (reuse === "1" || (reuse === "2" && isLoopback(peer.ip)));
+    return !isReusable && local.port >= range.low && local.port <= range.high;
+  });
+  const groups = Map.groupBy(blocking, ({ local, peer }) => `${local.ip.value} ${peer.ip.value} ${peer.port}`);
+  const full = [...groups.values()].find(({ length }) => length >= (range.high - range.low + 1) * EXHAUSTED_FRACTION);
+  if (full?.[0] === undefined) return undefined;
+  const closed = full.filter(({ isTimeWait }) => isTimeWait).length;
+  return { ...range, destination: formatEndpoint(full[0].peer), connections: full.length, closed };
 }

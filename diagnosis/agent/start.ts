@@ -1,6 +1,5 @@
-import type { Config } from "../../agent/config/config.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import type { Feature, HostObservations } from "../../agent/feature.ts";
+import type { FeatureContext, HostObservations } from "../../agent/feature.ts";
 import type { Finding } from "../../agent/health/finding.ts";
 import { FindingTracker } from "../../agent/health/journal.ts";
 import type { UnreachableNode } from "../../agent/health/unreachable.ts";
@@ -13,15 +12,11 @@ import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeProblem } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
 import { probe } from "../../kernel/probe.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
-import { type Clock, systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
 import { memoLast, memoUntilChange } from "../../lib/memo.ts";
 import { readText } from "../../lib/text-file.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
@@ -73,15 +68,9 @@ const BACKEND_CONNECT_MS = 1000;
 /** The statistics in /proc have one line per CPU. */
 const MAX_PROC_BYTES = 1 << 20;
 
-export interface DiagnosisDependencies {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly files: Files;
+export interface DiagnosisDependencies
+  extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "state" | "features"> {
   readonly source: ClusterSource;
-  readonly log: Log;
-  readonly clock: Clock;
-  readonly features: readonly Feature[];
-  readonly state: ApiState;
   readonly encryption?: () => EncryptedRouting | undefined;
 }
 
@@ -123,7 +112,7 @@ export class RunningDiagnosis {
   #hasDefaultRoute = false;
 
   constructor(dependencies: DiagnosisDependencies) {
-    const { kernel, config, features, state } = dependencies;
+    const { clock, kernel, config, features, state } = dependencies;
     this.#dependencies = dependencies;
     this.#tunnelPings = new ConfirmedProbes(
       dependencies,
@@ -132,7 +121,7 @@ export class RunningDiagnosis {
     this.#addressPools = new AddressPools(dependencies.files, kernel, config.data_dir);
     this.#failedAdds = new FailedAdds(config.cni_log_file);
     this.#backendChecks = new BackendChecks(async (address, port) => {
-      const { result } = await probe({ kernel, clock: systemClock }, parseIp(address), port, BACKEND_CONNECT_MS);
+      const { result } = await probe({ kernel, clock }, parseIp(address), port, BACKEND_CONNECT_MS);
       return result === "connected";
     });
     this.#underlayPings = new Probes(dependencies);
@@ -141,7 +130,7 @@ export class RunningDiagnosis {
     this.#reception = new ReceptionCheck(kernel);
     this.#inspectUplink = memoUntilChange(kernel, (address: string) => this.#readUplink(address));
     this.#inspectReception = memoUntilChange(kernel, (address: string, _forcedPoll: number | undefined) =>
-      this.#record(this.#reception.read(this.#checkResults.uplink?.name, address, systemClock.now())),
+      this.#record(this.#reception.read(this.#checkResults.uplink?.name, address, clock.now())),
     );
     this.#inspectFirewall = memoUntilChange(
       kernel,
@@ -160,7 +149,7 @@ export class RunningDiagnosis {
     this.#containerInspector = new ContainerInspector(kernel);
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
-      systemClock,
+      clock,
       collectDiagnosisRules(features),
     );
     this.#stopPolling = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
@@ -317,10 +306,12 @@ export class RunningDiagnosis {
 
   #inspectCapacity(cluster: Cluster | undefined, self: string): void {
     this.#runCheck("kernel tables", () => this.#record(this.#kernelTables.sample()));
-    this.#runCheck("CNI log", () => this.#record({ failedAdds: this.#failedAdds.read(systemClock.monotonic()) }));
+    this.#runCheck("CNI log", () =>
+      this.#record({ failedAdds: this.#failedAdds.read(this.#dependencies.clock.monotonic()) }),
+    );
     this.#runCheck("address pools", () => {
       const exhaustedPools =
-        cluster === undefined ? [] : this.#addressPools.findExhausted(cluster, self, systemClock.now());
+        cluster === undefined ? [] : this.#addressPools.findExhausted(cluster, self, this.#dependencies.clock.now());
       this.#record({ exhaustedPools });
     });
   }

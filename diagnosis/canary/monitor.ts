@@ -1,6 +1,7 @@
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { truncateList } from "../../lib/log.ts";
+import { sleep } from "../../lib/poll.ts";
 import type { Explanation } from "../evidence/model.ts";
 import { type CanaryFailure, CHECK_KINDS, type CheckKind, type CheckReport, type CheckTarget } from "./report.ts";
 
@@ -147,7 +148,7 @@ export class CanaryMonitor {
 
   async #keepsFailing({ check, startedAt }: Suspect): Promise<boolean> {
     for (let count = 1; count < MIN_ATTEMPTS || this.#clock.monotonic() - startedAt < CONFIRM_MS; count++) {
-      await new Promise<void>((resolve) => this.#clock.schedule(RETRY_MS, resolve));
+      await sleep(this.#clock, RETRY_MS);
       if ((await this.#attempt(check)) === undefined) return false;
     }
     return true;

@@ -14,34 +14,30 @@ const MAX_CHAINS = 200;
 /** Reads the filter rules of other programs in the calling thread's network namespace. */
 export function readForeignRules(): Ruleset {
   const dormant = readDormantTables();
-  const listing = NftListing.open();
-  try {
-    const baseChains = extractChains(listing.json("chains")).filter(
-      ({ family, table, hook, type }) =>
-        FAMILIES.has(family) &&
-        HOOKS.has(hook) &&
-        type === "filter" &&
-        !OWN_TABLE.test(String(table)) &&
-        !dormant.has(`${family} ${table}`),
-    );
-    const chains: Chain[] = [];
-    const queue = baseChains.map(chainSpec);
-    const seen = new Set(queue);
-    for (const spec of queue) {
-      if (chains.length === MAX_CHAINS) break;
-      const chain = readChain(listing, spec);
-      if (chain === undefined) continue;
-      chains.push(chain);
-      for (const target of listJumpTargets(chain)) {
-        const next = `${chain.family} ${chain.table} ${target}`;
-        if (!seen.has(next)) queue.push(next);
-        seen.add(next);
-      }
+  using listing = NftListing.open();
+  const baseChains = extractChains(listing.json("chains")).filter(
+    ({ family, table, hook, type }) =>
+      FAMILIES.has(family) &&
+      HOOKS.has(hook) &&
+      type === "filter" &&
+      !OWN_TABLE.test(String(table)) &&
+      !dormant.has(`${family} ${table}`),
+  );
+  const chains: Chain[] = [];
+  const queue = baseChains.map(chainSpec);
+  const seen = new Set(queue);
+  for (const spec of queue) {
+    if (chains.length === MAX_CHAINS) break;
+    const chain = readChain(listing, spec);
+    if (chain === undefined) continue;
+    chains.push(chain);
+    for (const target of listJumpTargets(chain)) {
+      const next = `${chain.family} ${chain.table} ${target}`;
+      if (!seen.has(next)) queue.push(next);
+      seen.add(next);
     }
-    return { chains };
-  } finally {
-    listing.close();
   }
+  return { chains };
 }
 
 function extractChains(objects: readonly unknown[]): NftObject[] {

@@ -2,6 +2,7 @@ import { executable } from "../../agent/host/self.ts";
 import { parseIp } from "../../lib/address.ts";
 import { formatHost } from "../../lib/endpoint.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { fetchResponse } from "../../lib/http.ts";
 import { readStart } from "../../lib/stream.ts";
 import type { TraceContext } from "./context.ts";
 import { asWarning, type Hop } from "./hop.ts";
@@ -49,13 +50,16 @@ export async function measureRequest(url: URL, address: string): Promise<FetchOu
   target.hostname = formatHost(address);
   const start = performance.now();
   try {
-    const response = await fetch(target, {
-      keepalive: false,
-      redirect: "manual",
-      signal: AbortSignal.timeout(RESPONSE_TIMEOUT_S * 1000),
-      headers: { host: url.host },
-      ...(url.protocol === "https:" && { tls: { serverName: url.hostname } }),
-    });
+    const response = await fetchResponse(
+      target.href,
+      {
+        proxy: "never",
+        keepalive: false,
+        headers: { host: url.host },
+        ...(url.protocol === "https:" && { tls: { serverName: url.hostname } }),
+      },
+      AbortSignal.timeout(RESPONSE_TIMEOUT_S * 1000),
+    );
     let bytes = 0;
     for await (const chunk of response.body ?? []) bytes += chunk.length;
     return { status: response.status, bytes, milliseconds: performance.now() - start };

@@ -1,11 +1,9 @@
-import type { Config } from "../../agent/config/config.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import { type SocketGuard, startSocketGuard } from "../../agent/host/socket-guard.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
 import type { AgentDns, Handover } from "../agent-dns.ts";
 import { failoverEnvironment } from "./failover.ts";
 import { writeHandover } from "./handover.ts";
@@ -23,11 +21,8 @@ const URGENT_SAVE_BACKOFF = 10;
 /** How long after this agent's start the previous agent's standby responder may still appear. */
 const LATE_STANDBY_MS = 30_000;
 
-export interface CrashStandbyOptions {
+export interface CrashStandbyOptions extends Pick<FeatureContext, "clock" | "config" | "files" | "log"> {
   readonly dns: AgentDns;
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
   /** Returns a number that changes with the short names, or undefined if no local container uses them. */
   readonly shortNamesRevision: () => number | undefined;
   readonly buildHandover: () => Handover;
@@ -44,7 +39,7 @@ export class CrashStandby {
   readonly #options: CrashStandbyOptions;
   readonly #path: string;
   readonly #cancelTicks: Cancel;
-  readonly #startedAt = systemClock.monotonic();
+  readonly #startedAt: number;
   #update: Promise<void> | undefined;
   #lastUpdate = { endedAt: 0, durationMs: 0 };
   #savedRevision: number | undefined;
@@ -58,8 +53,9 @@ export class CrashStandby {
   /** Call this once the agent is listening. */
   constructor(options: CrashStandbyOptions) {
     this.#options = options;
+    this.#startedAt = options.clock.monotonic();
     this.#path = crashRecordsPath(options.config.run_dir);
-    this.#cancelTicks = every(systemClock, TICK_MS, () => this.#tick());
+    this.#cancelTicks = every(options.clock, TICK_MS, () => this.#tick());
     this.#startUpdate();
   }
 
@@ -71,7 +67,7 @@ export class CrashStandby {
   }
 
   #tick(): void {
-    const now = systemClock.monotonic();
+    const now = this.#options.clock.monotonic();
     if (this.#guard?.beat() === false) {
       this.#options.log.warn("the agent was unresponsive, or its DNS guard process was killed");
       void this.#releaseGuard();
@@ -84,9 +80,9 @@ export class CrashStandby {
   }
 
   #startUpdate(): void {
-    const start = systemClock.monotonic();
+    const start = this.#options.clock.monotonic();
     this.#update ??= this.#reconcile().finally(() => {
-      const endedAt = systemClock.monotonic();
+      const endedAt = this.#options.clock.monotonic();
       this.#lastUpdate = { endedAt, durationMs: endedAt - start };
       this.#update = undefined;
     });

@@ -1,4 +1,4 @@
-import type { Config } from "../../agent/config/config.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findNotifySocket, moveToScope } from "../../agent/host/systemd.ts";
 import { isLocked } from "../../agent/run-dir.ts";
@@ -34,12 +34,9 @@ interface HandoverLine extends Omit<Handover, "listen" | "forwardZones"> {
   readonly forwardZones: readonly { readonly zone: string; readonly upstreams: readonly string[] }[];
 }
 
-export interface StandbyOptions {
+export interface StandbyOptions extends Pick<FeatureContext, "config" | "files" | "log"> {
   readonly handover: Handover;
   readonly zones: Zones;
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
 }
 
 /**

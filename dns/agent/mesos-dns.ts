@@ -1,5 +1,6 @@
 import type { Caller } from "../../facts/sources/mesos-http.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Clock } from "../../lib/clock.ts";
+import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
@@ -27,6 +28,7 @@ import { listHostAddresses } from "./own-addresses.ts";
 const REFRESH_DELAY_MS = 5000;
 
 export interface MesosDnsOptions {
+  readonly clock: Clock;
   readonly config: MesosDnsConfig;
   readonly sourceRule: SourceRule;
   readonly files: Files;
@@ -51,7 +53,7 @@ export class MesosDns {
   readonly #api: MesosDnsApi;
   readonly #served: ServedNames;
   #loop: Loop | undefined;
-  #cancelRefresh: Cancel | undefined;
+  readonly #pendingRefresh = new Deferred(() => this.#loop?.request());
   #generated: MesosRecords | undefined;
   #http: HttpServer | undefined;
 
@@ -68,15 +70,14 @@ export class MesosDns {
 
   /** Starts polling. As in Mesos-DNS, the HTTP API (if enabled) starts after the first successful refresh. */
   start(): void {
-    const { config, log } = this.#options;
+    const { clock, config, log } = this.#options;
     const loop = startLoop({
       run: () => this.#refresh(),
-      clock: systemClock,
+      clock,
       random: Math.random,
       minGapMs: 100,
       maxGapMs: config.RefreshSeconds * 1000,
-      firstRetryMs: 500,
-      maxRetryMs: config.RefreshSeconds * 1000,
+      backoff: { first: 500, max: config.RefreshSeconds * 1000 },
       onFailure: (error, retry_ms) => {
         log.warn("cannot refresh", { error: messageOf(error), retry_ms });
         this.#options.onProblem?.(messageOf(error));
@@ -93,14 +94,11 @@ export class MesosDns {
 
   /** Schedules a refresh after a short delay, ahead of the regular interval. */
   refreshSoon(): void {
-    this.#cancelRefresh ??= systemClock.schedule(REFRESH_DELAY_MS, () => {
-      this.#cancelRefresh = undefined;
-      this.#loop?.request();
-    });
+    this.#pendingRefresh.request(this.#options.clock, REFRESH_DELAY_MS);
   }
 
   async stop(): Promise<void> {
-    this.#cancelRefresh?.();
+    this.#pendingRefresh.cancel();
     await this.#masters.stop();
     await this.#loop?.stop();
     // Stop the HTTP server last, because a refresh that was still running may have started it.

@@ -1,8 +1,8 @@
+import type { FeatureContext } from "../../agent/feature.ts";
 import { exchange } from "../../agent/http/client.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
-import type { Log } from "../../lib/log.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import { parseZoneTransfer, type ZoneTransfer } from "../mesos/transfer.ts";
 import type { Name } from "../name.ts";
@@ -19,14 +19,11 @@ const MASTER_BYTES_PER_MS = 10_000;
 const GRACE_MS = 120_000;
 const TTL = 5;
 
-export interface MesosMirrorOptions {
+export interface MesosMirrorOptions extends Pick<FeatureContext, "log" | "clock" | "random"> {
   /** Returns the addresses of all DC/OS masters. */
   readonly masters: () => readonly string[];
   /** Returns the number of nodes that mirror the zone. */
   readonly nodeCount: () => number;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
   /** Called for each changed name. A removed name has no records. */
   readonly onName: (name: Name, records: readonly DnsRecord[], domain: Name) => void;
   /** Called after each attempt. `problem` is set if all attempts have failed for some time. */

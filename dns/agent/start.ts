@@ -1,5 +1,5 @@
 import type { Config } from "../../agent/config/config.ts";
-import type { RunningFeature, StopReason } from "../../agent/feature.ts";
+import type { FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
@@ -8,14 +8,9 @@ import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { parseVipSettings, vipRanges } from "../../cluster/networks/vip-pools.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFact } from "../../facts/fact.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
 import type { Prefix } from "../../lib/address.ts";
-import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
 import { pollUntil } from "../../lib/poll.ts";
-import type { Retries } from "../../lib/retries.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import { AgentDns, type Handover } from "../agent-dns.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
@@ -33,12 +28,8 @@ import { releasePreviousResolvConf } from "./resolv-conf.ts";
 import { findStandby, stopStandby } from "./standby.ts";
 import { DNS_STATE } from "./state.ts";
 
-export interface DnsDependencies {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly files: Files;
-  readonly log: Log;
-  readonly retries: Retries;
+export interface DnsDependencies
+  extends Pick<FeatureContext, "clock" | "config" | "kernel" | "files" | "log" | "retries"> {
   readonly source: ClusterSource;
   readonly notifyStateChanged: () => void;
 }
@@ -81,18 +72,19 @@ export class RunningDns implements RunningFeature {
 
   /** Throws a NetError `invalid` if the settings are invalid. */
   constructor(dependencies: DnsDependencies) {
-    const { config, kernel, files, log, retries, source } = dependencies;
+    const { clock, config, kernel, files, log, retries, source } = dependencies;
     const { view } = source.facts;
     const masters = source.dcos?.masters;
     this.#dependencies = dependencies;
     const mesosConfig =
-      config.mesos_dns === "on" ? loadEmbeddedMesosDnsConfig(config, Math.floor(systemClock.now() / 1000)) : undefined;
+      config.mesos_dns === "on" ? loadEmbeddedMesosDnsConfig(config, Math.floor(clock.now() / 1000)) : undefined;
     const mesosDns = mesosConfig && this.#makeMesosDns(mesosConfig);
     this.#mesosDns = mesosDns;
     const settings = parseDnsSettings(config);
     void retries.attempt("restore the previous dns_resolv_conf", () => releasePreviousResolvConf(config, files));
     this.isLoading = this.#watchLoading();
     this.dns = new AgentDns({
+      clock,
       settings,
       vipRanges: vipRanges(parseVipSettings(config)),
       overlayRanges: listOverlayRanges(source.current()?.cluster),
@@ -107,7 +99,7 @@ export class RunningDns implements RunningFeature {
           mesos: { zone: mesosDns.zone, listen: mesosConfig.DnsOn ? getListenEndpoints(mesosConfig) : [] },
         }),
     });
-    this.#hostResolver = new HostResolver({ config, kernel, files, log, settings, dns: this.dns });
+    this.#hostResolver = new HostResolver({ clock, config, kernel, files, log, settings, dns: this.dns });
     const state = this.dns.state();
     this.state = { ...DNS_STATE.provide(() => state) };
     this.#unsubscribeMasters = masters?.subscribe(() => this.dns.updateMasters());
@@ -160,7 +152,7 @@ export class RunningDns implements RunningFeature {
    * that no query fails during the takeover.
    */
   async #takeOver(): Promise<void> {
-    const { files, config } = this.#dependencies;
+    const { clock, files, config } = this.#dependencies;
     const allNamesLoaded = Promise.all(this.#expectedNames).then(() => {
       this.#hasFeatureNames = true;
     });
@@ -170,7 +162,7 @@ export class RunningDns implements RunningFeature {
     if (this.#isStopped) return;
     this.dns.listen();
     const containersServed = this.#companion?.takeOver();
-    await pollUntil(systemClock, TAKEOVER_TIMEOUT_MS, () => this.#isStopped || this.dns.isListening());
+    await pollUntil(clock, TAKEOVER_TIMEOUT_MS, () => this.#isStopped || this.dns.isListening());
     // The status file lists the addresses as unbound until it is rewritten.
     this.#dependencies.notifyStateChanged();
     // Configure the host's resolver before stopping the standby responder. Otherwise, the exiting standby would switch
@@ -227,18 +219,18 @@ export class RunningDns implements RunningFeature {
   }
 
   #watchLoading(): () => boolean {
-    const { source } = this.#dependencies;
+    const { clock, source } = this.#dependencies;
     const readiness = createViewReadiness(this.#dependencies);
     return watchRecordLoading({
       source,
       isViewComplete: () => readiness.isComplete(),
       hasFeatureNames: () => this.#hasFeatureNames,
-      clock: systemClock,
+      clock,
     });
   }
 
   #startMesosMirror(): MesosMirror {
-    const { source, log } = this.#dependencies;
+    const { clock, source, log } = this.#dependencies;
     const firstAttempt = Promise.withResolvers<void>();
     // Unreachable masters must not delay the agent's readiness.
     this.expectNames(
@@ -247,7 +239,7 @@ export class RunningDns implements RunningFeature {
     return new MesosMirror({
       masters: () => this.dns.masters(),
       nodeCount: () => source.facts.view.snapshot().nodes.size,
-      clock: systemClock,
+      clock,
       random: Math.random,
       log,
       onName: (name, records, domain) => this.dns.names.mesos(name, records, domain),
@@ -261,13 +253,14 @@ export class RunningDns implements RunningFeature {
   }
 
   #makeMesosDns(config: MesosDnsConfig): MesosDns {
-    const { files, log } = this.#dependencies;
+    const { clock, files, log } = this.#dependencies;
     return new MesosDns({
+      clock: this.#dependencies.clock,
       config,
       sourceRule: "together",
       files,
       log,
-      caller: createEmbeddedCaller(config, createMesosCaller(this.#dependencies.config, files, systemClock)),
+      caller: createEmbeddedCaller(config, createMesosCaller(this.#dependencies.config, files, clock)),
       onProblem: (problem) => this.dns.noteProblem("Mesos-DNS", problem),
       onName: (name, records) => this.dns.setMesosName(name, records),
       onRead: () => {

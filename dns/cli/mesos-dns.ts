@@ -66,6 +66,7 @@ async function run(app: App, { ipSourceRule }: Options): Promise<void> {
   if (!config.SetTruncateBit) log.warn("SetTruncateBit is not heeded: an answer that was cut always says so");
   let server: DnsServer | undefined;
   const mesosDns = new MesosDns({
+    clock: systemClock,
     config,
     sourceRule: ipSourceRule,
     files: app.files,

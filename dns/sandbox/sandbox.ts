@@ -5,7 +5,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
 import type { Log } from "../../lib/log.ts";
-import { pollUntil } from "../../lib/poll.ts";
+import { pollUntil, sleep } from "../../lib/poll.ts";
 import type { Endpoint } from "../endpoint.ts";
 import type { Transport } from "../respond.ts";
 import type { DnsClient } from "../short-names.ts";
@@ -80,7 +80,7 @@ export class Sandbox {
     const { clock } = this.#environment;
     this.#redirect?.retire();
     // The first pause lets the event loop read the queries that are still in the socket.
-    await new Promise<void>((resolve) => clock.schedule(DRAIN_POLL_MS, resolve));
+    await sleep(clock, DRAIN_POLL_MS);
     await pollUntil(clock, DRAIN_TIMEOUT_MS, () => this.#pending + this.#udp.queued === 0, DRAIN_POLL_MS);
   }
 
@@ -122,11 +122,7 @@ export class Sandbox {
 
   /** Runs an action with a temporary netlink socket, which saves a descriptor for each container. */
   #configure<T>(action: (kernel: Kernel) => T): T {
-    const kernel = this.#environment.kernel.within(this.netns);
-    try {
-      return action(kernel);
-    } finally {
-      kernel.close();
-    }
+    using kernel = this.#environment.kernel.within(this.netns);
+    return action(kernel);
   }
 }

@@ -90,8 +90,7 @@ export class CniSource implements Source {
       random,
       minGapMs: 5,
       maxGapMs: POLL_INTERVAL_MS,
-      firstRetryMs: 100,
-      maxRetryMs: POLL_INTERVAL_MS,
+      backoff: { first: 100, max: POLL_INTERVAL_MS },
       onFailure: (cause) => {
         const remedy = "check that the directory is writable and that inotify watches are available";
         const tried = `read the container records in ${directory}`;

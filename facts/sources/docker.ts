@@ -97,8 +97,7 @@ class DockerSource implements Source {
       random,
       minGapMs: 5,
       maxGapMs: listEveryMs,
-      firstRetryMs: 100,
-      maxRetryMs,
+      backoff: { first: 100, max: maxRetryMs },
       onFailure: (error) => this.#handleFailure(error),
     });
   }

@@ -77,8 +77,7 @@ class FileSource implements Source {
       random,
       minGapMs: 5,
       maxGapMs: pollIntervalMs,
-      firstRetryMs: 100,
-      maxRetryMs: pollIntervalMs,
+      backoff: { first: 100, max: pollIntervalMs },
       onFailure: (error) => this.#problems.note("directory", this.#toNetError(error)),
     });
   }

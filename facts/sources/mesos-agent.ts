@@ -142,9 +142,8 @@ export class MesosAgentSource implements PolledSource {
       get maxGapMs() {
         return gap();
       },
-      firstRetryMs: pollMs,
       // The request is local and cheap, and new tasks wait for it.
-      maxRetryMs: pollMs,
+      backoff: { first: pollMs, max: pollMs },
       onFailure: (error) => {
         this.#isCurrent = false;
         this.#problems.note("poll", toNetError(error));

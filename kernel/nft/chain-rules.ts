@@ -2,7 +2,7 @@ import { fromCString } from "../../lib/bytes.ts";
 import { forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
 import { type Netlink, NLM_F_REQUEST } from "../netlink.ts";
 import type { NftRule } from "./nftables.ts";
-import { ruleComment } from "./outline.ts";
+import { ruleComment, textAt } from "./outline.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h, nf_tables.h and nf_tables_compat.h. */
 const GETRULE = (10 << 8) | 7;
@@ -51,9 +51,4 @@ function readExpression(bytes: Uint8Array): { comment?: string; target?: string 
 function handleOf(rule: ReadonlyMap<number, Uint8Array>): number {
   const bytes = rule.get(HANDLE) ?? new Uint8Array(8);
   return [0, 2, 4, 6].reduce((sum, offset) => sum * 0x10000 + readU16Network(bytes, offset), 0);
-}
-
-function textAt(attributes: ReadonlyMap<number, Uint8Array>, type: number): string {
-  const bytes = attributes.get(type);
-  return bytes === undefined ? "" : fromCString(bytes);
 }

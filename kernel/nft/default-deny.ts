@@ -1,7 +1,6 @@
-import { fromCString } from "../../lib/bytes.ts";
-import { type Attributes, forEachAttribute, MessageWriter, readAttributes, readU16Network } from "../attribute.ts";
-import { NETLINK_NETFILTER, type Netlink, NLM_F_REQUEST } from "../netlink.ts";
-import { openScopedNetlink } from "../scoped-netlink.ts";
+import { type Attributes, forEachAttribute, MessageWriter, readAttributes } from "../attribute.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
+import { numberAt, textAt } from "./outline.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const GETTABLE = (10 << 8) | 1;
@@ -36,7 +35,7 @@ export interface DefaultDenyChain {
 /** Lists the default-deny chains in the namespace that `enter` switches to. */
 export function readDefaultDenyChains(enter: <T>(action: () => T) => T): DefaultDenyChain[] {
   const dormant = enter(readDormantTables);
-  using socket = enter(() => openScopedNetlink(NETLINK_NETFILTER));
+  using socket = enter(() => Netlink.open(NETLINK_NETFILTER));
   const chains = dump(socket, GETCHAIN, decodeBaseChain);
   const lastRuleDrops = new Map(
     dump(socket, GETRULE, (rule, family) => [objectKey(rule, RULE.chain, family), dropsAll(rule)] as const),
@@ -49,7 +48,7 @@ export function readDefaultDenyChains(enter: <T>(action: () => T) => T): Default
 
 /** Returns `family name` for each table in the current namespace whose chains are disabled. */
 export function readDormantTables(): ReadonlySet<string> {
-  using socket = openScopedNetlink(NETLINK_NETFILTER);
+  using socket = Netlink.open(NETLINK_NETFILTER);
   return new Set(
     dump(socket, GETTABLE, (table, family) =>
       ((numberAt(table, TABLE.flags) ?? 0) & DORMANT) === 0 ? undefined : `${family} ${textAt(table, TABLE.name)}`,
@@ -93,14 +92,4 @@ function isDrop(name: string, expression: Attributes): boolean {
   const data = readAttributes(expression.get(EXPRESSION.data) ?? new Uint8Array());
   const verdict = readAttributes(data.get(IMMEDIATE_DATA) ?? new Uint8Array()).get(DATA_VERDICT);
   return verdict !== undefined && numberAt(readAttributes(verdict), VERDICT_CODE) === DROP;
-}
-
-function textAt(attributes: Attributes, type: number): string {
-  return fromCString(attributes.get(type) ?? new Uint8Array());
-}
-
-/** nf_tables numbers are in network byte order. */
-function numberAt(attributes: Attributes, type: number): number | undefined {
-  const bytes = attributes.get(type);
-  return bytes === undefined ? undefined : readU16Network(bytes) * 0x10000 + readU16Network(bytes, 2);
 }

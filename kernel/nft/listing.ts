@@ -45,6 +45,10 @@ export class NftListing {
     this.#library.freeContext(this.#context);
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   #list(what: string): string {
     const status = this.#library.run(this.#context, cString(`list ${what}\n`));
     const text = this.#library.output(this.#context);

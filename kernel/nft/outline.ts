@@ -139,13 +139,13 @@ function messageAttributes(message: Message): Attributes {
   return readAttributes(message.payload, FAMILY_HEADER);
 }
 
-function textAt(attributes: Attributes, type: number): string {
+export function textAt(attributes: Attributes, type: number): string {
   const bytes = attributes.get(type);
   return bytes === undefined ? "" : fromCString(bytes);
 }
 
 /** nf_tables numbers are in network byte order. */
-function numberAt(attributes: Attributes, type: number): number | undefined {
+export function numberAt(attributes: Attributes, type: number): number | undefined {
   const bytes = attributes.get(type);
   return bytes === undefined ? undefined : readU16Network(bytes) * 0x10000 + readU16Network(bytes, 2);
 }

@@ -3,6 +3,7 @@ import { hasErrno } from "../../lib/error.ts";
 import { NETLINK_NETFILTER, Netlink, type Request } from "../netlink.ts";
 import { encodeBatchFrame, encodeCommands, encodeRule, encodeTable, TABLE_IS_OWNED } from "./batch.ts";
 import { expression, integerExpression, NESTED, REG_1, u32, type Write } from "./expression.ts";
+import { compare } from "./rule.ts";
 
 // Constants are from linux/netfilter/nf_tables.h.
 const BASE_NETWORK = 1;
@@ -152,14 +153,6 @@ function setPort(side: Side, protocol: Protocol, port: number): Write[] {
 
 function loadMeta(key: number): Write {
   return integerExpression("meta", [REG_1, key]);
-}
-
-function compare(operator: number, value: Uint8Array): Write {
-  return expression("cmp", (data) => {
-    u32(1, REG_1)(data);
-    u32(2, operator)(data);
-    data.nest(3 | NESTED, (each) => each.attribute(1, value));
-  });
 }
 
 function encodePort(port: number): Uint8Array {

@@ -1,7 +1,6 @@
 import { fromCString } from "../../lib/bytes.ts";
 import { forEachAttribute, MessageWriter, readAttributes, readU8 } from "../attribute.ts";
-import { NETLINK_NETFILTER, NLM_F_REQUEST } from "../netlink.ts";
-import { openScopedNetlink } from "../scoped-netlink.ts";
+import { NETLINK_NETFILTER, Netlink, NLM_F_REQUEST } from "../netlink.ts";
 import { isOwnTable } from "./events.ts";
 import { FAMILIES, readText } from "./message.ts";
 
@@ -23,7 +22,7 @@ export interface RulesetSummary {
 
 /** Summarizes the base chains of the current namespace. */
 export function summarizeRuleset(): RulesetSummary {
-  using socket = openScopedNetlink(NETLINK_NETFILTER);
+  using socket = Netlink.open(NETLINK_NETFILTER);
   const [devices, foreignFamilies] = [new Set<string>(), new Set<string>()];
   let hasNat = false;
   const message = new MessageWriter(GETCHAIN, NLM_F_REQUEST).u8(0).u8(0).u16(0).finish();

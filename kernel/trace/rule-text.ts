@@ -14,13 +14,9 @@ export function readRuleTexts(rules: readonly RuleReference[]): (rule: RuleRefer
   // The names become part of a command. A container can choose any name for its own chains.
   const chains = [...new Set(foreign.map(chainOf))].filter((name) => /^\w+( [\w./-]+){2}$/.test(name));
   if (chains.length === 0) return () => undefined;
-  const listing = NftListing.open();
-  try {
-    const texts = new Map(chains.slice(0, MAX_LISTED_CHAINS).map((name) => [name, listing.text(`chain ${name}`)]));
-    return (rule) => findRule(texts.get(chainOf(rule)) ?? "", rule.handle);
-  } finally {
-    listing.close();
-  }
+  using listing = NftListing.open();
+  const texts = new Map(chains.slice(0, MAX_LISTED_CHAINS).map((name) => [name, listing.text(`chain ${name}`)]));
+  return (rule) => findRule(texts.get(chainOf(rule)) ?? "", rule.handle);
 }
 
 function findRule(listing: string, handle: number | undefined): string | undefined {

@@ -44,8 +44,6 @@ export class AddressMonitor {
       random,
       minGapMs: 1000,
       maxGapMs: PASS_INTERVAL_MS,
-      firstRetryMs: 1000,
-      maxRetryMs: PASS_INTERVAL_MS,
       onFailure: (error) => retries.note(OPERATION, messageOf(error)),
     });
     this.#loop.request();

@@ -41,15 +41,9 @@ export function findCniNetns(kernel: Kernel, container: string): string | undefi
 }
 
 function hasLink(kernel: Kernel, path: string, index: number, peer: number): boolean {
-  const netns = kernel.openNetns(path);
+  using netns = kernel.openNetns(path);
   if (netns === undefined) return false;
-  const containerKernel = kernel.within(netns);
-  const hostNetns = kernel.netns();
-  try {
-    return containerKernel.linkAt(index)?.peer === peer && containerKernel.enter(() => isPeerInNetns(index, hostNetns));
-  } finally {
-    containerKernel.close();
-    netns.close();
-    hostNetns.close();
-  }
+  using containerKernel = kernel.within(netns);
+  using hostNetns = kernel.netns();
+  return containerKernel.linkAt(index)?.peer === peer && containerKernel.enter(() => isPeerInNetns(index, hostNetns));
 }

@@ -1,15 +1,11 @@
 import type { Config } from "../../agent/config/config.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import type { Files } from "../../lib/files.ts";
 import { PathHistory } from "../../lib/path-history.ts";
 import type { DataplaneKind } from "../dataplane.ts";
 import { createDataplaneFactories } from "../dataplanes/openers.ts";
 
-interface Environment {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly files: Files;
-}
+type Environment = Pick<FeatureContext, "config" | "kernel" | "files">;
 
 export function bpfDirHistory({ config, files }: Environment): PathHistory {
   return new PathHistory(files, config.state_dir, "l4lb_bpf_dir");

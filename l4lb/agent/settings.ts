@@ -2,52 +2,65 @@ import { choice, integer, optionalPath, path, since, subnetList, text, uniform }
 
 /** Layer 4 load balancer settings. */
 export const VIPS_SETTINGS = {
-...since("eb7dac5", {
-l4lb: {
-...choice(
-    ["auto", "nftables", "socket", "ipvs", "off"],
-    "auto",
-    "Virtual IP data plane: nftables, socket, ipvs or off. auto selects the best available one.",
-  ),
-inDcosMode: { values: ["auto", "ipvs", "off"], reason: "the other data planes need nftables or eBPF" }},
-l4lb_pool: uniform(text(
-    "11.0.0.0-11.255.255.255",
-    "IPv4 range for named virtual IPs. Must match on all nodes. If empty, no IPv4 addresses are allocated.",
-    100,
-  )),
-l4lb_pool6: uniform(text(
-    "fd01:c::-fd01:c::ffff:ffff:ffff:ffff",
-    "IPv6 range for named virtual IPs. Must match on all nodes. If empty, no IPv6 addresses are allocated.",
-    100,
-  )),
-l4lb_drain_ms: integer(
-    300_000,
-    "ms",
-    0,
-    86_400_000,
-    "Maximum time that virtual IP connections to a terminating, unhealthy or drained task stay open.",
-  ),
-l4lb_cgroup: optionalPath("Limits the socket data plane to one cgroup. If empty, all processes can use virtual IPs."),
-l4lb_bpf_dir: path("/sys/fs/bpf/dcos-net", "Dedicated directory for the socket data plane's eBPF programs and maps."),
-l4lb_cni_dir: path(
-    "/var/run/dcos/cni/l4lb",
-    "Directory where the dcos-l4lb plugin registers containers that need their own virtual IPs (ipvs only).",
-  ),
-}),
-...since("0.3.0", {
-l4lb_label_ranges: uniform(subnetList(
-    "Subnets in which VIP labels may specify an address. Must match on all nodes. If empty, any unused address is allowed.",
-  )),
-}),
-...since("0.4.0", {
-l4lb_cni_dns: {
-...choice(
-    ["on", "off"],
-    "on",
-    "Let the `dcos-l4lb` plugin add a DNS interface if its configuration has a `delegate` and no `spartan` key.",
-  ),
-inherited: { value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" }},
-}),
+  ...since("eb7dac5", {
+    l4lb: {
+      ...choice(
+        ["auto", "nftables", "socket", "ipvs", "off"],
+        "auto",
+        "Virtual IP data plane: nftables, socket, ipvs or off. auto selects the best available one.",
+      ),
+      inDcosMode: { values: ["auto", "ipvs", "off"], reason: "the other data planes need nftables or eBPF" },
+    },
+    l4lb_pool: uniform(
+      text(
+        "11.0.0.0-11.255.255.255",
+        "IPv4 range for named virtual IPs. Must match on all nodes. If empty, no IPv4 addresses are allocated.",
+        100,
+      ),
+    ),
+    l4lb_pool6: uniform(
+      text(
+        "fd01:c::-fd01:c::ffff:ffff:ffff:ffff",
+        "IPv6 range for named virtual IPs. Must match on all nodes. If empty, no IPv6 addresses are allocated.",
+        100,
+      ),
+    ),
+    l4lb_drain_ms: integer(
+      300_000,
+      "ms",
+      0,
+      86_400_000,
+      "Maximum time that virtual IP connections to a terminating, unhealthy or drained task stay open.",
+    ),
+    l4lb_cgroup: optionalPath(
+      "Limits the socket data plane to one cgroup. If empty, all processes can use virtual IPs.",
+    ),
+    l4lb_bpf_dir: path(
+      "/sys/fs/bpf/dcos-net",
+      "Dedicated directory for the socket data plane's eBPF programs and maps.",
+    ),
+    l4lb_cni_dir: path(
+      "/var/run/dcos/cni/l4lb",
+      "Directory where the dcos-l4lb plugin registers containers that need their own virtual IPs (ipvs only).",
+    ),
+  }),
+  ...since("0.3.0", {
+    l4lb_label_ranges: uniform(
+      subnetList(
+        "Subnets in which VIP labels may specify an address. Must match on all nodes. If empty, any unused address is allowed.",
+      ),
+    ),
+  }),
+  ...since("0.4.0", {
+    l4lb_cni_dns: {
+      ...choice(
+        ["on", "off"],
+        "on",
+        "Let the `dcos-l4lb` plugin add a DNS interface if its configuration has a `delegate` and no `spartan` key.",
+      ),
+      inherited: { value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" },
+    },
+  }),
 };
 
 declare module "../../agent/config/schema.ts" {

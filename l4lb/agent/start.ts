@@ -1,5 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
 import { parseNetworkPool } from "../../agent/config/kinds.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { parseVipSettings, type VipSettings } from "../../cluster/networks/vip-pools.ts";
 import type { NodeFacts } from "../../cluster/node-facts.ts";
@@ -11,11 +12,9 @@ import { vipKey } from "../../facts/vip-key.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
-import type { Retries } from "../../lib/retries.ts";
 import { poolHas } from "../address.ts";
 import { chooseDataplane } from "../choose-dataplane.ts";
 import type { Dataplane, DataplaneKind } from "../dataplane.ts";
@@ -38,12 +37,8 @@ import { withSelfTest } from "./trial.ts";
 const RETRY_MS = 10_000;
 const MAX_LISTED_OBJECTS = 20;
 
-export interface VipDependencies {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly files: Files;
-  readonly log: Log;
-  readonly retries: Retries;
+export interface VipDependencies
+  extends Pick<FeatureContext, "clock" | "config" | "kernel" | "files" | "log" | "retries"> {
   readonly source: ClusterSource;
   /** Serves virtual IP names. Undefined if the DNS server is disabled. */
   readonly dns: RunningDns | undefined;
@@ -85,7 +80,7 @@ export class RunningVips implements VipState {
     this.#usedDataplanes = new UsedDataplanes(dependencies.files, dependencies.config.state_dir);
     const { migration_mode: mode, l4lb_cni_dir: directory } = dependencies.config;
     this.#readiness = createViewReadiness(dependencies);
-    const { source, bindings } = dependencies;
+    const { clock, source, bindings } = dependencies;
     this.#rules = new LabelRules({
       snapshot: () => source.facts.view.snapshot(),
       bindings: () => bindings.current(),
@@ -96,7 +91,7 @@ export class RunningVips implements VipState {
     });
     this.#monitor = new AddressMonitor({
       ...dependencies,
-      clock: systemClock,
+      clock,
       random: Math.random,
       rules: this.#rules,
       snapshot: () => source.facts.view.snapshot(),
@@ -107,7 +102,7 @@ export class RunningVips implements VipState {
     this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
     this.#tryStart();
     if (mode === "dcos") {
-      this.#cancelWatch = watchRegistrations(directory, watchDirectory, systemClock, () => this.#vips?.request());
+      this.#cancelWatch = watchRegistrations(directory, watchDirectory, clock, () => this.#vips?.request());
     }
   }
 
@@ -176,7 +171,7 @@ export class RunningVips implements VipState {
   }
 
   #tryStart(): void {
-    const { log } = this.#dependencies;
+    const { clock, log } = this.#dependencies;
     try {
       this.#vips = this.#start();
       this.#vips.setLocalService(this.#localService);
@@ -186,13 +181,13 @@ export class RunningVips implements VipState {
       if (problem !== this.#problem) log.error("no virtual IPs", { problem });
       this.#problem = problem;
       this.#namesPublished.resolve();
-      this.#cancelRetry = systemClock.schedule(RETRY_MS, () => this.#tryStart());
+      this.#cancelRetry = clock.schedule(RETRY_MS, () => this.#tryStart());
     }
     this.#onChange();
   }
 
   #start(): Vips {
-    const { config, kernel, log, source, dns, retries } = this.#dependencies;
+    const { clock, config, kernel, log, source, dns, retries } = this.#dependencies;
     // Skip the self-test if nftables has worked on this node before. The test would delay every restart.
     const needsSelfTest = config.l4lb === "auto" && !this.#usedDataplanes.others(undefined).includes("nftables");
     const allowed = createDataplaneFactories(
@@ -246,7 +241,7 @@ export class RunningVips implements VipState {
         return removeOtherDataplanes(this.#dependencies, this.#usedDataplanes, kind);
       },
       onChange: () => this.#onChange(),
-      clock: systemClock,
+      clock,
       random: Math.random,
     });
   }

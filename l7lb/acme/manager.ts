@@ -71,8 +71,7 @@ export class AcmeManager {
       random,
       minGapMs: POLL_MS,
       maxGapMs: MAX_GAP_MS,
-      firstRetryMs: 1000,
-      maxRetryMs: MAX_GAP_MS,
+      backoff: { first: 1000, max: MAX_GAP_MS },
       onFailure: (error) => log.error("certificates of the ACME server not kept", { problem: messageOf(error) }),
     });
     this.#unsubscribe = view.subscribe(({ certificates: { added, changed, removed }, nodes }) => {

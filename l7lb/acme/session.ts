@@ -3,6 +3,7 @@ import * as v from "valibot";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
+import { sleep } from "../../lib/poll.ts";
 import { validateJson } from "../../lib/schema.ts";
 import { AcmeError, isRejection, isTransient, malformedReplyError, problemToError } from "./errors.ts";
 import { accountReply, type Directory, directoryReply, errorReply } from "./replies.ts";
@@ -113,7 +114,7 @@ export class AcmeSession {
   async pause({ deadline }: Operation, ms: number): Promise<boolean> {
     const { clock } = this.#options;
     if (clock.monotonic() + ms > deadline) return false;
-    await new Promise<void>((resolve) => clock.schedule(ms, resolve));
+    await sleep(clock, ms);
     return true;
   }
 

@@ -1,13 +1,12 @@
 import type { Config } from "../../agent/config/config.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { formatHostPort } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import type { Files } from "../../lib/files.ts";
 import { fetchText } from "../../lib/http.ts";
 import { readString } from "../../lib/lenient-json.ts";
-import type { Log } from "../../lib/log.ts";
 import { VERSION } from "../../lib/version.ts";
 import { AcmeClient } from "../acme/client.ts";
 import { AcmeError } from "../acme/errors.ts";
@@ -28,10 +27,7 @@ const CLEANUP_INTERVAL_MS = 3_600_000;
 /** Matches the error codes of a failed certificate verification. */
 const VERIFICATION_ERROR = /CERT|UNABLE_TO_VERIFY/;
 
-export interface AcmeDependencies {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
+export interface AcmeDependencies extends Pick<FeatureContext, "clock" | "config" | "files" | "log"> {
   readonly source: ClusterSource;
   /** Returns true if an operator-supplied certificate covers the hostname. */
   readonly isCovered: (name: string) => boolean;
@@ -52,11 +48,11 @@ export class RunningAcme {
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(dependencies: AcmeDependencies) {
-    const { config, files, log, source } = dependencies;
+    const { clock, config, files, log, source } = dependencies;
     this.#dependencies = dependencies;
     const directory = resolveDirectoryUrl(config.l7_acme);
     const binding = resolveBinding(config);
-    const store = new AcmeStorage(files, `${config.state_dir}/l7/acme`, directory, systemClock.now());
+    const store = new AcmeStorage(files, `${config.state_dir}/l7/acme`, directory, clock.now());
     this.directory = store.certificates;
     this.#names = parseAcmeNames(config.l7_acme_names);
     const client = new AcmeClient({
@@ -64,7 +60,7 @@ export class RunningAcme {
       binding,
       log,
       email: config.l7_acme_email,
-      clock: systemClock,
+      clock,
       signal: this.#abort.signal,
       orders: store.orders,
       loadAccountKey: () => store.loadAccountKey(binding?.keyId ?? ""),
@@ -76,7 +72,7 @@ export class RunningAcme {
       directory: digest(directory),
       store,
       log,
-      clock: systemClock,
+      clock,
       random: Math.random,
       view: source.facts.view,
       publisher: source.facts.publisher,
@@ -93,9 +89,9 @@ export class RunningAcme {
       log.info("certificate handed on", { name, node, given: isBalancer });
       return isBalancer ? store.read(name) : undefined;
     });
-    this.#stopCleaning = every(systemClock, CLEANUP_INTERVAL_MS, () => {
+    this.#stopCleaning = every(clock, CLEANUP_INTERVAL_MS, () => {
       try {
-        const removed = this.#needed === undefined ? [] : store.removeUnused(this.#needed, systemClock.now());
+        const removed = this.#needed === undefined ? [] : store.removeUnused(this.#needed, clock.now());
         for (const name of removed) log.info("unused certificate removed", { name });
       } catch (error) {
         log.warn("unused certificates not removed", { problem: messageOf(error) });

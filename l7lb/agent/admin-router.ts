@@ -1,6 +1,6 @@
 import type { Snapshot } from "../../facts/view.ts";
 import { tryParseIp } from "../../lib/address.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { affectsChallenges, collectChallenges } from "../acme/manager.ts";
@@ -35,7 +35,7 @@ export class RunningAdminRouter {
   constructor(dependencies: AdminRouterDependencies) {
     this.#dependencies = dependencies;
     checkAdminRouterAddress(dependencies.config.l7_admin_router_address);
-    this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => {
+    this.#stopWaiting = every(dependencies.clock, POLL_INTERVAL_MS, () => {
       if (!dependencies.canStart() || dependencies.certificateStore.lines.length === 0) return;
       this.#problem = this.#checkCaFile();
       if (this.#problem !== undefined) return;
@@ -87,6 +87,7 @@ export class RunningAdminRouter {
       tls: { list: certificateStore.list, revision: certificateStore.revision },
     });
     const balancer = startBalancer({
+      clock: this.#dependencies.clock,
       config,
       files,
       log,

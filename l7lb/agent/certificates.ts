@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
@@ -22,6 +22,7 @@ const MAX_WATCHES = 1000;
 const RECHECK_INTERVAL_MS = 600_000;
 
 export interface CertificateOptions {
+  readonly clock: Clock;
   /** The directory of operator-supplied certificates. */
   readonly directory: string;
   /** The directory of ACME certificates. Undefined if ACME is disabled. */
@@ -66,7 +67,7 @@ export class RunningCertificates {
   #loggedProblems: readonly string[] = [];
 
   constructor(options: CertificateOptions) {
-    const { files, stateDir, haproxy, log, directory, acmeDirectory } = options;
+    const { clock, files, stateDir, haproxy, log, directory, acmeDirectory } = options;
     this.#options = options;
     const sources = [
       { directory, prefix: "" },
@@ -76,19 +77,18 @@ export class RunningCertificates {
     this.certificateStore = new CertificateStore({
       directory: `${stateDir}/certificates`,
       files,
-      clock: systemClock,
+      clock,
       check: (file) => checkConfigFile(haproxy, file),
       isUsed: (path) =>
         files.list(stateDir).some((pool) => readTextOrEmpty(`${stateDir}/${pool}/haproxy.cfg`).includes(path)),
     });
     this.#loop = startLoop({
       run: () => this.#load(),
-      clock: systemClock,
+      clock,
       random: Math.random,
       minGapMs: DEBOUNCE_MS,
       maxGapMs: RECHECK_INTERVAL_MS,
-      firstRetryMs: 1000,
-      maxRetryMs: 30_000,
+      backoff: { first: 1000, max: 30_000 },
       onFailure: (error) => {
         // Do not log the same error on every retry.
         if (messageOf(error) !== this.#failure?.problem) {
@@ -98,7 +98,7 @@ export class RunningCertificates {
         this.#failure = { file: directory, problem: messageOf(error), remedy };
       },
     });
-    this.#cancelPoll = systemClock.schedule(POLL_INTERVAL_MS, () => this.#poll());
+    this.#cancelPoll = clock.schedule(POLL_INTERVAL_MS, () => this.#poll());
   }
 
   /** True once the store has a certificate to serve. */
@@ -127,14 +127,14 @@ export class RunningCertificates {
 
   /** Polls for changes that inotify misses, such as a modified symlink target or a newly created directory. */
   #poll(): void {
-    const startedAt = systemClock.monotonic();
+    const startedAt = this.#options.clock.monotonic();
     const { signature } = this.#scan();
-    const now = systemClock.now();
+    const now = this.#options.clock.now();
     const isDue = now >= this.certificateStore.nextChange || Math.abs(now - this.#checkedAt) > RECHECK_INTERVAL_MS;
     if (signature !== this.#signature || isDue) this.#loop.request();
     else this.#logProblems();
-    const elapsedMs = systemClock.monotonic() - startedAt;
-    this.#cancelPoll = systemClock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
+    const elapsedMs = this.#options.clock.monotonic() - startedAt;
+    this.#cancelPoll = this.#options.clock.schedule(Math.max(POLL_INTERVAL_MS, SCAN_INTERVAL_FACTOR * elapsedMs), () =>
       this.#poll(),
     );
   }
@@ -153,7 +153,7 @@ export class RunningCertificates {
   }
 
   async #load(): Promise<void> {
-    const { clientAuthorities: clientCaFile, onChange } = this.#options;
+    const { clock, clientAuthorities: clientCaFile, onChange } = this.#options;
     const { scans, signature } = this.#scan();
     this.#watch(scans.flatMap(({ found }) => found.directories));
     const contents = scans.flatMap(({ prefix, reader, found }) =>
@@ -162,7 +162,7 @@ export class RunningCertificates {
     await this.certificateStore.update(new Map(contents), clientCaFile === "" ? undefined : readContent(clientCaFile));
     this.#scanProblems = scans.flatMap(({ found }) => found.problems);
     this.#signature = signature;
-    this.#checkedAt = systemClock.now();
+    this.#checkedAt = clock.now();
     this.#isReady = true;
     this.#failure = undefined;
     onChange();

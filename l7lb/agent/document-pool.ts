@@ -2,7 +2,6 @@ import type { Config } from "../../agent/config/config.ts";
 import type { StoredPool } from "../../cluster/definition/kinds/pool.ts";
 import { readNodeL7 } from "../../cluster/node-l7.ts";
 import type { ViewDelta } from "../../facts/view.ts";
-import { systemClock } from "../../lib/clock.ts";
 import { dcosFragment } from "../../lib/dcos-label.ts";
 import { POOL_FRAMEWORK, VIP_ZONE } from "../../lib/dcos-names.ts";
 import { replaceDurably } from "../../lib/durable.ts";
@@ -27,8 +26,7 @@ import { checkPool, type PoolDependencies, startBalancer } from "./start-balance
 
 /** Interval between attempts to apply a rejected definition. A certificate change starts an attempt immediately. */
 const RECHECK_INTERVAL_MS = 10_000;
-const FIRST_RETRY_MS = 250;
-const MAX_RETRY_MS = 5000;
+const BACKOFF_MS = { first: 250, max: 5000 };
 const DEFINITION_REMEDY = "correct the pool definition with `dcos-net pool update`";
 
 export interface DocumentDependencies extends PoolDependencies {
@@ -109,12 +107,11 @@ export class DocumentPool {
     };
     this.#loop = startLoop({
       run: () => this.#runPass(),
-      clock: systemClock,
+      clock: dependencies.clock,
       random: Math.random,
       minGapMs: 0,
       maxGapMs: RECHECK_INTERVAL_MS,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => this.#handleFailure(error),
     });
   }

@@ -1,21 +1,17 @@
 import { lookup } from "node:dns/promises";
-import type { Config } from "../../agent/config/config.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { LocalFacts } from "../../cluster/local-facts.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type MarathonApp, tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
 import { readArray, readString } from "../../lib/lenient-json.ts";
 import type { Log } from "../../lib/log.ts";
 import type { PoolProblem } from "../report.ts";
 import { HostAddresses } from "./marathon-hosts.ts";
 
-export interface MarathonTasksDependencies {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
+export interface MarathonTasksDependencies extends Pick<FeatureContext, "config" | "files" | "log"> {
   readonly publisher: LocalFacts["publisher"];
   /** Called when the address of a Mesos agent changes, so that the tasks must be published again. */
   readonly onStale: () => void;

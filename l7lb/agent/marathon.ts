@@ -1,6 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
 import { buildMesosTlsOptions, readAuthorization } from "../../cluster/mesos-sources.ts";
-import { systemClock } from "../../lib/clock.ts";
+import { type Clock, systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { createHttpClient } from "../../lib/http.ts";
@@ -37,6 +37,7 @@ export interface MarathonAccess {
 }
 
 export interface MarathonDependencies extends Pick<MarathonOptions, "prepareTasks" | "onChange"> {
+  readonly clock: Clock;
   readonly config: Config;
   readonly files: Files;
   readonly log: Log;
@@ -48,7 +49,7 @@ export interface MarathonDependencies extends Pick<MarathonOptions, "prepareTask
  * a URL or the login is invalid.
  */
 export function startMarathonClient(dependencies: MarathonDependencies): Marathon | undefined {
-  const { config, files, log, standalone, prepareTasks, onChange } = dependencies;
+  const { clock, config, files, log, standalone, prepareTasks, onChange } = dependencies;
   if (parseMarathonUrls(config.l7_marathon).length === 0) return undefined;
   const directory = `${config.state_dir}/l7`;
   return new Marathon({
@@ -56,7 +57,7 @@ export function startMarathonClient(dependencies: MarathonDependencies): Maratho
     log,
     standalone,
     onChange,
-    clock: systemClock,
+    clock,
     random: Math.random,
     ...(prepareTasks && { prepareTasks }),
     saved: () => readCacheFile(config, files),

@@ -1,6 +1,6 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { Route } from "../../agent/http/route.ts";
-import { get, ok, post, watchable, withoutQuery } from "../../agent/http/route-builders.ts";
+import { getJson, ok, post, watchable, watchJson } from "../../agent/http/route-builders.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { edgeLbRoutes } from "../api/edge-lb.ts";
@@ -19,24 +19,15 @@ export function l7Routes(state: ApiState): Route[] {
       await refreshPools(state);
       return ok(buildL7TraceBody(state, query));
     }),
-    watchable(
-      "/v1/pools",
-      withoutQuery(() => listDocumentEntries(state)),
-    ),
+    watchJson("/v1/pools", () => listDocumentEntries(state)),
     post("/v1/pools", async (body) => {
       const onlyStores = state.config.l7_pool_errors === "warn";
       const written = await writePool(state, body, onlyStores);
       if (onlyStores || written.did === "nothing") return { ...written, results: [] };
       return { ...written, results: await collectResults(state, written.name, systemClock) };
     }),
-    get("/v1/pools/{name}", async ({ name, query }) => {
-      readQuery(query, []);
-      return ok(await buildPoolStatus(state, name));
-    }),
-    get("/v1/pools/{name}/config", ({ name, query }) => {
-      readQuery(query, []);
-      return ok({ name, config: readPoolConfig(state, name) });
-    }),
+    getJson("/v1/pools/{name}", (name) => buildPoolStatus(state, name)),
+    getJson("/v1/pools/{name}/config", (name) => ({ name, config: readPoolConfig(state, name) })),
     ...edgeLbRoutes(state),
   ];
 }

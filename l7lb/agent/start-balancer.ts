@@ -1,11 +1,9 @@
 import { readdirSync } from "node:fs";
-import type { Config } from "../../agent/config/config.ts";
 import { CORE_SETTINGS } from "../../agent/config/schema.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
-import { systemClock } from "../../lib/clock.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { Balancer } from "../balancer.ts";
 import { Control } from "../control.ts";
 import { createSocketSender } from "../control-socket.ts";
@@ -24,10 +22,7 @@ import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
 import { L7_SETTINGS } from "./schema/l7.ts";
 import { parseTrustedProxies } from "./settings.ts";
 
-export interface EnvironmentOptions {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
+export interface EnvironmentOptions extends Pick<FeatureContext, "config" | "files" | "log"> {
   /** Letters, digits and `-` only, because the name appears in unit names and paths. */
   readonly name: string;
   /** Keeps any client's `X-Forwarded-Proto` header, as marathon-lb does, if its defaults apply. */
@@ -35,6 +30,7 @@ export interface EnvironmentOptions {
 }
 
 export interface StartBalancerOptions extends EnvironmentOptions {
+  readonly clock: Clock;
   readonly source: Pick<PoolSource, "pool" | "backend">;
   readonly certificateStore: CertificateStore;
   /** The ports of all pools on this node. */
@@ -45,24 +41,27 @@ export interface StartBalancerOptions extends EnvironmentOptions {
 
 /** The dependencies that all pools on a node share. */
 export interface PoolDependencies
-  extends Pick<StartBalancerOptions, "config" | "files" | "log" | "certificateStore" | "claims" | "onListeners"> {
+  extends Pick<
+    StartBalancerOptions,
+    "clock" | "config" | "files" | "log" | "certificateStore" | "claims" | "onListeners"
+  > {
   readonly bindings?: BindingSource;
   readonly source: ClusterSource;
 }
 
 /** Starts the reconciler for one pool's HAProxy. */
 export function startBalancer(options: StartBalancerOptions): Balancer {
-  const { config, files, log, name, certificateStore, claims, onListeners } = options;
+  const { clock, config, files, log, name, certificateStore, claims, onListeners } = options;
   const environment = buildEnvironment(options);
   // The systemd unit hard-codes the default paths, so it is usable only if these settings have their defaults.
   const hasUnit = (["run_dir", "state_dir", "l7_haproxy"] as const).every(
     (key) => config[key] === { ...CORE_SETTINGS, ...L7_SETTINGS }[key].fallback,
   );
-  const sendCommand = createSocketSender(systemClock);
+  const sendCommand = createSocketSender(clock);
   const directory = `${config.state_dir}/l7/${name}`;
   const source = new ResolvedSource({
     source: options.source,
-    clock: systemClock,
+    clock,
     lookup: (host) => lookupServerName(config, host),
     saved: readSavedAddresses(files, `${directory}/addresses.json`),
     save(addresses) {
@@ -84,7 +83,7 @@ export function startBalancer(options: StartBalancerOptions): Balancer {
       if (ports !== reportedPorts) onListeners?.();
       reportedPorts = ports;
     },
-    clock: systemClock,
+    clock,
     random: Math.random,
     control: new Control(environment, sendCommand),
     runtimeSync: new ProcessCertificates({ certificateStore, sendCommand, log, socket: environment.runtimeSocket }),

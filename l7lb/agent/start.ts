@@ -1,16 +1,14 @@
-import type { Config } from "../../agent/config/config.ts";
 import { keepsResources } from "../../agent/config/node.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { createPublishingSink, type PublishingSink } from "../../facts/publish-source.ts";
 import { type LocalAgent, localFrameworkId, nodePorts, publishedPorts } from "../../facts/sources/agent.ts";
 import { keyOfTask, POOL_SOURCE, type Task, type TaskPort } from "../../facts/task.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { POOL_FRAMEWORK } from "../../lib/dcos-names.ts";
 import { every } from "../../lib/every.ts";
-import type { Files } from "../../lib/files.ts";
 import { readIgnoredInputs } from "../../lib/l7-inputs.ts";
-import type { Log } from "../../lib/log.ts";
 import { ADMIN_ROUTER } from "../admin-router.ts";
 import { listListeners, PortClaims } from "../listeners.ts";
 import type { StandaloneOptions } from "../marathon-lb/standalone-options.ts";
@@ -28,10 +26,7 @@ import { labelPoolName, listManagementListeners, parseTrustedProxies } from "./s
 /** Interval between checks for completion of the initial sync. */
 const POLL_INTERVAL_MS = 100;
 
-export interface L7Dependencies {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
+export interface L7Dependencies extends Pick<FeatureContext, "clock" | "config" | "files" | "log"> {
   readonly source: ClusterSource;
   /** Absent if the load balancer runs without a cluster. */
   readonly bindings?: BindingSource;
@@ -64,7 +59,7 @@ export class RunningL7 implements L7State {
 
   /** Throws a NetError `invalid` if a setting is invalid. */
   constructor(dependencies: L7Dependencies) {
-    const { config, source, forward } = dependencies;
+    const { clock, config, source, forward } = dependencies;
     this.#dependencies = dependencies;
     parseTrustedProxies(config);
     const management = listManagementListeners(config).map((listener) =>
@@ -77,6 +72,7 @@ export class RunningL7 implements L7State {
       this.#acme = new RunningAcme({ ...dependencies, isCovered: (name) => this.#certificates.hasOwn(name) });
     }
     this.#certificates = new RunningCertificates({
+      clock,
       directory: config.l7_certificates,
       acmeDirectory: this.#acme?.directory,
       clientAuthorities: config.l7_client_authorities,
@@ -109,7 +105,7 @@ export class RunningL7 implements L7State {
         claims: this.#claims,
         canStart: () => this.#arePortsReleased,
       });
-    this.#stopWaiting = every(systemClock, POLL_INTERVAL_MS, () => this.#startIfReady());
+    this.#stopWaiting = every(clock, POLL_INTERVAL_MS, () => this.#startIfReady());
   }
 
   *pools(): Generator<PoolReport> {

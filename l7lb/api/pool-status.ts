@@ -1,7 +1,7 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
-import { queryPool } from "../agent/pool-rpc.ts";
+import { sleep } from "../../lib/poll.ts";
 import { L7_STATE } from "../agent/state.ts";
 import { formatRemark } from "../edge-lb/remark.ts";
 import { type DefinitionResult, findDocumentReport } from "../edge-lb/report.ts";
@@ -19,10 +19,9 @@ import {
   toPoolNode,
 } from "./pool-nodes.ts";
 import { explainReservedName, listListeners, type PlanState } from "./pool-plan.ts";
+import { APPLY_TIMEOUT_MS, queryPool } from "./pool-query.ts";
 import { poolNotFoundError } from "./pools.ts";
 
-/** Maximum time that a write waits for a node to apply the change. */
-export const APPLY_TIMEOUT_MS = 10_000;
 /** Time that a write waits for a closed port, which the label pool or a deleted pool may be about to release. */
 const HANDOVER_MS = 2500;
 const POLL_INTERVAL_MS = 25;
@@ -140,7 +139,7 @@ export async function awaitLocalResult(
       if (closedSince === undefined || isBeingReleased(L7_STATE.read(state), closed)) closedSince = now;
       if (closed.length === 0 || now - closedSince >= HANDOVER_MS) return result;
     }
-    await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
+    await sleep(clock, POLL_INTERVAL_MS);
   }
 }
 

@@ -18,8 +18,7 @@ import { findVerdict } from "./verdicts.ts";
 const MIN_GAP_MS = 300;
 /** Maximum time between reads. Marathon does not resend lost events. */
 const MAX_GAP_MS = 60_000;
-const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 5000;
+const BACKOFF_MS = { first: 1000, max: 5000 };
 /** If a read takes longer, Marathon counts as unreachable until the read succeeds. */
 const SLOW_READ_MS = 10_000;
 /** Marathon has no event for readiness results. The interval grows to `POLL_FACTOR` times the duration of a read. */
@@ -69,8 +68,7 @@ export class Marathon {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: MAX_GAP_MS,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => this.#handleFailure(error),
     });
     this.#events = new MarathonEvents({

@@ -35,9 +35,8 @@ const MIN_GAP_MS = 2000;
 const MAX_URGENT_NODES = 64;
 /** Poll interval for sysctls and files, which produce no netlink notifications. */
 const DRIFT_CHECK_INTERVAL_MS = 2000;
-const FIRST_RETRY_MS = 500;
-/** Must be shorter than the 5 s deadline for repairing drift. */
-const MAX_RETRY_MS = 4000;
+/** The delay must be shorter than the 5 s deadline for repairing drift. */
+const BACKOFF_MS = { first: 500, max: 4000 };
 const NO_PASS_YET: LoopStatus = {
   runs: 0,
   failures: 0,
@@ -245,8 +244,7 @@ export class RunningOverlay implements RunningFeature {
       random: this.#dependencies.random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: this.#dependencies.config.resync_ms,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error, retryMs) => this.#handleFailure(error, retryMs),
     });
   }

@@ -1,6 +1,6 @@
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
-import { DIRECT_TABLE, ipKey, routeKey, ruleKey } from "../../kernel/object-keys.ts";
+import { DIRECT_TABLE, ipKey, routeKey, ruleKey, subtract } from "../../kernel/object-keys.ts";
 import { halves, hostPrefix, offsetIp } from "../../lib/address.ts";
 import { KERNEL_PROTOCOL, ROUTE_PROTOCOL, RULE_PRIORITY } from "../table.ts";
 import type { DirectPath } from "./paths.ts";
@@ -67,11 +67,6 @@ export function planDirectObjects(desired: DirectObjects, found: DirectObjects):
     ...subtract(desired.routes, found.routes, identifyRoute).map((route) => ({ do: "route.add", route }) as const),
     ...subtract(desired.rules, found.rules, identifyRule).map((rule) => ({ do: "rule.add", rule }) as const),
   ];
-}
-
-function subtract<T>(items: readonly T[], others: readonly T[], identify: (item: T) => string): T[] {
-  const keys = new Set(others.map(identify));
-  return items.filter((item) => !keys.has(identify(item)));
 }
 
 function identifyRule(rule: Rule): string {

@@ -1,4 +1,5 @@
 import type { ConntrackEntry } from "../../kernel/conntrack-entry.ts";
+import { invertTuple } from "../../kernel/conntrack-masquerade.ts";
 import { equalIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { hasErrno } from "../../lib/error.ts";
@@ -8,7 +9,6 @@ import {
   type EndReason,
   type FlowEntry,
   type FlowEvent,
-  invertTuple,
   MAX_CONNECTIONS,
 } from "./kernel/datapath.ts";
 import { Links } from "./links.ts";

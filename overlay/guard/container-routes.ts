@@ -1,4 +1,5 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
+import { subtract } from "../../kernel/object-keys.ts";
 import { contains, formatIp, formatPrefix, hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
 import { ROUTE_PROTOCOL } from "../table.ts";
 
@@ -70,11 +71,6 @@ function computeRouting(container: Kernel, ports: readonly ContainerPort[]): { r
     }
   }
   return { routes: [...routes.values()], rules };
-}
-
-function subtract<T>(items: readonly T[], others: readonly T[], format: (item: T) => string): T[] {
-  const keys = new Set(others.map(format));
-  return items.filter((item) => !keys.has(format(item)));
 }
 
 function formatRoute({ dst, gateway, dev, table = 0 }: Route): string {

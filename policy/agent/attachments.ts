@@ -1,11 +1,11 @@
+import type { FeatureContext } from "../../agent/feature.ts";
 import type { NodeFacts } from "../../cluster/node-facts.ts";
 import type { AttachmentBody } from "../../facts/fact.ts";
 import { extractIdentity } from "../../facts/identity.ts";
 import { LIMIT } from "../../facts/limit.ts";
 import type { MesosContainer } from "../../facts/sources/mesos-containers.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { containerKeyOf } from "../workload-claims.ts";
 import type { WorkloadIndex } from "../workloads.ts";
@@ -19,7 +19,7 @@ export interface LocalContainer {
 
 type ContainerIdentity = Pick<AttachmentBody, "framework" | "name" | "identity">;
 
-export interface AttachmentOptions {
+export interface AttachmentOptions extends Pick<FeatureContext, "log" | "clock" | "random"> {
   readonly facts: NodeFacts;
   readonly index: Pick<WorkloadIndex, "at" | "subscribe">;
   readonly listContainers: () => readonly LocalContainer[];
@@ -27,9 +27,6 @@ export interface AttachmentOptions {
   readonly listMesosContainers: (() => Promise<readonly MesosContainer[]>) | undefined;
   /** True if a task source reports every Docker container. */
   readonly hasDockerSource: boolean;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
   /** Called after each pass. */
   readonly onPass: () => void;
 }
@@ -74,8 +71,7 @@ export class Attachments {
       random,
       minGapMs: 100,
       maxGapMs: POLL_INTERVAL_MS,
-      firstRetryMs: RETRY_MS,
-      maxRetryMs: 60_000,
+      backoff: { first: RETRY_MS, max: 60_000 },
       onFailure: (error) => log.warn("container identities not published", { problem: messageOf(error) }),
     });
     this.#unsubscribe = index.subscribe(({ workloads }) => {

@@ -37,8 +37,7 @@ export class ConnectionTracker {
       random,
       minGapMs: DELETION_GAP_MS,
       maxGapMs: IDLE_MS,
-      firstRetryMs: DELETION_GAP_MS,
-      maxRetryMs: DELETION_GAP_MS,
+      backoff: { first: DELETION_GAP_MS, max: DELETION_GAP_MS },
       onFailure: (error) => retries.note(operation, messageOf(error)),
     });
   }

@@ -25,8 +25,7 @@ import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
 
 /** Batches a burst of task changes. The first change after a quiet period is applied immediately. */
 const MIN_GAP_MS = 20;
-const FIRST_RETRY_MS = 200;
-const MAX_RETRY_MS = 4000;
+const BACKOFF_MS = { first: 200, max: 4000 };
 const MAX_LISTED_TASKS = 3;
 const NO_BRIDGE_NETFILTER = {
   cause: "the kernel module br_netfilter is not loaded, so policies do not apply between containers on one bridge",
@@ -95,8 +94,7 @@ export class PolicyReconciler {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: config.resync_ms,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => this.#reportFailure(error),
     });
     const unsubscribe = this.#lease.index.subscribe((delta) => {

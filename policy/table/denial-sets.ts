@@ -1,9 +1,8 @@
-import type { Nftables, NftRawElement } from "../../kernel/nft/nftables.ts";
+import type { NftRawElement } from "../../kernel/nft/nftables.ts";
 import { addressBits, type Family, formatIp, ipFromBytes } from "../../lib/address.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { DIRECTIONS, type Direction } from "../model.ts";
 import { FAMILIES } from "./keys.ts";
-import { POLICY_TABLE } from "./objects.ts";
 import { defineSets, type FamilySets } from "./sets.ts";
 
 /** The maximum number of elements in each set. A full set still counts the packets of its existing elements. */
@@ -40,13 +39,6 @@ export interface DenialSet {
 export const DENIAL_SETS: readonly DenialSet[] = (["refused", "audited"] as const).flatMap((outcome) =>
   DIRECTIONS.flatMap((direction) => FAMILIES.map((family) => ({ outcome, direction, family }))),
 );
-
-/** Returns an empty list if the table does not exist. */
-export function readDenialSet(nftables: Pick<Nftables, "rawElements">, set: DenialSet): DenialCount[] {
-  const { outcome, direction, family } = set;
-  const elements = nftables.rawElements("inet", POLICY_TABLE, defineDenialSets(outcome, direction)[family].name) ?? [];
-  return elements.map((element) => ({ outcome, direction, ...decodeElement(family, element) }));
-}
 
 export function decodeElement(family: Family, { key, packets = 0 }: NftRawElement) {
   const digits = addressBits(family) / 4;

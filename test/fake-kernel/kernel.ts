@@ -291,6 +291,10 @@ export class FakeKernel implements Kernel {
     endIfUnused(this.stack);
   }
 
+  [Symbol.dispose](): void {
+    this.close();
+  }
+
   /**
    * Queues a failure for any namespace of this machine. After `passing` matching calls, the next one fails with `errno`
    * and has no effect. If `point` is omitted, every change matches.

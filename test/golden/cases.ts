@@ -24,7 +24,7 @@ export const SETUP: readonly string[] = [
 ];
 
 /** A stand-in namespace. The encoder reads only the descriptor, whose real value varies between processes. */
-const NETNS: OpenNetns = { path: "NETNS", id: "", descriptor: 99, close: () => undefined };
+const NETNS: OpenNetns = { path: "NETNS", id: "", descriptor: 99, close() {}, [Symbol.dispose]() {} };
 
 const MAC = "02:00:00:00:00:05";
 

@@ -1,11 +1,11 @@
 import type { Command } from "commander";
 import { createApp } from "../../agent/cli/app.ts";
-import { FEATURES, KEYS, SCHEMA } from "../../bin/features.ts";
 import type { Events } from "../../agent/http/events.ts";
 import type { MetricsPage } from "../../agent/http/metrics.ts";
 import { routes } from "../../agent/http/routes.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { buildCommandTree } from "../../bin/cli.ts";
+import { FEATURES, KEYS, SCHEMA } from "../../bin/features.ts";
 
 /** The public interface that external programs may rely on. */
 export interface PublicInterface {

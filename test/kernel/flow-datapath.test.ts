@@ -1,12 +1,13 @@
 import { expect } from "chai";
 import { listForeignPriorities } from "../../kernel/clsact.ts";
+import { invertTuple } from "../../kernel/conntrack-masquerade.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
 import { setTcxFilter } from "../../kernel/range-filter/tcx.ts";
 import { hasTcx } from "../../kernel/tcx.ts";
 import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { BpfDatapath } from "../../overlay/flow-cache/kernel/bpf-datapath.ts";
 import { readKernelClockNs } from "../../overlay/flow-cache/kernel/control.ts";
-import { invertTuple, MAX_CONNECTIONS } from "../../overlay/flow-cache/kernel/datapath.ts";
+import { MAX_CONNECTIONS } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../overlay/flow-cache/kernel/linux.ts";
 import { AT } from "../support/flow-frames.ts";

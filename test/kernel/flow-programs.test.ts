@@ -1,8 +1,9 @@
 import { expect } from "chai";
+import { invertTuple } from "../../kernel/conntrack-masquerade.ts";
 import { checksum } from "../../kernel/echo.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
-import { type Connection, invertTuple } from "../../overlay/flow-cache/kernel/datapath.ts";
+import type { Connection } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { ECN, TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
 import { AT, type FrameOptions, fixIpChecksum } from "../support/flow-frames.ts";
 import {

@@ -7,6 +7,7 @@ import { SCHEMA } from "../../bin/features.ts";
 import type { ClusterMember } from "../../cluster/member.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { RunningL7 } from "../../l7lb/agent/start.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { memoryPools } from "../support/definition.ts";
@@ -48,6 +49,7 @@ class Node {
     mkdirSync(`${this.directory}/certificates`);
     this.#create = (changes) =>
       new RunningL7({
+        clock: systemClock,
         config: {
           ...defaults,
           ...directories,

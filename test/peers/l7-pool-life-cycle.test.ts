@@ -1,6 +1,7 @@
 import { existsSync, mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
-import { APPLY_TIMEOUT_MS, awaitLocalResult } from "../../l7lb/api/pool-status.ts";
+import { APPLY_TIMEOUT_MS } from "../../l7lb/api/pool-query.ts";
+import { awaitLocalResult } from "../../l7lb/api/pool-status.ts";
 import { findDocumentReport } from "../../l7lb/edge-lb/report.ts";
 import { DocumentTable } from "../../l7lb/edge-lb/table.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";

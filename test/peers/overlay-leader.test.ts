@@ -1,7 +1,6 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { readConfigFromEnv } from "../support/settings.ts";
 import { type Campaign, startCampaign } from "../../cluster/allocation/campaign.ts";
 import { parseDcosState } from "../../cluster/allocation/dcos-state.ts";
 import type { Publication } from "../../cluster/allocation/leader.ts";
@@ -29,8 +28,9 @@ import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
+import { readConfigFromEnv } from "../support/settings.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
-import { zooKeeperProblem, ZooKeeperServer } from "../support/zookeeper-server.ts";
+import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const random = seededRandom(SEED);
 

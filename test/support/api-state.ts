@@ -1,12 +1,14 @@
-import { DEFINITION_STATE } from "../../agent/definition/state.ts";
+import { BACKUP_STATE, DEFINITION_STATE } from "../../agent/definition/state.ts";
 import { diagnose } from "../../agent/health/diagnose.ts";
 import type { Access } from "../../agent/http/access.ts";
 import { SHARED_SETTINGS_STATE } from "../../agent/http/settings.ts";
 import type { ApiState, MasterState, MemberState, SourceState } from "../../agent/http/state.ts";
 import { LISTENER_STATE } from "../../agent/listeners/feature.ts";
+import { FEATURES } from "../../bin/features.ts";
 import { CNI_SERVER_STATE } from "../../containers/cni-server/feature.ts";
 import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../../dcos/agent/state.ts";
 import { CAPTURE_STATE, PATH_STATE } from "../../diagnosis/agent/state.ts";
+import { PEER_PROBE_STATE } from "../../diagnosis/paths/agent/peer-probe.ts";
 import { SERVICE_MAP_STATE } from "../../diagnosis/traffic/api/service-map.ts";
 import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { DnsState } from "../../dns/report.ts";
@@ -26,6 +28,7 @@ import { HISTORY_STATE, History } from "../../web/agent/history.ts";
 import { drainFact, nodeFact } from "./facts.ts";
 import { observeState, RULES } from "./features.ts";
 import { SAMPLE_POLICY_STATE } from "./policy-state.ts";
+import { readConfigFromEnv } from "./settings.ts";
 import { NO_TRAFFIC } from "./traffic-pairs.ts";
 
 /** 2027-01-15T08:00:00Z. */

@@ -1,6 +1,8 @@
 import { createApp } from "../../agent/cli/app.ts";
-import { runCommandLine } from "../../bin/cli.ts";
+import type { App } from "../../agent/feature.ts";
+import { buildCommandTree } from "../../bin/cli.ts";
 import { FEATURES } from "../../bin/features.ts";
+import { runProgram } from "../../bin/program.ts";
 
 export interface Outcome {
   readonly status: number;
@@ -20,4 +22,9 @@ export async function runCommand(
   const out = { line: (text: string) => void lines.push(text), note: (text: string) => void notes.push(text) };
   const status = await runCommandLine(args, createApp(FEATURES, out, env));
   return { status, output: lines.join("\n"), notes: notes.join("\n") };
+}
+
+/** Runs one command line (without the program's name) and returns its exit status. */
+export function runCommandLine(args: readonly string[], app: App): Promise<number> {
+  return runProgram(buildCommandTree(app, args), args, app);
 }

@@ -4,6 +4,7 @@ import type { SettingsObservations } from "../../agent/health/rules/settings.ts"
 import type { UnreachableNode } from "../../agent/health/unreachable.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../containers/cni-server/rules.ts";
+import type { MesosTaskDnsObservations } from "../../containers/mesos-task-dns/rules.ts";
 import type { MigrationObservations } from "../../dcos/agent/findings.ts";
 import type { BlockingRule, DnsBlockingRule, Observations, PathObservation } from "../../diagnosis/observations.ts";
 import type { CanaryObservations } from "../../diagnosis/rules/canary.ts";
@@ -11,6 +12,7 @@ import type { CapacityObservations } from "../../diagnosis/rules/capacity.ts";
 import type { DnsObservations } from "../../dns/agent/rules.ts";
 import type { MesosContainerObservations } from "../../l4lb/agent/isolation/executor-rules.ts";
 import type { IsolationObservations } from "../../l4lb/agent/isolation/rules.ts";
+import type { VipPoolObservations } from "../../l4lb/agent/pools/rules.ts";
 import type { SharingObservations } from "../../l4lb/agent/rules/sharing.ts";
 import type { VipObservations } from "../../l4lb/agent/rules/vips.ts";
 import type { BalancerObservations } from "../../l7lb/agent/rules/balancers.ts";
@@ -27,6 +29,8 @@ import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate-examples.ts";
 
 type Example = SettingsObservations &
+  VipPoolObservations &
+  MesosTaskDnsObservations &
   EncryptionObservations &
   MigrationObservations &
   NetworkObservations &
@@ -496,11 +500,9 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "setting-mismatch": [
     {
-      settings: {
-        mismatches: [
-          { node: "n2-84c6", name: "n2", key: "l4lb_pool", address: "12.0.0.7", pool: "11.0.0.0-11.255.255.255" },
-        ],
-      },
+      poolMismatches: [
+        { node: "n2-84c6", name: "n2", key: "l4lb_pool", address: "12.0.0.7", pool: "11.0.0.0-11.255.255.255" },
+      ],
     },
   ],
   "network-file-not-applied": [

@@ -1,3 +1,4 @@
+import type { MesosTaskDnsObservations } from "../../containers/mesos-task-dns/rules.ts";
 import type { MesosContainerObservations } from "../../l4lb/agent/isolation/executor-rules.ts";
 import type { IsolationObservations } from "../../l4lb/agent/isolation/rules.ts";
 

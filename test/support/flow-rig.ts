@@ -1,12 +1,13 @@
 import { release } from "node:os";
 import { bpf, encodeBpfAttribute } from "../../kernel/bpf/syscall.ts";
+import { invertTuple } from "../../kernel/conntrack-masquerade.ts";
 import { bufferAddress } from "../../kernel/ffi.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import { type Family, formatIp, parseIp } from "../../lib/address.ts";
 import { BpfDatapath, type DatapathOptions } from "../../overlay/flow-cache/kernel/bpf-datapath.ts";
-import { type Connection, invertTuple, type Tuple } from "../../overlay/flow-cache/kernel/datapath.ts";
+import type { Connection, Tuple } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { PROTOCOL } from "../../overlay/flow-cache/kernel/headers.ts";
 import { addressOf, ENDPOINTS, macOf, TUNNEL, TunnelNetwork } from "../../overlay/flow-cache/kernel/trial-network.ts";
 import { AT, addVxlanHeader, buildFrame, type FrameOptions } from "./flow-frames.ts";

@@ -9,6 +9,7 @@ import type { Task } from "../../facts/task.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { RunningL7 } from "../../l7lb/agent/start.ts";
 import type { PoolReport } from "../../l7lb/report.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, sampleTask, taskFact } from "./facts.ts";
 import { freePort } from "./free-port.ts";
@@ -82,6 +83,7 @@ export class L7Balancer {
     };
     const write = (line: string): void => void this.log.push(line);
     this.#running = new RunningL7({
+      clock: systemClock,
       config,
       files: linuxFiles,
       log: createJsonLog("test", "info", () => new Date(), write),

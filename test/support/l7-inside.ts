@@ -3,13 +3,14 @@ import { X509Certificate } from "node:crypto";
 import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { createServer } from "node:http";
 import type { Config } from "../../agent/config/config.ts";
-import { SCHEMA } from "../../bin/features.ts";
 import { identifyProcess } from "../../agent/host/process.ts";
+import { SCHEMA } from "../../bin/features.ts";
 import { tasksOfApp } from "../../facts/sources/marathon-apps.ts";
 import type { Task } from "../../facts/task.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { RunningL7 } from "../../l7lb/agent/start.ts";
 import { listBackendEntries } from "../../l7lb/report.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { nodeFact, taskFact } from "./facts.ts";
 import type { L7Answer, L7Case, L7Result } from "./l7-case.ts";
@@ -70,6 +71,7 @@ async function runCase(each: L7Case, directory: string): Promise<L7Result> {
     ...tasks.map(({ task }) => ({ type: "put", fact: taskFact("balancer", task) }) as const),
   ]);
   const running = new RunningL7({
+    clock: systemClock,
     config: configOf(each, directory),
     files: linuxFiles,
     log: write,

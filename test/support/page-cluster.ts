@@ -131,8 +131,11 @@ export class PageCluster {
           }),
       ),
     };
-    this.#history = new RunningHistory({ facts: { view }, isSettled: true, self } as never, this.state, () =>
-      this.state.findings(),
+    this.#history = new RunningHistory(
+      systemClock,
+      { facts: { view }, isSettled: true, self } as never,
+      this.state,
+      () => this.state.findings(),
     );
     const journal = new FindingTracker(() => observeState(this.state), systemClock, RULES);
   }

@@ -41,6 +41,7 @@ export async function startRpcNode(options: RpcNodeOptions) {
     visit: (from, wire, slot) => peers.accept(from, wire, slot),
   });
   const peers: PeerServices = new PeerServices({
+    clock: systemClock,
     ...storage,
     member,
     definition,

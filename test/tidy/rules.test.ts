@@ -20,6 +20,26 @@ const lines = (count: number): string => "x\n".repeat(count);
 const CASES: readonly Case[] = [
   {
     rule: "directories import only their allowed dependencies",
+    bad: { "agent/a.ts": useType("../dns/b.ts") },
+    good: { "dns/agent/b.ts": use("../../agent/a.ts") },
+  },
+  {
+    rule: "directories import only their allowed dependencies",
+    bad: { "dns/a.ts": use("./agent/b.ts") },
+    good: { "dns/agent/b.ts": use("../a.ts") },
+  },
+  {
+    rule: "the agent reads no setting of a feature",
+    bad: { "agent/a.ts": "config.dns_port;\n" },
+    good: { "agent/a.ts": "config.role;\n", "agent/config/node.ts": "  role: choice(),\n" },
+  },
+  {
+    rule: "features run periodic work on their own clock",
+    bad: { "dns/agent/a.ts": "every(systemClock, 1000, run);\n" },
+    good: { "dns/agent/a.ts": "every(clock, 1000, run);\n" },
+  },
+  {
+    rule: "directories import only their allowed dependencies",
     bad: { "lib/a.ts": use("../kernel/b.ts") },
     good: { "kernel/b.ts": use("../lib/a.ts") },
   },

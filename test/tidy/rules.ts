@@ -1,3 +1,4 @@
+import { checkAgentSettings, checkFeatureClocks, checkLayers, isApplication, isShipped } from "./layers.ts";
 import { mustBeRepeatable, UNREPEATABLE } from "./repeatable.ts";
 import { type Import, importsOf, resolve, type SourceFile, topDirectory, withoutComments } from "./source.ts";
 
@@ -7,109 +8,15 @@ export interface Rule {
   readonly check: (files: readonly SourceFile[]) => string[];
 }
 
-/** Allowed imports between top-level directories. Every directory may import itself, and `bin` may import any. */
-const MAY_IMPORT: Readonly<Record<string, readonly string[]>> = {
-  lib: [],
-  web: [],
-  kernel: ["lib"],
-  ipam: ["lib"],
-  firewall: ["lib", "kernel", "ipam"],
-  cni: ["lib", "kernel", "ipam", "firewall"],
-  "cnm-driver": ["lib", "kernel", "ipam", "firewall", "cni"],
-  facts: ["lib"],
-  gossip: ["lib"],
-  overlay: ["lib"],
-  dns: ["lib"],
-  l4lb: ["lib"],
-  l7lb: ["lib"],
-  policy: ["lib", "kernel", "facts"],
-  traffic: ["lib", "kernel", "facts"],
-  "flow-cache": ["lib", "kernel"],
-  diagnosis: ["lib", "kernel"],
-  cluster: ["lib", "kernel", "ipam", "cnm-driver", "overlay", "facts", "gossip", "policy"],
-  api: ["lib", "overlay", "facts", "gossip", "dns", "l4lb", "l7lb", "policy", "traffic", "flow-cache", "diagnosis"],
-  host: [
-    "lib",
-    "kernel",
-    "ipam",
-    "firewall",
-    "cnm-driver",
-    "facts",
-    "overlay",
-    "dns",
-    "l4lb",
-    "flow-cache",
-    "cluster",
-    "diagnosis",
-  ],
-  agent: [
-    "lib",
-    "kernel",
-    "ipam",
-    "firewall",
-    "cni",
-    "cnm-driver",
-    "facts",
-    "gossip",
-    "overlay",
-    "dns",
-    "l4lb",
-    "l7lb",
-    "policy",
-    "traffic",
-    "flow-cache",
-    "diagnosis",
-    "cluster",
-    "api",
-    "host",
-  ],
-  lab: ["lib", "kernel", "overlay", "cluster", "host"],
-  migrate: ["lib", "kernel", "cnm-driver", "overlay", "l4lb", "dns", "cluster", "api", "host", "agent"],
-};
-const SHIPPED = new Set(["bin", ...Object.keys(MAY_IMPORT)]);
-/** The web UI is compiled for browsers, so it shares only these types with the agent. */
-const PAGE_TYPES = "web/api/shape.ts";
-/** The CLI and the web UI share the traffic report and its formats. These files import only each other. */
-const SHARED_WITH_PAGE = /^traffic\/(?:report|format|pairs)\.ts$/;
-/** The built web UI, which the executable embeds. */
-const BUILT_PAGE = /^dist\/ui\//;
-/** The application directories. Only these have unrestricted access to the environment, clocks and processes. */
-const APPLICATION_DIRECTORIES = new Set(["agent", "bin", "host", "lab", "migrate"]);
-
-/** Feature files that may call into kernel/. Other feature files may import only its types. */
-const KERNEL_USERS = new Set([
-  "overlay/apply.ts",
-  "overlay/leftovers.ts",
-  "dns/apply.ts",
-  "dns/server.ts",
-  "dns/fast/worker.ts",
-  "dns/fast/workers.ts",
-  "kernel/probe.ts",
-]);
-const KERNEL_USING_DIRECTORIES = ["l4lb/dataplanes/", "dns/sandbox/"];
-const KERNEL_TYPES = new Set([
-  "kernel/kernel.ts",
-  "kernel/nft/nftables.ts",
-  "kernel/conntrack.ts",
-  "kernel/ipvs.ts",
-  "kernel/wireguard.ts",
-]);
-
-/** Features may import the fact types, which define the data that nodes exchange. */
-const FACT_TYPES = new Set(["facts/fact.ts"]);
-/** Shared helpers that interpret facts. Features may import their values as well as their types. */
-const FACT_HELPERS = new Set(["facts/task.ts", "facts/reach.ts", "facts/drained.ts"]);
-
 /**
  * Allowed Node.js and npm imports outside the application directories, mostly for sockets, cryptography and third-party
  * services. None is loaded at plugin startup; kernel/file.ts loads its module lazily.
  */
 const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
-  "agent/http/client.ts": ["node:http"],
   "cluster/encryption/tunnel-key.ts": ["node:crypto"],
   "cluster/join/agreement.ts": ["node:crypto"],
   "cluster/mesos-sources.ts": ["node:dns/promises"],
-  "policy/agent/policy-store.ts": ["node:zlib"],
+  "cluster/definition/policy-documents.ts": ["node:zlib"],
   "cluster/rpc/protocol.ts": ["node:crypto"],
   "cluster/rpc/tls-channel.ts": ["node:stream", "node:tls"],
   "cluster/secret.ts": ["node:fs"],
@@ -151,7 +58,7 @@ const OTHER_READERS: Readonly<Record<string, string>> = {
   "l7lb/agent/haproxy.ts": "the user list and HAProxy's configuration check output",
   "web/traffic/poll.ts": "the agent's own responses",
   "bin/report/collect.ts": "the last lines of the journal",
-  "facts/sources/mesos-http.ts": "certificates and keys that the operator names",
+  "lib/http.ts": "certificates and keys that the operator names",
 };
 const UNBOUNDED = new RegExp(
   [
@@ -191,11 +98,12 @@ const REGISTRIES = /registry\.npm[j]s\.org|deb\.debia[n]\.org/;
 const ONLY = /\b(?:describe|it|context)\.onl[y]\(/;
 
 const isTypeScript = ({ path }: SourceFile): boolean => /\.tsx?$/.test(path);
-const isShipped = (file: SourceFile): boolean => isTypeScript(file) && SHIPPED.has(topDirectory(file.path));
 
 /** All rules, in reporting order. */
 export const RULES: readonly Rule[] = [
-  { name: "directories import only their allowed dependencies", check: importsBetweenDirectories },
+  { name: "directories import only their allowed dependencies", check: checkLayers },
+  { name: "the agent reads no setting of a feature", check: checkAgentSettings },
+  { name: "features run periodic work on their own clock", check: checkFeatureClocks },
   {
     name: "Node.js and npm imports outside application directories are allowlisted",
     check: foreignImports,
@@ -249,60 +157,9 @@ export const RULES: readonly Rule[] = [
   { name: "systemd units clear the variables that load code into Bun", check: unitsClearVariables },
 ];
 
-function importsBetweenDirectories(files: readonly SourceFile[]): string[] {
-  return everyImport(files.filter(isShipped), (file, { target, typeOnly, specifier }) => {
-    if (target === undefined) return undefined;
-    const from = topDirectory(file.path);
-    const to = topDirectory(target);
-    if (mayImport(from, to)) return undefined;
-    if (file.path === "lib/version.ts" && target === "package.json") return undefined;
-    const of = { path: file.path, from, to, target, typeOnly };
-    if (mayUseKernel(of) || mayImportFacts(of) || isWebUiImport(of)) return undefined;
-    return `${file.path} imports ${specifier}: ${from} may not import ${to === "" ? "the root" : to}`;
-  });
-}
-
-/** An import between top-level directories. */
-interface Crossing {
-  readonly path: string;
-  readonly from: string;
-  readonly to: string;
-  readonly target: string;
-  readonly typeOnly: boolean;
-}
-
-function mayUseKernel({ path, from, to, target, typeOnly }: Crossing): boolean {
-  if (to === "kernel" && usesKernel(path)) return true;
-  return ["overlay", "dns", "l4lb"].includes(from) && KERNEL_TYPES.has(target) && typeOnly;
-}
-
-function mayImportFacts({ from, to, target, typeOnly }: Crossing): boolean {
-  if (["dns", "l4lb", "l7lb"].includes(from) && to === "facts") return typeOnly || FACT_HELPERS.has(target);
-  return from === "overlay" && FACT_TYPES.has(target) && typeOnly;
-}
-
-function isWebUiImport({ from, target, typeOnly }: Crossing): boolean {
-  if (from === "web" && SHARED_WITH_PAGE.test(target)) return true;
-  return (from === "web" && target === PAGE_TYPES && typeOnly) || (from === "api" && BUILT_PAGE.test(target));
-}
-
-function mayImport(from: string, to: string): boolean {
-  return from === to || (from === "bin" && SHIPPED.has(to)) || (MAY_IMPORT[from]?.includes(to) ?? false);
-}
-
-function usesKernel(path: string): boolean {
-  return KERNEL_USERS.has(path) || KERNEL_USING_DIRECTORIES.some((prefix) => path.startsWith(prefix));
-}
-
 function foreignImports(files: readonly SourceFile[]): string[] {
   return everyImport(files.filter(isShipped), (file, { target, typeOnly, specifier }) => {
-    if (
-      target !== undefined ||
-      typeOnly ||
-      APPLICATION_DIRECTORIES.has(topDirectory(file.path)) ||
-      specifier.startsWith("bun:")
-    )
-      return undefined;
+    if (target !== undefined || typeOnly || isApplication(file.path) || specifier.startsWith("bun:")) return undefined;
     // Any boundary may validate its input; startUpImports keeps the library out of the plugins.
     if (specifier === "valibot") return undefined;
     if (EXTERNAL_IMPORTS[file.path]?.includes(specifier)) return undefined;
@@ -468,10 +325,7 @@ function cycleTargetsOf(file: SourceFile): string[] {
 function inShipped(pattern: RegExp, except: readonly string[]): Rule["check"] {
   return (files) =>
     files
-      .filter(
-        (file) =>
-          isShipped(file) && !APPLICATION_DIRECTORIES.has(topDirectory(file.path)) && !except.includes(file.path),
-      )
+      .filter((file) => isShipped(file) && !isApplication(file.path) && !except.includes(file.path))
       .flatMap((file) => matchOf(file, pattern, withoutComments(file.text)));
 }
 

@@ -11,9 +11,15 @@ export const webFeature: Feature = {
   name: "web",
   since: "a5a9f4e",
   needs: [clusterFeature, diagnosisFeature],
-  async start({ get, state, files, config, log }) {
+  async start({ get, state, files, config, log, clock }) {
     const file = new HistoryFile(files, config.run_dir, log);
-    const changes = new RunningHistory(get(clusterFeature).source, state, get(diagnosisFeature).latestFindings, file);
+    const changes = new RunningHistory(
+      clock,
+      get(clusterFeature).source,
+      state,
+      get(diagnosisFeature).latestFindings,
+      file,
+    );
     return { state: HISTORY_STATE.provide(() => changes.history), stop: () => changes.stop() };
   },
   routes(state) {

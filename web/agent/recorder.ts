@@ -1,6 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { type Cancel, systemClock } from "../../lib/clock.ts";
+import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import { History } from "./history.ts";
 import type { HistoryFile } from "./history-file.ts";
@@ -17,6 +17,7 @@ export class RunningHistory {
   readonly #file: HistoryFile | undefined;
 
   constructor(
+    clock: Clock,
     source: Pick<ClusterSource, "facts" | "isSettled" | "self">,
     state: LocalState,
     findings: ApiState["findings"],
@@ -33,11 +34,11 @@ export class RunningHistory {
       source.facts.view.subscribe((delta, snapshot) => {
         if (source.isSettled) history.recordDelta(delta, snapshot);
       }),
-      every(systemClock, POLL_INTERVAL_MS, () => {
+      every(clock, POLL_INTERVAL_MS, () => {
         for (const change of local.poll()) history.add(change);
         history.recordFindings(findings());
       }),
-      every(systemClock, SAVE_INTERVAL_MS, () => file?.save(history)),
+      every(clock, SAVE_INTERVAL_MS, () => file?.save(history)),
     ];
   }
 

@@ -43,8 +43,6 @@ export function watchDepartures(options: DepartureOptions): Loop {
     random: () => 1 / 2,
     minGapMs: POLL_MS,
     maxGapMs: POLL_MS,
-    firstRetryMs: POLL_MS,
-    maxRetryMs: POLL_MS,
   });
 }
 

@@ -1,8 +1,7 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
-import { readQuery } from "../../../agent/http/query.ts";
-import { get, ok, post } from "../../../agent/http/route-builders.ts";
+import { getJson, post } from "../../../agent/http/route-builders.ts";
 import { dcosRoutes } from "../../api/dcos-routes.ts";
 import { migrationRequest } from "../../api/migration.ts";
 import { DCOS_SETTINGS } from "../settings.ts";
@@ -22,10 +21,7 @@ export const dcosClusterFeature: Feature = {
   },
   routes: (state, metrics) => [
     ...dcosRoutes(state, metrics),
-    get("/v1/migration", async ({ query }) => {
-      readQuery(query, []);
-      return ok(await DCOS_CLUSTER_STATE.get(state).status());
-    }),
+    getJson("/v1/migration", () => DCOS_CLUSTER_STATE.get(state).status()),
     post("/v1/migration", async (body) => {
       const request = validateBody(migrationRequest, body, "start or stop the publishers", EXAMPLE);
       return DCOS_CLUSTER_STATE.get(state).change(request);

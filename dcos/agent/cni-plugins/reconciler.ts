@@ -23,8 +23,7 @@ export function startPluginReconciler(context: FeatureContext): RunningFeature {
     random,
     minGapMs: POLL_INTERVAL_MS,
     maxGapMs: POLL_INTERVAL_MS,
-    firstRetryMs: POLL_INTERVAL_MS,
-    maxRetryMs: MAX_RETRY_MS,
+    backoff: { first: POLL_INTERVAL_MS, max: MAX_RETRY_MS },
     onFailure: (error) => retries.note(OPERATION, messageOf(error), IMPACT),
   });
   return { stop: () => loop.stop() };
@@ -42,14 +41,10 @@ async function reconcile({ config, files, log, retries }: FeatureContext): Promi
   }
   retries.note(OPERATION, undefined);
   // A rollback of DC/OS can reactivate the previous package, possibly after the migration was undone.
-  const operation = "remove the CNI plugins from the previous DC/OS package";
-  try {
+  retries.track("remove the CNI plugins from the previous DC/OS package", () => {
     history.add(directory);
     history.release(directory, (previous) => isInstalled(previous) && uninstallPlugins(previous));
-    retries.note(operation, undefined);
-  } catch (error) {
-    retries.note(operation, messageOf(error));
-  }
+  });
 }
 
 /** Uses a child process, because copying the executable would block the event loop. */

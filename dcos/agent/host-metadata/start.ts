@@ -1,13 +1,9 @@
-import type { Config } from "../../../agent/config/config.ts";
-import type { RunningFeature } from "../../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import type { AgentDns } from "../../../dns/agent-dns.ts";
 import { parseName } from "../../../dns/name.ts";
-import type { Clock } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
-import type { Files } from "../../../lib/files.ts";
-import type { Log } from "../../../lib/log.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
 import type { Retries } from "../../../lib/retries.ts";
 import { withTimeLimit } from "../../../lib/time-limit.ts";
@@ -29,12 +25,7 @@ const HOSTS_MAX_AGE_MS = 5000;
 /** How long `GET /v1/nodes` waits for the publisher before it uses the previous list. */
 const HOSTS_WAIT_MS = 1000;
 
-export interface HostMetadataOptions {
-  readonly config: Config;
-  readonly files: Files;
-  readonly log: Log;
-  readonly clock: Clock;
-  readonly random: () => number;
+export interface HostMetadataOptions extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "random"> {
   readonly retries: Pick<Retries, "attempt">;
   readonly source: Pick<ClusterSource, "publishFields"> & { readonly facts: Pick<ClusterSource["facts"], "view"> };
   /** Undefined if DNS is disabled. */

@@ -1,11 +1,9 @@
-import type { Config } from "../../../agent/config/config.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
 import type { SystemProgramRunner } from "../../../agent/host/system-program.ts";
 import { Ipsets } from "../../../kernel/ipset.ts";
-import type { Kernel } from "../../../kernel/kernel.ts";
 import { VIP_SETS } from "../../../l4lb/dataplanes/ipvs-sets.ts";
 import type { Family } from "../../../lib/address.ts";
 import { asNetError, messageOf } from "../../../lib/error.ts";
-import type { Log } from "../../../lib/log.ts";
 import type { Retries } from "../../../lib/retries.ts";
 import { Iptables } from "../../host/iptables.ts";
 import { IPVS_MODULES, loadModules } from "../../host/modules.ts";
@@ -19,10 +17,7 @@ import {
   removeRule,
 } from "./rules.ts";
 
-export interface DcosRulesOptions {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly log: Log;
+export interface DcosRulesOptions extends Pick<FeatureContext, "config" | "kernel" | "log"> {
   readonly retries: Pick<Retries, "note">;
   readonly run: SystemProgramRunner;
   readonly hasIpv6Vips: () => boolean;

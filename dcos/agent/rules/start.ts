@@ -24,9 +24,8 @@ export async function startDcosRules(context: FeatureContext): Promise<RunningFe
     random,
     minGapMs: FIRST_RETRY_MS,
     maxGapMs: config.resync_ms,
-    firstRetryMs: FIRST_RETRY_MS,
     // The loop shortens a retry delay by up to half, and a lasting failure must not run programs more often.
-    maxRetryMs: 2 * config.resync_ms,
+    backoff: { first: FIRST_RETRY_MS, max: 2 * config.resync_ms },
     // Each failure is already a finding.
     onFailure: () => {},
   });

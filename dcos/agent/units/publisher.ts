@@ -1,11 +1,10 @@
 import type { Config } from "../../../agent/config/config.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
 import { runProgram } from "../../../agent/host/run-program.ts";
 import { childEnvironment } from "../../../agent/host/systemd.ts";
-import type { Cancel, Clock } from "../../../lib/clock.ts";
+import type { Cancel } from "../../../lib/clock.ts";
 import { replaceDurably } from "../../../lib/durable.ts";
 import { every } from "../../../lib/every.ts";
-import type { Files } from "../../../lib/files.ts";
-import type { Retries } from "../../../lib/retries.ts";
 import { PUBLISHER_UNIT, PUBLISHER_UNIT_FILE, publisherOffPath } from "../../host/publisher.ts";
 import type { PublisherReport } from "../findings.ts";
 
@@ -15,12 +14,9 @@ const REMEMBERED_POLLS = 12;
 const SYSTEMCTL_TIMEOUT_MS = 30_000;
 const OPERATION = "apply dcos_publisher";
 
-export interface SupervisorOptions {
+export interface SupervisorOptions extends Pick<FeatureContext, "files" | "clock" | "retries"> {
   /** Updated in place when a live setting changes. */
   readonly config: Pick<Config, "dcos_publisher" | "state_dir">;
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly retries: Retries;
   readonly systemctl: typeof runSystemctl;
 }
 

@@ -9,6 +9,7 @@ import { isCanaryLink } from "../../../lib/canary.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { memoLast, memoUntilChange } from "../../../lib/memo.ts";
+import { sleep } from "../../../lib/poll.ts";
 import { forEachSliced, runSliced } from "../../../lib/time-slice.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
@@ -196,7 +197,7 @@ export class ClientWatch {
 
   async #capture({ client, destination }: Case, { request, traits: planned, ...target }: PathPlan): Promise<Outcome> {
     const { clock, get } = this.#context;
-    const wait = () => new Promise<void>((resolve) => clock.schedule(CAPTURE_MS, resolve));
+    const wait = () => sleep(clock, CAPTURE_MS);
     const result = await get(evidenceFeature).captureFlow(request, wait);
     if (result.explanation.kind === "unseen") return "unseen";
     // An outside address looks like a local container once a bridge has taken its subnet.

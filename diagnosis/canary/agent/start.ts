@@ -8,6 +8,7 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { l4lbFeature } from "../../../l4lb/agent/feature.ts";
 import { MIN_CANARY_KERNEL } from "../../../lib/canary.ts";
 import type { Cancel } from "../../../lib/clock.ts";
+import { Deferred } from "../../../lib/deferred.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
@@ -44,7 +45,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
   #overlay: AppliedOverlay | undefined;
   #current: { site: CanarySite; readonly checks: CanaryChecks } | undefined;
   #problem: string | undefined;
-  #cancelExtraRound: Cancel | undefined;
+  readonly #extraRound = new Deferred(() => this.#runRound());
   #mayHaveLeftovers = true;
 
   constructor(context: FeatureContext) {
@@ -116,15 +117,12 @@ export class RunningCanary implements CanaryState, RunningFeature {
 
   stop(): void {
     for (const cancel of this.#cancels) cancel();
-    this.#cancelExtraRound?.();
+    this.#extraRound.cancel();
     this.#detach("the canary is off");
   }
 
   #requestRound(): void {
-    this.#cancelExtraRound ??= this.#context.clock.schedule(FIRST_ROUND_MS, () => {
-      this.#cancelExtraRound = undefined;
-      this.#runRound();
-    });
+    this.#extraRound.request(this.#context.clock, FIRST_ROUND_MS);
   }
 
   #runRound(): void {

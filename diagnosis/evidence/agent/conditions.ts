@@ -80,19 +80,15 @@ function inspectServer(scene: Scene): Observation[] {
 
 function inspectListener(site: Site, request: Packet): Observation[] {
   const { family } = parseIp(request.destination);
-  const diag = site.kernel.enter(() => SocketDiag.open());
-  try {
-    const listener = diag
-      .overflowing(request.destinationPort)
-      .find(({ ip, isDual }) =>
-        ip.value === 0n ? ip.family === family || isDual : formatIp(ip) === request.destination,
-      );
-    return listener === undefined
-      ? []
-      : [observe(site, request, "accept-queue-full", { value: String(listener.queued) })];
-  } finally {
-    diag.close();
-  }
+  using diag = site.kernel.enter(() => SocketDiag.open());
+  const listener = diag
+    .overflowing(request.destinationPort)
+    .find(({ ip, isDual }) =>
+      ip.value === 0n ? ip.family === family || isDual : formatIp(ip) === request.destination,
+    );
+  return listener === undefined
+    ? []
+    : [observe(site, request, "accept-queue-full", { value: String(listener.queued) })];
 }
 
 /** Examines the state that matters even if no packet was seen on this node. */

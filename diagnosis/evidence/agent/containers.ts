@@ -39,21 +39,17 @@ export function* listAttachedContainers(
   const others = listNetnsPaths().sort((a, b) => Number(a.startsWith("/proc/")) - Number(b.startsWith("/proc/")));
   for (const path of [...named.map(({ netns }) => netns), ...others, ...listHeldNamespaces()]) {
     yield;
-    const netns = tryOpenNetns(path);
+    using netns = tryOpenNetns(path);
     if (netns === undefined) continue;
-    try {
-      if (seen.has(netns.id)) continue;
-      seen.add(netns.id);
-      const nsid = kernel.enter(() => readNetnsId(netns));
-      const own = ports.filter(({ netnsId }) => netnsId !== undefined && netnsId === nsid).map(({ link }) => link);
-      const name = named.find((each) => each.netns === path)?.name;
-      if (own.length === 0 && name === undefined) continue;
-      const addresses = listAddresses(kernel, netns);
-      if (name !== undefined || belongsToBridge(own, addresses, subnets))
-        containers.push({ path, id: netns.id, name, addresses, ports: own });
-    } finally {
-      netns.close();
-    }
+    if (seen.has(netns.id)) continue;
+    seen.add(netns.id);
+    const nsid = kernel.enter(() => readNetnsId(netns));
+    const own = ports.filter(({ netnsId }) => netnsId !== undefined && netnsId === nsid).map(({ link }) => link);
+    const name = named.find((each) => each.netns === path)?.name;
+    if (own.length === 0 && name === undefined) continue;
+    const addresses = listAddresses(kernel, netns);
+    if (name !== undefined || belongsToBridge(own, addresses, subnets))
+      containers.push({ path, id: netns.id, name, addresses, ports: own });
   }
   return containers;
 }
@@ -81,10 +77,6 @@ function listHeldNamespaces(): string[] {
 }
 
 function listAddresses(host: Kernel, netns: Netns): string[] {
-  const kernel = host.within(netns);
-  try {
-    return kernel.addresses().flatMap(({ scope, address }) => (scope === "global" ? formatIp(address.ip) : []));
-  } finally {
-    kernel.close();
-  }
+  using kernel = host.within(netns);
+  return kernel.addresses().flatMap(({ scope, address }) => (scope === "global" ? formatIp(address.ip) : []));
 }

@@ -1,8 +1,7 @@
-import type { Kernel } from "../../../kernel/kernel.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
 import { type DropLayout, KERNEL_BTF, parseDropLayout } from "../../../kernel/trace/drop-trace.ts";
-import type { Cancel, Clock } from "../../../lib/clock.ts";
+import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
-import type { Files } from "../../../lib/files.ts";
 import { runSliced } from "../../../lib/time-slice.ts";
 import type { CapturedFlow, NodeCapture } from "../model.ts";
 import { LocalCapture } from "./capture.ts";
@@ -21,10 +20,7 @@ export interface SessionRequest {
   readonly durationMs: number;
 }
 
-export interface SessionHost {
-  readonly kernel: Kernel;
-  readonly files: Files;
-  readonly clock: Clock;
+export interface SessionHost extends Pick<FeatureContext, "kernel" | "files" | "clock"> {
   /** The DC/OS mode supports kernels without nftables, and never loads it next to the host's iptables. */
   readonly isDcosMode?: boolean;
   readonly listTaskAddresses?: Scene["listTaskAddresses"] | undefined;

@@ -4,6 +4,7 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
 import { parseIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
+import { CAPTURE_STATE } from "../../agent/state.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
 import type { NamedNamespace } from "./containers.ts";
 import type { CaptureCoordinator, CaptureNode } from "./coordinator.ts";
@@ -17,12 +18,10 @@ interface Loaded {
 
 /** Serves captures to other features, the API and peers. Loads their implementation on first use. */
 export class RunningEvidence implements RunningFeature {
-  readonly state = {
-    captures: () => ({
-      start: async (request: unknown) => (await this.#load()).coordinator.start(request),
-      finish: async (request: unknown) => (await this.#load()).coordinator.finish(request),
-    }),
-  };
+  readonly state = CAPTURE_STATE.provide(() => ({
+    start: async (request: unknown) => (await this.#load()).coordinator.start(request),
+    finish: async (request: unknown) => (await this.#load()).coordinator.finish(request),
+  }));
   readonly #cancels: readonly Cancel[];
   #loaded: Promise<Loaded> | undefined;
 

@@ -31,10 +31,6 @@ export async function countUdpFlows(
 }
 
 function hasListener(kernel: Kernel, port: number): boolean {
-  const diag = kernel.enter(() => SocketDiag.open());
-  try {
-    return diag.listening().some((socket) => socket.protocol === "udp" && socket.port === port);
-  } finally {
-    diag.close();
-  }
+  using diag = kernel.enter(() => SocketDiag.open());
+  return diag.listening().some((socket) => socket.protocol === "udp" && socket.port === port);
 }

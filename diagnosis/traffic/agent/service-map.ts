@@ -1,11 +1,12 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
-import type { ServiceMapState } from "../api/service-map.ts";
+import { SERVICE_MAP_STATE, type ServiceMapState } from "../api/service-map.ts";
 import type { TrafficSource } from "../edge.ts";
 import type { TrafficQuery, TrafficReport } from "../report.ts";
 import { gatherTraffic, OLDER_RELEASE, type QueriedNode } from "./gather.ts";
@@ -19,7 +20,7 @@ const EMPTY: NodeAnswer = { minute: 0, ageMs: 0, coveredMs: 0, pairs: [], other:
 
 /** Keeps this node's history while the counters are enabled, and serves it to the API and to other nodes. */
 export class ServiceMap implements RunningFeature, ServiceMapState {
-  readonly state = { serviceMap: this };
+  readonly state: SlotValues = SERVICE_MAP_STATE.provide(() => this);
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #counters: TrafficSource;

@@ -1,12 +1,11 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature, FeatureFindings, RunningFeature } from "../../../agent/feature.ts";
-import { get, post, withoutQuery } from "../../../agent/http/route-builders.ts";
+import { getJson, post } from "../../../agent/http/route-builders.ts";
 import { bindingKind } from "../../../cluster/definition/kinds/binding.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { DNS_STATE } from "../../../dns/agent/state.ts";
 import type { ProbedAddresses } from "../../../facts/kinds/node.ts";
 import { type Binding, type BindingSource, Bindings } from "../../../lib/bindings.ts";
-import { messageOf } from "../../../lib/error.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import { SHARING_RULES, type SharingObservations } from "../rules/sharing.ts";
 import { BINDINGS_STATE, SHARED_CLAIMS, VIP_STATE } from "../state.ts";
@@ -44,18 +43,14 @@ export const bindingsFeature: Feature<RunningBindings> = {
     const index = memoLast((records: Parameters<typeof listBindings>[0]) => new Bindings(listBindings(records)));
     let probed: ProbedAddresses | undefined = context.config.l4lb === "off" ? undefined : { used: [], unused: [] };
     const publish = (known?: AppliedOverlay): void => {
-      const operation = "publish the addresses of this node";
-      try {
+      retries.track("publish the addresses of this node", () => {
         const addresses = known?.addresses ?? kernel.addresses();
         const host = { addresses, advertised: source.self.addresses, dns: DNS_STATE.read(state)?.report() };
         const overlayRanges = listOverlayRanges(source);
         const gateways = listGateways(known?.routes ?? kernel.routes(), overlayRanges);
         const reserved = { ...selectReserved({ ...host, overlayRanges }), gateways, ...(probed && { probed }) };
         source.publishFields({ reserved });
-        retries.note(operation, undefined);
-      } catch (error) {
-        retries.note(operation, messageOf(error));
-      }
+      });
     };
     publish();
     const change = async (body: unknown) => (await import("./change.ts")).changeBinding(source, log, body);
@@ -76,10 +71,7 @@ export const bindingsFeature: Feature<RunningBindings> = {
     };
   },
   routes: (state) => [
-    get(
-      "/v1/bindings",
-      withoutQuery(() => BINDINGS_STATE.get(state).list()),
-    ),
+    getJson("/v1/bindings", () => BINDINGS_STATE.get(state).list()),
     post("/v1/bindings", (body) => BINDINGS_STATE.get(state).change(body)),
   ],
   findings,

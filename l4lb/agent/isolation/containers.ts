@@ -90,20 +90,16 @@ function listPorts(kernel: Kernel, overlays: readonly Overlay[]): Port[] {
 }
 
 function inspect(kernel: Kernel, netns: Netns, { link, overlay }: Port): InspectedContainer {
-  const container = kernel.within(netns);
-  try {
-    const own = container.links().find(({ index, up }) => up && index === link.peer)?.name;
-    const ips = container
-      .addresses()
-      .flatMap(({ dev, scope, address }) => (dev === own && scope === "global" ? address.ip : []));
-    return {
-      name: `container behind ${link.name}${link.alias === undefined ? "" : ` (${link.alias})`}`,
-      overlay,
-      addresses: ips.map(formatIp),
-      hasExtraAddress: new Set(ips.map(({ family }) => family)).size < ips.length,
-      routes: container.routes(),
-    };
-  } finally {
-    container.close();
-  }
+  using container = kernel.within(netns);
+  const own = container.links().find(({ index, up }) => up && index === link.peer)?.name;
+  const ips = container
+    .addresses()
+    .flatMap(({ dev, scope, address }) => (dev === own && scope === "global" ? address.ip : []));
+  return {
+    name: `container behind ${link.name}${link.alias === undefined ? "" : ` (${link.alias})`}`,
+    overlay,
+    addresses: ips.map(formatIp),
+    hasExtraAddress: new Set(ips.map(({ family }) => family)).size < ips.length,
+    routes: container.routes(),
+  };
 }

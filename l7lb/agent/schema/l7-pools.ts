@@ -2,25 +2,28 @@ import { choice, listOf, live, since } from "../../../agent/config/kinds.ts";
 
 /** The settings for Edge-LB pools. */
 export const L7_POOL_SETTINGS = {
-...since("0.3.0", {
-l7_pool_roles: listOf(
-    "Mesos roles",
-    /^(?:\*|[\w./-]+)$/,
-    "Pool roles that this node serves, such as slave_public. If set, the node applies each pool's role, constraints and count. If empty, the node serves every pool.",
-  ),
-l7_pool_attributes: listOf(
-    "NAME:VALUE pairs",
-    /^[\w./-]+:[\w./-]+$/,
-    "Attributes of this node for pool constraints, such as zone:east.",
-  ),
-}),
-...since("0.4.0", {
-l7_pool_errors: {
-...live(choice(
-    ["fail", "warn"],
-    "fail",
-    "Result of pool commands on this node if a port is in use, or if other nodes or backends fail.",
-  )),
-inherited: { value: "warn", keeps: "pool commands keep their exit statuses, and do not wait for other nodes" }},
-}),
+  ...since("0.3.0", {
+    l7_pool_roles: listOf(
+      "Mesos roles",
+      /^(?:\*|[\w./-]+)$/,
+      "Pool roles that this node serves, such as slave_public. If set, the node applies each pool's role, constraints and count. If empty, the node serves every pool.",
+    ),
+    l7_pool_attributes: listOf(
+      "NAME:VALUE pairs",
+      /^[\w./-]+:[\w./-]+$/,
+      "Attributes of this node for pool constraints, such as zone:east.",
+    ),
+  }),
+  ...since("0.4.0", {
+    l7_pool_errors: {
+      ...live(
+        choice(
+          ["fail", "warn"],
+          "fail",
+          "Result of pool commands on this node if a port is in use, or if other nodes or backends fail.",
+        ),
+      ),
+      inherited: { value: "warn", keeps: "pool commands keep their exit statuses, and do not wait for other nodes" },
+    },
+  }),
 };

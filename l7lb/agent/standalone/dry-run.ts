@@ -64,6 +64,7 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
     each.statistics && !standalone.hasAgentDefaults ? { ...each, forward } : each,
   );
   const certificates = new RunningCertificates({
+    clock: systemClock,
     directory: config.l7_certificates,
     acmeDirectory: undefined,
     clientAuthorities: config.l7_client_authorities,
@@ -77,6 +78,7 @@ async function readAndRender({ settings, options, files, log }: DryRunDependenci
   let labelPool: RunningLabelPool | undefined;
   try {
     labelPool = new RunningLabelPool({
+      clock: systemClock,
       config,
       files,
       log,

@@ -1,7 +1,8 @@
 import { readdirSync, statSync } from "node:fs";
 import { type Config, DEFAULT_CONFIG_FILE, inspectConfig } from "../../../agent/config/config.ts";
-import type { Schema } from "../../../agent/config/schema.ts";
+import { buildSchema } from "../../../agent/config/schema.ts";
 import { readText } from "../../../lib/text-file.ts";
+import { L7_SETTINGS } from "../schema/l7.ts";
 
 const MAX_FILE_BYTES = 4 << 20;
 

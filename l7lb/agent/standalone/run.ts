@@ -51,6 +51,7 @@ export async function runStandalone(dependencies: StandaloneDependencies, stoppe
   const forward = describeForwarding(config);
   logNotices(log, [...notices, ...applySysctls(kernel, options.sysctls), ...checkWorkerAccess(forward.socket)]);
   const running = new RunningL7({
+    clock: systemClock,
     config,
     files,
     log,

@@ -4,7 +4,6 @@ import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
 import type { Cancel } from "../../../lib/clock.ts";
-import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
 import { NAT_USERS } from "../inputs.ts";
@@ -35,13 +34,9 @@ export class EgressReconciler implements RunningFeature {
 
   #reconcile(): void {
     const { retries } = this.#dependencies;
-    if (this.#commands === undefined) return;
-    try {
-      this.#table.put(this.#commands.length > 0 && this.#usesNat() ? this.#commands : []);
-      retries.note(OPERATION, undefined);
-    } catch (error) {
-      retries.note(OPERATION, messageOf(error));
-    }
+    const commands = this.#commands;
+    if (commands === undefined) return;
+    retries.track(OPERATION, () => this.#table.put(commands.length > 0 && this.#usesNat() ? commands : []));
   }
 
   /** A masquerade rule enables connection tracking, which this table must not be the first to do. */

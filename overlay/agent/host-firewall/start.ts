@@ -1,4 +1,5 @@
 import type { Config } from "../../../agent/config/config.ts";
+import type { FeatureContext } from "../../../agent/feature.ts";
 import type { LocalNetwork } from "../../../cluster/networks/applied.ts";
 import type { Cluster } from "../../../cluster/networks/cluster.ts";
 import { bridgeName } from "../../../cluster/networks/subnet.ts";
@@ -15,24 +16,17 @@ import type { Files } from "../../../lib/files.ts";
 import type { Log } from "../../../lib/log.ts";
 import { startLoop } from "../../../lib/loop.ts";
 import { memoUntilChange } from "../../../lib/memo.ts";
-import type { Retries } from "../../../lib/retries.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
 
 const OPERATION = "allow overlay traffic through the host firewall";
 const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
-const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 30_000;
+const BACKOFF_MS = { first: 1000, max: 30_000 };
 /** The longest time for which a slow firewalld delays a container's start. */
 const MAX_WAIT_MS = 5000;
 
-export interface HostFirewallOptions {
-  readonly config: Config;
-  readonly kernel: Kernel;
-  readonly files: Files;
-  readonly log: Log;
-  readonly retries: Retries;
+export interface HostFirewallOptions extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "retries"> {
   readonly clock?: Clock;
   /** Bridges to allow in addition to the overlay bridges. */
   readonly otherBridges: () => readonly string[];
@@ -92,8 +86,7 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
     random: Math.random,
     minGapMs: MIN_GAP_MS,
     maxGapMs: MAX_GAP_MS,
-    firstRetryMs: FIRST_RETRY_MS,
-    maxRetryMs: MAX_RETRY_MS,
+    backoff: BACKOFF_MS,
     onFailure: (error, retryMs) => {
       retries.note(OPERATION, messageOf(error));
       log.error("this host's firewall is not open for the overlays", {

@@ -1,8 +1,7 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
-import { readQuery } from "../../../agent/http/query.ts";
-import { get, ok, post, withoutQuery } from "../../../agent/http/route-builders.ts";
+import { getJson, post } from "../../../agent/http/route-builders.ts";
 import { networkRequest } from "../../api/networks.ts";
 import { CONTAINER_ENGINE } from "../inputs.ts";
 import { NETWORKS_STATE } from "../state.ts";
@@ -29,14 +28,8 @@ export const networkFeature: Feature = {
     });
   },
   routes: (state) => [
-    get(
-      "/v1/networks",
-      withoutQuery(() => NETWORKS_STATE.get(state).list()),
-    ),
-    get("/v1/networks/{name}", async ({ name, query }) => {
-      readQuery(query, []);
-      return ok(await NETWORKS_STATE.get(state).inspect(name));
-    }),
+    getJson("/v1/networks", () => NETWORKS_STATE.get(state).list()),
+    getJson("/v1/networks/{name}", (name) => NETWORKS_STATE.get(state).inspect(name)),
     post("/v1/networks", async (body) => {
       const request = validateBody(networkRequest, body, "change a network", EXAMPLE);
       return NETWORKS_STATE.get(state).change(request);

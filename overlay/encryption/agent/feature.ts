@@ -1,8 +1,7 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { validateBody } from "../../../agent/http/body.ts";
-import { readQuery } from "../../../agent/http/query.ts";
-import { get, ok, post } from "../../../agent/http/route-builders.ts";
+import { getJson, post } from "../../../agent/http/route-builders.ts";
 import { ENCRYPTION_STATE, keyRotationRequest, modeRequest } from "../api/encryption.ts";
 import { listPeerStates, summarizeEncryption } from "../status.ts";
 import { ENCRYPTION_EXTENSIONS } from "./extensions.ts";
@@ -31,10 +30,7 @@ export const encryptionFeature: Feature<RunningEncryption> = {
   routes(state) {
     const encryption = () => ENCRYPTION_STATE.get(state);
     return [
-      get("/v1/encryption", async ({ query }) => {
-        readQuery(query, []);
-        return ok(await encryption().describe());
-      }),
+      getJson("/v1/encryption", () => encryption().describe()),
       post("/v1/encryption", async (body) =>
         encryption().setMode(validateBody(modeRequest, body, "set the encryption mode", '{"mode": "preferred"}')),
       ),

@@ -2,6 +2,7 @@ import * as v from "valibot";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { NetError } from "../../../lib/error.ts";
 import { truncateList } from "../../../lib/log.ts";
+import { sleep } from "../../../lib/poll.ts";
 import type { KeyRotation, KeyRotationRequest } from "../api/encryption.ts";
 import type { EncryptionStatus } from "../status.ts";
 import { requireManageable } from "./change.ts";
@@ -56,7 +57,7 @@ export async function rotateOwnKey({ clock, log }: EncryptionContext, key: OwnKe
     });
   const deadline = clock.monotonic() + HANDSHAKE_WAIT_MS;
   while (listPending().length > 0 && clock.monotonic() < deadline && !key.isStopped) {
-    await new Promise<void>((resolve) => clock.schedule(POLL_INTERVAL_MS, resolve));
+    await sleep(clock, POLL_INTERVAL_MS);
   }
   return { publicKey, pendingOn: listPending() };
 }

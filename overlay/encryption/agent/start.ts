@@ -1,4 +1,5 @@
 import type { RunningFeature } from "../../../agent/feature.ts";
+import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { readRollbackTarget } from "../../../agent/rollback/marker.ts";
 import {
   ENCRYPTION_KEY,
@@ -11,7 +12,7 @@ import { readSavedEncryption, saveEncryption } from "../../../cluster/encryption
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { isBefore } from "../../../lib/releases.ts";
-import type { EncryptionState } from "../api/encryption.ts";
+import { ENCRYPTION_STATE } from "../api/encryption.ts";
 import type { EncryptionInput, EncryptionReport } from "../model.ts";
 import type { EncryptionContext } from "./context.ts";
 import type { EncryptionController } from "./controller.ts";
@@ -20,7 +21,7 @@ const READ_MODE = "read the saved encryption mode";
 
 /** Follows the cluster-wide mode. Loads the rest of the control plane only once encryption is used. */
 export class RunningEncryption implements RunningFeature {
-  readonly state: { readonly encryption: EncryptionState };
+  readonly state: SlotValues;
   readonly #context: EncryptionContext;
   readonly #unsubscribe: Cancel;
   /** The mode in the state directory. Undefined if the file is damaged. */
@@ -43,15 +44,13 @@ export class RunningEncryption implements RunningFeature {
     this.#context = context;
     this.#restoreSavedMode();
     this.#unsubscribe = context.source.definition.subscribe(encryptionKind, () => void this.#followMode());
-    this.state = {
-      encryption: {
-        status: () => this.#controller?.status(),
-        observe: () => this.#controller?.observe(),
-        describe: async () => (await this.#load()).inspect(),
-        setMode: async (request) => (await this.#load()).setMode(request),
-        rotate: async (request) => (await this.#load()).rotate(request),
-      },
-    };
+    this.state = ENCRYPTION_STATE.provide(() => ({
+      status: () => this.#controller?.status(),
+      observe: () => this.#controller?.observe(),
+      describe: async () => (await this.#load()).inspect(),
+      setMode: async (request) => (await this.#load()).setMode(request),
+      rotate: async (request) => (await this.#load()).rotate(request),
+    }));
   }
 
   /** Returns the data path's input, or undefined if encryption is off. The object changes only with its content. */

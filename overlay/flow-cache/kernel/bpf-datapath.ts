@@ -2,18 +2,11 @@ import { BpfMap } from "../../../kernel/bpf/map.ts";
 import { closeProgram, loadProgram, programInfo } from "../../../kernel/bpf/program.ts";
 import { RingReader } from "../../../kernel/bpf/ring.ts";
 import type { Direction } from "../../../kernel/clsact.ts";
+import { invertTuple } from "../../../kernel/conntrack-masquerade.ts";
 import type { Kernel, Link } from "../../../kernel/kernel.ts";
 import { NetError } from "../../../lib/error.ts";
 import { readKernelClockNs, STOPPED, type Terms, toNanoseconds, writeTerms } from "./control.ts";
-import {
-  type Connection,
-  type Datapath,
-  type FlowEntry,
-  type FlowEvent,
-  invertTuple,
-  LEASE_MS,
-  type LinkRole,
-} from "./datapath.ts";
+import { type Connection, type Datapath, type FlowEntry, type FlowEvent, LEASE_MS, type LinkRole } from "./datapath.ts";
 import { decodeEntry, decodeEvent, encodeEntry, encodeKey, type LeaseClock } from "./entries.ts";
 import {
   attachFilters,

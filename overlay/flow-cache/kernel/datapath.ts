@@ -108,13 +108,3 @@ export interface FlowKernel {
   /** Sends real traffic through the cache in temporary namespaces. Resolves to the reason if that fails. */
   trial(): Promise<string | undefined>;
 }
-
-export function invertTuple({ protocol, source, destination, sourcePort, destinationPort }: Tuple): Tuple {
-  return {
-    protocol,
-    source: destination,
-    destination: source,
-    sourcePort: destinationPort,
-    destinationPort: sourcePort,
-  };
-}

@@ -121,12 +121,8 @@ export class ContainerRouter {
   }
 
   #route(id: number, netns: Netns, ports: Ports): void {
-    const container = this.#dependencies.kernel.within(netns);
-    try {
-      routeContainer(container, ports);
-      if (ports.length > 0) this.#routed.set(id, ports);
-    } finally {
-      container.close();
-    }
+    using container = this.#dependencies.kernel.within(netns);
+    routeContainer(container, ports);
+    if (ports.length > 0) this.#routed.set(id, ports);
   }
 }

@@ -22,8 +22,7 @@ const POLL_INTERVAL_MS = 2000;
 const POLLS_PER_QUIET_READ = 5;
 /** Each change rebuilds the table, which takes about 10 µs per member. */
 const MIN_GAP_MS = 200;
-const FIRST_RETRY_MS = 1000;
-const MAX_RETRY_MS = 30_000;
+const BACKOFF_MS = { first: 1000, max: 30_000 };
 
 type Dependencies = Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "random" | "retries"> & {
   readonly source: ClusterSource;
@@ -59,8 +58,7 @@ export class TunnelGuard {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: config.resync_ms,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => this.#report(messageOf(error)),
     });
     this.#cancellations = [

@@ -9,13 +9,14 @@ import { removeObsoleteBalancers } from "../../../l7lb/agent/resources.ts";
 import { RunningL7 } from "../../../l7lb/agent/start.ts";
 import type { PoolReport } from "../../../l7lb/report.ts";
 import { createSelfSigned } from "../../../l7lb/tls/make.ts";
+import { systemClock } from "../../../lib/clock.ts";
 import { createJsonLog } from "../../../lib/log.ts";
 import { nodeFact, taskFact } from "../../support/facts.ts";
 import { freePort } from "../../support/free-port.ts";
 import { MarathonServer } from "../../support/l7-marathon-server.ts";
 import { localFacts, sourceOf } from "../../support/l7-source.ts";
 import { retry, until } from "../../support/wait.ts";
-import { type Damage, DAMAGES, findProcesses, killProcess } from "./damage.ts";
+import { DAMAGES, type Damage, findProcesses, killProcess } from "./damage.ts";
 import { LABEL_POOL } from "./expect.ts";
 import { ADDRESS, type Ports, renderMarathonApp, renderPool, renderTasks } from "./input.ts";
 import { type Answer, FOREIGN_RESPONSE, type Probe, sendProbe } from "./probe.ts";
@@ -86,6 +87,7 @@ export class Instance {
   start(): void {
     const host = { config: this.#config, files: linuxFiles };
     this.#running = new RunningL7({
+      clock: systemClock,
       ...host,
       log: this.#log,
       source: this.#source,

@@ -199,7 +199,7 @@ describe("the feature lifecycle", () => {
           calls.push("tick");
           if (isBroken) throw new Error("no space");
         });
-        const gaps = { minGapMs: 0, maxGapMs: 1000, firstRetryMs: 0, maxRetryMs: 0 };
+        const gaps = { minGapMs: 0, maxGapMs: 1000, backoff: { first: 0, max: 0 } };
         startLoop({ ...context, ...gaps, run: () => void calls.push("pass"), onFailure: () => {} });
         return { state: slot.provide(() => "running") };
       };

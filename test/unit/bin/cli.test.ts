@@ -4,9 +4,10 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
-import { buildCommandTree, runCommandLine } from "../../../bin/cli.ts";
+import { buildCommandTree } from "../../../bin/cli.ts";
 import { FEATURES } from "../../../bin/features.ts";
 import { VERSION } from "../../../lib/version.ts";
+import { runCommandLine } from "../../support/command-line.ts";
 
 async function run(args: readonly string[], env: Record<string, string> = {}) {
   const lines: string[] = [];

@@ -18,7 +18,7 @@ import type { Feature } from "../../../agent/feature.ts";
 import { applyEdit, recordEdits } from "../../../agent/rollback/journal.ts";
 import { undoRollback } from "../../../agent/rollback/undo.ts";
 import { holdRunDir } from "../../../agent/run-dir.ts";
-import { FEATURES, KEYS } from "../../../bin/features.ts";
+import { FEATURES, KEYS, SCHEMA } from "../../../bin/features.ts";
 import { planRollback, type RollbackPlan } from "../../../bin/rollback-plan.ts";
 import { formatDefinitionFile } from "../../../cluster/definition/file.ts";
 import { ACTIVE_NETWORK_KEY, activeNetworkKind } from "../../../cluster/definition/kinds/allocation.ts";
@@ -49,7 +49,7 @@ describe("release declarations", () => {
 
   it("cover every feature and setting", () => {
     for (const { name, since } of FEATURES) expect(since, name).to.be.oneOf(RELEASE_NAMES);
-    expect(Object.values(NEW_SETTINGS).flat(), "agent/config/releases.ts").to.have.members(KEYS);
+    for (const key of KEYS) expect(SCHEMA[key].since, key).to.be.oneOf(RELEASE_NAMES);
   });
 
   for (const commit of RELEASES) {

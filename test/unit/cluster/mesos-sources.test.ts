@@ -3,7 +3,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Config } from "../../../agent/config/config.ts";
-import { readConfig } from "../../support/settings.ts";
 import { createMesosAgentSource, createMesosMasterSource } from "../../../cluster/mesos-sources.ts";
 import { OwnSubnets } from "../../../cluster/own-subnets.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
@@ -12,6 +11,7 @@ import { FakeAgent } from "../../fake-mesos/agent.ts";
 import { Collector } from "../../fake-mesos/collector.ts";
 import { FakeMaster } from "../../fake-mesos/master.ts";
 import { netErrorOf } from "../../support/ipam-scratch.ts";
+import { readConfig } from "../../support/settings.ts";
 import { until } from "../../support/wait.ts";
 
 function configOf(settings: Readonly<Record<string, string>>): Config {

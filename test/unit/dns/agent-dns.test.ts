@@ -2,17 +2,18 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../../agent/config/config.ts";
-import { readConfig } from "../../support/settings.ts";
 import { AgentDns } from "../../../dns/agent-dns.ts";
 import { InterfaceEndpoints } from "../../../dns/interface-endpoints.ts";
 import { type DnsSettings, parseDnsSettings } from "../../../dns/settings.ts";
 import { FactView } from "../../../facts/view.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
+import { systemClock } from "../../../lib/clock.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
 import { decoded, queryBytes } from "../../support/dns.ts";
 import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { freePort } from "../../support/free-port.ts";
+import { readConfig } from "../../support/settings.ts";
 import { until } from "../../support/wait.ts";
 import { silentLog } from "../cluster/allocation/fixture.ts";
 
@@ -79,7 +80,15 @@ describe("the DNS server of a DC/OS master", () => {
       state_dir: directory,
     });
     view.apply([{ type: "put", fact: nodeFact("m1") }]);
-    dns = new AgentDns({ settings, vipRanges: [parsePrefix("11.0.0.0/8")], kernel, log: silentLog, node: "m1", view });
+    dns = new AgentDns({
+      clock: systemClock,
+      settings,
+      vipRanges: [parsePrefix("11.0.0.0/8")],
+      kernel,
+      log: silentLog,
+      node: "m1",
+      view,
+    });
     dns.listen();
   });
 

@@ -4,11 +4,13 @@ import type { Task } from "../../../facts/task.ts";
 import { FactView } from "../../../facts/view.ts";
 import { listOverlayRanges, selectReserved } from "../../../l4lb/agent/bindings/reserved.ts";
 import { VIP_FINDINGS } from "../../../l4lb/agent/findings.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import { formatVip } from "../../../l4lb/label.ts";
 import { LabelRules } from "../../../l4lb/label-rules.ts";
 import { VipTable } from "../../../l4lb/table.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { Bindings, NO_BINDINGS } from "../../../lib/bindings.ts";
+import { OVERLAY_STATE } from "../../../overlay/agent/state.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
 
 function node(id: string, fields: Partial<NodeBody>): Fact {
@@ -266,7 +268,10 @@ describe("VIP label rules", () => {
     const { degraded } = table.rows.totals;
     const totals = { degraded: [...degraded, ...degraded] };
     const report = { isSettled: true, totals, problems: () => table.problems() };
-    const state = { vips: () => ({ problem: () => undefined, current: () => report }), overlay: () => ({}) };
+    const state = {
+      ...VIP_STATE.provide(() => ({ problem: () => undefined, current: () => report }) as never),
+      ...OVERLAY_STATE.provide(() => ({}) as never),
+    };
     const { vips } = VIP_FINDINGS.observe(state as never, undefined as never);
     expect(vips?.idle.map(({ vip }) => vip)).to.deep.equal(["1.2.3.4:80", "[fd05::1]:80"]);
   });

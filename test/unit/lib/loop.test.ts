@@ -13,8 +13,7 @@ function loopUnderTest(options: Partial<LoopOptions> = {}) {
     random: () => 0,
     minGapMs: 100,
     maxGapMs: 30_000,
-    firstRetryMs: 1_000,
-    maxRetryMs: 5_000,
+    backoff: { first: 1_000, max: 5_000 },
     ...options,
     onFailure: (_, retryMs) => waits.push(retryMs),
     run: () => {

@@ -31,8 +31,7 @@ import { TunnelProbes } from "./probes.ts";
 import { wireguardResources } from "./resources.ts";
 
 const MIN_GAP_MS = 500;
-const FIRST_RETRY_MS = 500;
-const MAX_RETRY_MS = 4000;
+const BACKOFF_MS = { first: 500, max: 4000 };
 /** WireGuard sends no notifications, so its configuration is polled. The cost of a poll grows with the peers. */
 const POLL = { minMs: 4000, msPerPeer: 20 } as const;
 const BOOT_GATE: GuardRequest = { networks: "all", table: ENCRYPTION_TABLE };
@@ -96,8 +95,7 @@ export class EncryptedTunnel implements RunningFeature {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: config.resync_ms,
-      firstRetryMs: FIRST_RETRY_MS,
-      maxRetryMs: MAX_RETRY_MS,
+      backoff: BACKOFF_MS,
       onFailure: (error) => this.#handleFailure(error),
     });
     this.#stopTicking = every(clock, PROBE_TICK_MS, () => this.#tick());

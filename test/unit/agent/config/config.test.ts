@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
+import fc from "fast-check";
 import { type Config, environmentVariable } from "../../../../agent/config/config.ts";
 import { KEYS, SCHEMA } from "../../../../bin/features.ts";
-import { inspectConfig, readConfig } from "../../../support/settings.ts";
 import { NetError } from "../../../../lib/error.ts";
-import fc from "fast-check";
+import { inspectConfig, readConfig } from "../../../support/settings.ts";
 
 const FILE = "/etc/example.json";
 

@@ -2,7 +2,7 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { RunningSettings } from "../../../../agent/config/running-settings.ts";
 import { buildSettingsStatus, findChanges, withAgentOverrides } from "../../../../agent/config/settings-status.ts";
-import { KEYS } from "../../../../bin/features.ts";
+import { KEYS, SCHEMA } from "../../../../bin/features.ts";
 import { readConfig } from "../../../support/settings.ts";
 
 const read = (values: object, env = {}) => readConfig({ text: JSON.stringify(values), file: "config.json", env });

@@ -5,6 +5,7 @@ import { buildHealthBody } from "../../../../diagnosis/agent/health.ts";
 import { toReport } from "../../../../diagnosis/rules/remote.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../../../support/diagnosis-examples.ts";
 import { RULES } from "../../../support/features.ts";
+import { readConfigFromEnv } from "../../../support/settings.ts";
 
 const find = (...seen: readonly (object | undefined)[]) =>
   diagnose(Object.assign({ self: "n1-0001" }, HEALTHY_NODE, ...seen), () => SEEN_AT, RULES);

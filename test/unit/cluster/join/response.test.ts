@@ -6,7 +6,11 @@ import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
 import { SCHEMA } from "../../../../bin/features.ts";
 import type { ClusterDefinition } from "../../../../cluster/definition/definition.ts";
-import { ENCRYPTION_KEY, encryptionKind, type EncryptionMode } from "../../../../cluster/definition/kinds/encryption.ts";
+import {
+  ENCRYPTION_KEY,
+  type EncryptionMode,
+  encryptionKind,
+} from "../../../../cluster/definition/kinds/encryption.ts";
 import { KeyAgreement } from "../../../../cluster/join/agreement.ts";
 import { createJoinServer, SHARED_SETTINGS } from "../../../../cluster/join/response.ts";
 import { deriveTokenKey } from "../../../../cluster/join/token.ts";

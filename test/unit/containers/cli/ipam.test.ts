@@ -3,10 +3,9 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { createApp } from "../../../../agent/cli/app.ts";
-import { runCommandLine } from "../../../../bin/cli.ts";
 import { FEATURES } from "../../../../bin/features.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import { runCommand } from "../../../support/command-line.ts";
+import { runCommand, runCommandLine } from "../../../support/command-line.ts";
 
 describe("dcos-net ipam with foreign files in the lease directory", () => {
   let directory: string;

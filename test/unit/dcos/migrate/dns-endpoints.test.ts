@@ -1,9 +1,9 @@
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { hasAddress, selectBridgeEndpoints } from "../../../../dcos/migrate/dns-endpoints.ts";
 import { MAX_SOCKETS } from "../../../../dns/fast/layout.ts";
 import { formatIp, parseIp, parsePrefix } from "../../../../lib/address.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const OWN = "198.51.100.1";
 const [FIRST, SECOND, OTHER] = ["10.0.0.1", "10.0.0.2", "172.17.0.1"];

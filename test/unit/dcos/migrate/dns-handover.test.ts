@@ -4,7 +4,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { readConfig } from "../../../support/settings.ts";
 import { identifyProcess } from "../../../../agent/host/process.ts";
 import { DnsBridge } from "../../../../dcos/migrate/dns-bridge.ts";
 import { handOverDns, resolverTimeoutMs } from "../../../../dcos/migrate/dns-handover.ts";
@@ -16,6 +15,7 @@ import { linuxFiles } from "../../../../kernel/file.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
 import { a, answerTo } from "../../../support/dns-upstream.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { until } from "../../../support/wait.ts";
 
 const TASK = "web.marathon.autoip.dcos.thisdcos.directory";

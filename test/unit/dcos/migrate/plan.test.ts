@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { parseDcosState } from "../../../../cluster/allocation/dcos-state.ts";
 import { DEFAULT_NETWORK } from "../../../../cluster/allocation/network.ts";
 import { readDcosNode } from "../../../../dcos/migrate/dcos-node.ts";
@@ -7,6 +6,7 @@ import { formatPlan, planMigration } from "../../../../dcos/migrate/plan.ts";
 import type { Survey } from "../../../../dcos/migrate/survey.ts";
 import type { Units } from "../../../../dcos/migrate/units.ts";
 import { AGENT_FILES, filesWith } from "../../../support/dcos-files.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const vxlan = { vtep_ip: "44.128.0.9/20", vtep_mac: "70:b3:d5:80:00:09" };
 const STATE = {

@@ -2,7 +2,6 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { probeSecret } from "../../../../cluster/dcos/secret-probe.ts";
 import { checkSecret, type SecretCheckOptions } from "../../../../dcos/migrate/secret-check.ts";
 import { deriveClusterKey, type KeyRing } from "../../../../gossip/key.ts";
@@ -10,6 +9,7 @@ import { startTransport } from "../../../../gossip/transport.ts";
 import { linuxFiles as files } from "../../../../kernel/file.ts";
 import { type Clock, systemClock } from "../../../../lib/clock.ts";
 import { SILENT_LOG } from "../../../support/definition.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const [OWN, OTHER] = ["a".repeat(44), "b".repeat(44)];
 const [MASTER, SECOND_MASTER, AGENT] = ["127.0.0.11", "127.0.0.12", "127.0.0.13"];

@@ -1,9 +1,17 @@
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { readDcosNode } from "../../../../dcos/migrate/dcos-node.ts";
 import { deriveSettings, type MigrationChoices } from "../../../../dcos/migrate/settings.ts";
 import { NetError } from "../../../../lib/error.ts";
-import { AGENT_FILES, ETC, type FileContents, filesWith, MASTER_FILES, withDaemonKeys, withDnsKeys } from "../../../support/dcos-files.ts";
+import {
+  AGENT_FILES,
+  ETC,
+  type FileContents,
+  filesWith,
+  MASTER_FILES,
+  withDaemonKeys,
+  withDnsKeys,
+} from "../../../support/dcos-files.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const CHOICES: MigrationChoices = { mode: "dcos", keepsIpvs: false, keepsGossipPort: false, plugins: "/plugins" };
 

@@ -2,8 +2,8 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { loadEmbeddedMesosDnsConfig } from "../../../../dns/agent/agent-mesos-dns.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const build = (env: Readonly<Record<string, string>>) =>
   loadEmbeddedMesosDnsConfig(readConfig({ text: undefined, file: "none", env }).config, 1_700_000_000);

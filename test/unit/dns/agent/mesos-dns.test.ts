@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { MesosDns } from "../../../../dns/agent/mesos-dns.ts";
 import { readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
+import { systemClock } from "../../../../lib/clock.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
 import { sampleMesosState } from "../../../support/mesos-state.ts";
 
@@ -21,6 +22,7 @@ describe("Mesos-DNS change notification", () => {
     const created: string[][] = [];
     let come = Promise.withResolvers<void>();
     const mesosDns = new MesosDns({
+      clock: systemClock,
       config: readMesosDnsConfig(JSON.stringify(settings), "config.json", 1),
       sourceRule: "together",
       files: linuxFiles,

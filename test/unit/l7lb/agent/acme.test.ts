@@ -4,6 +4,7 @@ import { SCHEMA } from "../../../../bin/features.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
 import type { RequestHandler } from "../../../../cluster/rpc/legacy.ts";
 import { RunningAcme } from "../../../../l7lb/agent/acme.ts";
+import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
@@ -34,6 +35,7 @@ describe("certificate transfer between nodes", () => {
     const trust = { isLegacy: (node: string) => node !== "pinned" } as never;
     const config = { ...DEFAULTS, l7_acme: "https://127.0.0.1/directory" };
     acme = new RunningAcme({
+      clock: systemClock,
       config,
       files,
       log: SILENT,

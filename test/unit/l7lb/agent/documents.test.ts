@@ -8,6 +8,7 @@ import { linuxFiles } from "../../../../kernel/file.ts";
 import { RunningDocuments } from "../../../../l7lb/agent/documents.ts";
 import { PortClaims } from "../../../../l7lb/listeners.ts";
 import type { CertificateStore } from "../../../../l7lb/tls/store.ts";
+import { systemClock } from "../../../../lib/clock.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
 import { until } from "../../../support/wait.ts";
@@ -24,6 +25,7 @@ describe("a pool definition with a reserved name", () => {
     const write = (document: string | undefined) => source.pools.write("external", document);
     write(JSON.stringify({ name: "external", haproxy: { frontends: [], backends: [] } }));
     const pools = new RunningDocuments({
+      clock: systemClock,
       files: linuxFiles,
       log: SILENT,
       source,

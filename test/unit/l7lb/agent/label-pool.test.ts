@@ -2,7 +2,6 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
-import { readConfig } from "../../../support/settings.ts";
 import { tasksOfApp } from "../../../../facts/sources/marathon-apps.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { RunningLabelPool } from "../../../../l7lb/agent/label-pool.ts";
@@ -10,11 +9,13 @@ import { PortClaims } from "../../../../l7lb/listeners.ts";
 import type { MarathonLogin } from "../../../../l7lb/marathon-lb/standalone-options.ts";
 import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
 import type { CertificateStore } from "../../../../l7lb/tls/store.ts";
+import { systemClock } from "../../../../lib/clock.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { taskFact } from "../../../support/facts.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
 import { marathonApp, marathonTask } from "../../../support/marathon-apps.ts";
 import { MarathonServer } from "../../../support/marathon-server.ts";
+import { readConfig } from "../../../support/settings.ts";
 import { until } from "../../../support/wait.ts";
 
 const SILENT: Log = { debug() {}, info() {}, warn() {}, error() {} };
@@ -44,6 +45,7 @@ describe("the label pool's start", () => {
       facts.view.apply(tasksOfApp(SHOP).map((task) => ({ type: "put", fact: taskFact("node", task) })));
     const options = { requiresHealthResults: true, assignedPorts: undefined, ownApplication: undefined, templates: {} };
     const pool = new RunningLabelPool({
+      clock: systemClock,
       config: readConfig({ text, file: "config.json", env: {} }).config,
       files: linuxFiles,
       log: SILENT,

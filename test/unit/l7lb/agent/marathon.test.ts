@@ -1,8 +1,9 @@
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { startMarathonClient } from "../../../../l7lb/agent/marathon.ts";
+import { systemClock } from "../../../../lib/clock.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 describe("the l7_marathon setting", () => {
   const log = createJsonLog(
@@ -13,7 +14,7 @@ describe("the l7_marathon setting", () => {
   );
   const use = (urls: string) => {
     const { config } = readConfig({ text: JSON.stringify({ l7_marathon: urls }), file: "config.json", env: {} });
-    return startMarathonClient({ config, files: linuxFiles, log, onChange: () => {} });
+    return startMarathonClient({ clock: systemClock, config, files: linuxFiles, log, onChange: () => {} });
   };
 
   it("disables the Marathon client if empty", () => {

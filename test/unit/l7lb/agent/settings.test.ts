@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { readConfig } from "../../../support/settings.ts";
 import { findPortConflicts, listManagementListeners, parseTrustedProxies } from "../../../../l7lb/agent/settings.ts";
 import { messageOf } from "../../../../lib/error.ts";
+import { readConfig } from "../../../support/settings.ts";
 
 const configOf = (settings: object) =>
   readConfig({ text: JSON.stringify(settings), file: "config.json", env: {} }).config;

@@ -1,5 +1,4 @@
 import { expect } from "chai";
-import type { ApiState } from "../../../../agent/http/state.ts";
 import { recordsFromPoolFacts } from "../../../../cluster/pool-documents.ts";
 import { localFrameworkId } from "../../../../facts/sources/agent.ts";
 import { listPoolNodes, listUnplacedPools } from "../../../../l7lb/api/pool-nodes.ts";

@@ -1,18 +1,18 @@
 import { CONNTRACK_STATUS, type ConntrackEntries, type ConntrackEntry } from "../../../../kernel/conntrack-entry.ts";
+import { invertTuple } from "../../../../kernel/conntrack-masquerade.ts";
 import { namedErrnoError } from "../../../../kernel/errno.ts";
 import { parseIp } from "../../../../lib/address.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
 import { FlowCache, type Target } from "../../../../overlay/flow-cache/cache.ts";
-import {
-  type Connection,
-  type Datapath,
-  type EndReason,
-  type FlowEntry,
-  type FlowEvent,
-  type FlowKernel,
-  invertTuple,
-  type LinkRole,
-  type Tuple,
+import type {
+  Connection,
+  Datapath,
+  EndReason,
+  FlowEntry,
+  FlowEvent,
+  FlowKernel,
+  LinkRole,
+  Tuple,
 } from "../../../../overlay/flow-cache/kernel/datapath.ts";
 import { createTotals } from "../../../../overlay/flow-cache/report.ts";
 import { Tracking, tupleKey } from "../../../../overlay/flow-cache/tracking.ts";

@@ -72,7 +72,11 @@ describe("virtual IP views", () => {
     damage(node);
     node.applyFacts(...changes);
     await node.clock.advance(1000);
-    const state = { ...sampleState().state, facts: () => node.view.snapshot(), vips: () => node.running() };
+    const state = {
+      ...sampleState().state,
+      facts: () => node.view.snapshot(),
+      ...VIP_STATE.provide(() => node.running()),
+    };
     const list = vipsView(state, new URLSearchParams());
     const one = vipView(state, new URLSearchParams({ vip: VIP, protocol: "tcp" }));
     await node.vips.stop();

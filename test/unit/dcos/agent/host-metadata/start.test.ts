@@ -2,6 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../../../../agent/config/config.ts";
+import type { NodeFields } from "../../../../../cluster/source.ts";
 import { clusterIdResources } from "../../../../../dcos/agent/host-metadata/cluster-id-file.ts";
 import { detectPublicAddresses } from "../../../../../dcos/agent/host-metadata/public-addresses.ts";
 import { RunningHostMetadata } from "../../../../../dcos/agent/host-metadata/start.ts";
@@ -57,8 +58,8 @@ describe("host metadata", () => {
     const write = (line: string): void => {
       logged += line;
     };
-    const publishFields = (metadata: NodeMetadata): void => {
-      published = metadata;
+    const publishFields = (fields: NodeFields): void => {
+      published = JSON.parse(JSON.stringify({ ...published, ...fields }));
     };
     const dns = {
       setClusterId: (id: string) => void Object.assign(inDns, { id }),

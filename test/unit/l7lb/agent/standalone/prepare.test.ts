@@ -2,9 +2,9 @@ import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSyn
 import { tmpdir } from "node:os";
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { readConfig } from "../../../../support/settings.ts";
 import { parseMarathonLb } from "../../../../../l7lb/agent/standalone/options.ts";
 import { prepareStandalone } from "../../../../../l7lb/agent/standalone/prepare.ts";
+import { readConfig } from "../../../../support/settings.ts";
 
 describe("the standalone load balancer's configuration", () => {
   let directory: string;

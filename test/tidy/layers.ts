@@ -1,0 +1,90 @@
+import { type Import, importsOf, type SourceFile, topDirectory, withoutComments } from "./source.ts";
+
+/** A directory imports only from later directories. */
+const LAYERS = `bin lab web dcos diagnosis policy containers l7lb l4lb dns overlay
+  agent cluster gossip facts cnm-driver cni firewall ipam kernel lib`.split(/\s+/);
+
+/** Outside its wiring, each of these directories imports only the listed paths, so its tests need no agent. */
+const CORE_IMPORTS: Readonly<Record<string, readonly string[]>> = {
+  ipam: [],
+  facts: [],
+  gossip: [],
+  web: [],
+  overlay: ["cluster/networks/", "cluster/node-features.ts", "cni/managed-files.ts", "kernel/object-keys.ts"],
+  dns: [],
+  l4lb: ["cluster/networks/", "cluster/view-readiness.ts"],
+  l7lb: [],
+  policy: ["kernel/", "facts/", "cluster/definition/kinds/"],
+};
+
+/** Core files that may call into kernel/. The others compute a desired state, and import only its types. */
+const KERNEL_USERS =
+  /^(?:overlay\/(?:apply|leftovers|flow-cache\/)|dns\/(?:apply|server|fast\/worker|sandbox\/)|l4lb\/dataplanes\/)/;
+const KERNEL_TYPES = /^kernel\/(?:kernel|nft\/nftables|conntrack|ipvs|wireguard)\.ts$/;
+/** Shared helpers that interpret facts. */
+const FACT_HELPERS = /^facts\/(?:task|reach|drained)\.ts$/;
+/** The web UI is compiled for browsers, so it shares only these types and formats with the agent. */
+const PAGE_TYPES = "web/api/shape.ts";
+const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
+
+const WIRING = /\/(?:agent|api|cli)\//;
+const APPLICATION =
+  /^(?:agent|bin|containers|dcos|lab|diagnosis\/(?:trace|readiness|assess|preflight))\b|\/(?:agent|cli)\//;
+
+/** Only application code has unrestricted access to the environment, clocks and processes. */
+export function isApplication(path: string): boolean {
+  return APPLICATION.test(path) && !path.startsWith("agent/http/");
+}
+
+export function isShipped({ path }: SourceFile): boolean {
+  return /\.tsx?$/.test(path) && LAYERS.includes(topDirectory(path));
+}
+
+export function checkLayers(files: readonly SourceFile[]): string[] {
+  return files.filter(isShipped).flatMap((file) =>
+    importsOf(file).flatMap((found) => {
+      const { target, specifier } = found;
+      if (target === undefined || mayImport(file.path, target, found)) return [];
+      const [from, to] = [topDirectory(file.path), topDirectory(target) || "the root"];
+      return `${file.path} imports ${specifier}: ${from} may not import ${from === to ? "its wiring" : to}`;
+    }),
+  );
+}
+
+function mayImport(path: string, target: string, { typeOnly }: Import): boolean {
+  const [from, to] = [topDirectory(path), topDirectory(target)];
+  if (target === "package.json") return path === "lib/version.ts";
+  if (target.startsWith("dist/ui/")) return path.startsWith("web/api/");
+  if (LAYERS.indexOf(to) < LAYERS.indexOf(from)) return false;
+  const allowed = CORE_IMPORTS[from];
+  if (allowed === undefined || WIRING.test(path)) return true;
+  if (from === to) return !WIRING.test(target) || (target === PAGE_TYPES && typeOnly);
+  if (from === "web") return SHARED_WITH_PAGE.test(target);
+  return to === "lib" || allowed.some((prefix) => target.startsWith(prefix)) || isSharedModel(path, target, typeOnly);
+}
+
+function isSharedModel(path: string, target: string, typeOnly: boolean): boolean {
+  if (target.startsWith("kernel/"))
+    return KERNEL_USERS.test(path) || (/^(?:overlay|dns|l4lb)\//.test(path) && typeOnly && KERNEL_TYPES.test(target));
+  if (path.startsWith("overlay/")) return target === "facts/fact.ts" && typeOnly;
+  return /^(?:dns|l4lb|l7lb)\//.test(path) && target.startsWith("facts/") && (typeOnly || FACT_HELPERS.test(target));
+}
+
+/** Declaration merging makes every setting visible everywhere, so imports do not reveal this dependency. */
+export function checkAgentSettings(files: readonly SourceFile[]): string[] {
+  const agent = files.filter((file) => isShipped(file) && file.path.startsWith("agent/"));
+  const declarations = agent.flatMap(({ path, text }) => (path.startsWith("agent/config/") ? text : [])).join("\n");
+  return agent.flatMap(({ path, text }) =>
+    [...withoutComments(text).matchAll(/(?<![\w/-])config\.([a-z\d_]+)\b/g)]
+      .filter(([, key]) => !declarations.includes(`  ${key}: `))
+      .map(([, key]) => `${path} reads ${key}`),
+  );
+}
+
+/** The standalone load balancer runs without an agent. */
+export function checkFeatureClocks(files: readonly SourceFile[]): string[] {
+  return files
+    .filter((file) => isShipped(file) && !file.path.includes("/standalone/"))
+    .filter(({ text }) => /\bevery\(systemClock|\bstartLoop\(\{[^;]*clock: systemClock/.test(text))
+    .map(({ path }) => path);
+}
