@@ -99,7 +99,7 @@ export async function withTunnelPaths<T>(measure: (paths: readonly TunnelPath[])
     return result;
   } finally {
     for (const server of servers) server.kill("SIGKILL");
-    await Promise.all(labs.map((lab) => lab.labs.clear()));
+    await Promise.all(labs.map((lab) => lab.close()));
   }
 }
 

@@ -1,5 +1,17 @@
 import { messageOf } from "../../lib/error.ts";
-import { DROP_INVALID, FAMILIES, FlowCacheLab, NODES } from "../support/flow-cache-lab.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import {
+  addRules,
+  DROP_INVALID,
+  FAMILIES,
+  NODES,
+  newPath,
+  openCachedFlow,
+  readCacheReport,
+  setConntrack,
+  startFlowCacheCluster,
+  vipPath,
+} from "../support/flow-cache-lab.ts";
 import { runIn } from "../support/namespace-shell.ts";
 import { seededRandom } from "../support/random.ts";
 import { type End, type FlowPath, MIB, RawFlow } from "../support/raw-flow.ts";
@@ -23,7 +35,7 @@ const ENDS: readonly End[] = ["client", "server"];
 
 if (!(MINUTES > 0)) throw new Error("SOAK_MINUTES must be a positive number");
 
-const lab = new FlowCacheLab();
+const lab = new ClusterLab();
 const random = seededRandom(SEED);
 const pick = <T>(values: readonly T[]) => values[Math.floor(random() * values.length)] as T;
 /** The open connections, with the time of their next use. */
@@ -45,7 +57,7 @@ async function attempt(flow: RawFlow, action: () => unknown): Promise<boolean> {
 
 /** Sends data on a cached connection, and leaves the connection idle. */
 async function use(flow: RawFlow): Promise<void> {
-  await flow.waitUntilCached(lab.hosts);
+  await flow.waitUntilCached(lab.kernels);
   flow.transfer(Math.ceil(2 * MIB * random()), pick(ENDS));
   idle.set(flow, performance.now() + 1000 * pick(IDLE_SECONDS));
 }
@@ -69,14 +81,14 @@ async function wake(flow: RawFlow): Promise<void> {
 /** Returns each host's entries. Unlike `nf_conntrack_count`, the list omits entries that have expired. */
 function listEntries(): Promise<string[][]> {
   const list = FAMILIES.map((family) => `conntrack -L -f ipv${family}`).join("; ");
-  return Promise.all(lab.hosts.map(async (host) => (await runIn(host, list)).split("\n").filter(Boolean)));
+  return Promise.all(lab.kernels.map(async (host) => (await runIn(host, list)).split("\n").filter(Boolean)));
 }
 
 async function report(label: string): Promise<void> {
   const sizes = (await listEntries()).map(
     (entries) => `${entries.length} (${entries.filter((entry) => entry.startsWith("tcp")).length} TCP)`,
   );
-  const cached = NODES.map((node) => lab.readReport(node)?.connections);
+  const cached = NODES.map((node) => readCacheReport(lab, node)?.connections);
   const totals = Object.entries(counts).map(([name, count]) => `${count} ${name}`);
   console.log(
     `${label}: conntrack ${sizes.join(" and ")}, cached ${cached.join(" and ")}, ${idle.size} idle; ${totals.join(", ")}`,
@@ -92,15 +104,16 @@ async function runRound(streams: Set<RawFlow>, paths: readonly FlowPath[]): Prom
 }
 
 try {
-  await lab.open();
-  await lab.addRules(DROP_INVALID);
-  for (const name of ["unacknowledged", "max_retrans"]) lab.setConntrack(`tcp_timeout_${name}`, UNACKNOWLEDGED_SECONDS);
-  lab.setConntrack("tcp_timeout_time_wait", TIME_WAIT_SECONDS);
-  const paths = FAMILIES.flatMap((family) => [lab.newPath(family), lab.vipPath(family)]);
+  await startFlowCacheCluster(lab);
+  await addRules(lab, DROP_INVALID);
+  for (const name of ["unacknowledged", "max_retrans"])
+    setConntrack(lab, `tcp_timeout_${name}`, UNACKNOWLEDGED_SECONDS);
+  setConntrack(lab, "tcp_timeout_time_wait", TIME_WAIT_SECONDS);
+  const paths = FAMILIES.flatMap((family) => [newPath(lab, family), vipPath(lab, family)]);
   // The lab's probes of the virtual IPs ended under the default timeout.
-  for (const host of lab.hosts) await runIn(host, "conntrack -F");
+  for (const host of lab.kernels) await runIn(host, "conntrack -F");
   const streams = new Set<RawFlow>();
-  for (const path of paths) streams.add(await lab.cache("tcp", path));
+  for (const path of paths) streams.add(await openCachedFlow(lab, "tcp", path));
   const startedAt = performance.now();
   for (let reportAt = REPORT_MS; reportAt <= MINUTES * 60_000; reportAt += REPORT_MS) {
     while (performance.now() - startedAt < reportAt) await Promise.all([Bun.sleep(ROUND_MS), runRound(streams, paths)]);

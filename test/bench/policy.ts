@@ -10,9 +10,19 @@ import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { WorkloadIndex } from "../../policy/workloads.ts";
+import { getCluster } from "../support/closed-network.ts";
 import { sampleTask, taskFact } from "../support/facts.ts";
+import type { NamespaceLab } from "../support/namespace-lab.ts";
 import type { Container } from "../support/overlay-network.ts";
-import { PolicyNetwork } from "../support/policy-network.ts";
+import {
+  applyPolicies,
+  changeTopology,
+  enforceDocuments,
+  getNodeId,
+  openPolicyNetwork,
+  restartPolicyTable,
+} from "../support/policy-network.ts";
+import { ensureTenant, getNode, waitForContainers } from "../support/tenant-network.ts";
 import { setBridgedFirewall } from "../support/vip-network.ts";
 import { type Benchmark, type Measurement, median, summarize } from "./measurement.ts";
 import { measureAlternately } from "./paired.ts";
@@ -41,20 +51,20 @@ export const POLICY: Benchmark = {
   whyNot: () => (process.getuid?.() !== 0 ? "needs root" : Bun.which("iperf3") === null ? "needs iperf3" : undefined),
   async run(runs) {
     const networks = {
-      enforcing: new PolicyNetwork(),
-      empty: new PolicyNetwork(),
-      plain: new PolicyNetwork(),
-      bridgeFiltering: new PolicyNetwork(),
+      enforcing: openPolicyNetwork(),
+      empty: openPolicyNetwork(),
+      plain: openPolicyNetwork(),
+      bridgeFiltering: openPolicyNetwork(),
     };
     const cluster = new LargeCluster(networks.enforcing);
     try {
       for (const network of Object.values(networks)) addDefaultTables(network);
       await cluster.index.loaded;
       await cluster.apply([1, 2]);
-      await networks.empty.enforce([], []);
+      await enforceDocuments(networks.empty, [], []);
       for (const number of [1, 2]) {
-        networks.empty.node(number).kernel.nftables.run([`flush table inet ${POLICY_TABLE}`]);
-        setBridgedFirewall(networks.bridgeFiltering.node(number).kernel, true);
+        getNode(networks.empty, number).kernel.nftables.run([`flush table inet ${POLICY_TABLE}`]);
+        setBridgedFirewall(getNode(networks.bridgeFiltering, number).kernel, true);
       }
       for (const network of [networks.enforcing, networks.empty]) bindAddresses(network);
       const traffic = await measureTraffic(networks, runs);
@@ -67,7 +77,7 @@ export const POLICY: Benchmark = {
 };
 
 /** `empty` has the hooks, bridge netfilter and the address binding that policies require, but no policy rules. */
-type Networks = Readonly<Record<"enforcing" | "empty" | "plain" | "bridgeFiltering", PolicyNetwork>>;
+type Networks = Readonly<Record<"enforcing" | "empty" | "plain" | "bridgeFiltering", NamespaceLab>>;
 
 /** The rule that allows the measured connections is the last one in both directions. */
 function buildPolicy(service: number, port = 9000): Policy {
@@ -90,16 +100,20 @@ function buildPolicy(service: number, port = 9000): Policy {
 }
 
 /** The client on node 1, and its servers on the same bridge and on node 2. */
-function listContainers(network: PolicyNetwork): [Container, Container, Container] {
-  return [network.container(1, "open", 1), network.container(1, "open", 2), network.container(2, "open", 1)];
+function listContainers(network: NamespaceLab): [Container, Container, Container] {
+  return [
+    ensureTenant(network, 1, "open", 1),
+    ensureTenant(network, 1, "open", 2),
+    ensureTenant(network, 2, "open", 1),
+  ];
 }
 
 /** Adds the tables that an agent with the default settings creates with and without a policy. */
-export function addDefaultTables(network: PolicyNetwork): void {
-  const { port, vni, nodes } = network.cluster;
+export function addDefaultTables(network: NamespaceLab): void {
+  const { port, vni, nodes } = getCluster(network);
   const filter = buildTunnelFilter({ port, vni, sources: nodes.map(({ address }) => hostPrefix(address)) });
   for (const number of [1, 2]) {
-    const { kernel } = network.node(number);
+    const { kernel } = getNode(network, number);
     kernel.nftables.run([`add table inet ${TUNNEL_TABLE}`, ...filter]);
     const plane = openNftablesDataplane(kernel, systemClock);
     plane.prepare();
@@ -108,9 +122,9 @@ export function addDefaultTables(network: PolicyNetwork): void {
 }
 
 /** Binds the containers to their bridge ports, as the agent does under an enforced policy. */
-function bindAddresses(network: PolicyNetwork): void {
+function bindAddresses(network: NamespaceLab): void {
   for (const [at, container] of listContainers(network).entries()) {
-    const { kernel } = network.node(at === 2 ? 2 : 1);
+    const { kernel } = getNode(network, at === 2 ? 2 : 1);
     const port = kernel.links().find(({ name }) => name.startsWith(`p-${at === 1 ? 2 : 1}-`))?.name;
     const mac = container.kernel.links().find(({ name }) => name === "eth0")?.mac;
     if (port === undefined || mac === undefined) throw new Error("a container has no bridge port");
@@ -128,16 +142,16 @@ class LargeCluster {
   #workloads: readonly Workload[] | undefined;
   #version = 0;
 
-  constructor(readonly network: PolicyNetwork) {
+  constructor(readonly network: NamespaceLab) {
     const tasks = Array.from({ length: TASKS }, (_, number) => this.#buildFact(number, number % SERVICES));
     const real = listContainers(network).map(({ addresses }, at) =>
       this.#buildFact(at === 2 ? TASKS_PER_NODE : at, Math.min(at, 1), addresses),
     );
     for (const facts of [tasks, real]) this.#view.apply(facts.map((fact) => ({ type: "put", fact })));
-    const overlays = network.cluster.overlays.flatMap(({ name, v4, v6 }) =>
+    const overlays = getCluster(network).overlays.flatMap(({ name, v4, v6 }) =>
       [v4, v6].flatMap((range) => (range ? { name, prefix: range.subnet } : [])),
     );
-    this.index = new WorkloadIndex({ self: network.nodeId(1), view: this.#view, clock: systemClock, overlays });
+    this.index = new WorkloadIndex({ self: getNodeId(network, 1), view: this.#view, clock: systemClock, overlays });
   }
 
   setService(task: number, service: number): void {
@@ -147,7 +161,7 @@ class LargeCluster {
 
   async apply(nodes: number[]): Promise<void> {
     this.#workloads ??= [...this.index.all()];
-    const [applied] = await this.network.apply(this.policies, this.#workloads, nodes);
+    const [applied] = await applyPolicies(this.network, this.policies, this.#workloads, nodes);
     if (applied?.change.elements.length === 0) throw new Error("the change did not affect the table");
   }
 
@@ -161,7 +175,7 @@ class LargeCluster {
       addresses: addresses.map((address) => ({ address })),
       ports: [{ protocol: "tcp", container: 9100, name: "metrics", vips: [] }],
     });
-    return taskFact(node < 2 ? this.network.nodeId(node + 1) : `node-${node}`, task, ++this.#version);
+    return taskFact(node < 2 ? getNodeId(this.network, node + 1) : `node-${node}`, task, ++this.#version);
   }
 }
 
@@ -187,12 +201,12 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
   const toggle = (document: object) => (run: number) => setGlobalPolicy(run % 2 === 1 ? document : undefined);
   const block = { addresses: "198.18.0.0/15" };
   const addNode = (run: number) =>
-    cluster.network.changeTopology(1, ({ nodes }) => ({
+    changeTopology(cluster.network, 1, ({ nodes }) => ({
       nodes: new Map(nodes).set(`new-${run}`, { own: [parseIp(`10.1.${run >> 8}.${run & 255}`)], gateways: [] }),
     }));
   const addOverlay = (run: number) => {
     const added = { name: `new${run}`, bridges: [`m-new${run}`], ranges: [parsePrefix(`10.${100 + run}.0.0/16`)] };
-    cluster.network.changeTopology(1, ({ site }) => ({ site: { ...site, networks: [...site.networks, added] } }));
+    changeTopology(cluster.network, 1, ({ site }) => ({ site: { ...site, networks: [...site.networks, added] } }));
   };
   const few = Math.min(runs, 10);
   const changes = [
@@ -219,13 +233,13 @@ async function measureChanges(cluster: LargeCluster, runs: number): Promise<Meas
   setGlobalPolicy();
   return [
     ...changes.map((each) => ({ ...each, budget: CHANGE_BUDGET })),
-    await measure("Whole table after a restart", Math.min(runs, 3), () => cluster.network.restart(1)),
+    await measure("Whole table after a restart", Math.min(runs, 3), () => restartPolicyTable(cluster.network, 1)),
   ];
 }
 
 async function measureTraffic(networks: Networks, runs: number): Promise<Measurement[]> {
   const { enforcing, empty, plain, bridgeFiltering } = networks;
-  for (const network of Object.values(networks)) await network.waitFor(listContainers(network).slice(0, 2));
+  for (const network of Object.values(networks)) await waitForContainers(network, listContainers(network).slice(0, 2));
   const paths = [
     { serverAt: 2, baselines: new Map([[plain, "between nodes"]]) },
     {
@@ -238,10 +252,10 @@ async function measureTraffic(networks: Networks, runs: number): Promise<Measure
   ] as const;
   const measurements: Measurement[] = [];
   for (const { serverAt, baselines } of paths) {
-    const sample = async (count: number, sides: readonly PolicyNetwork[], measure: typeof measureConnects) => {
+    const sample = async (count: number, sides: readonly NamespaceLab[], measure: typeof measureConnects) => {
       const takers = sides.map(listContainers).map((ends) => () => measure(ends[0], ends[serverAt]));
       const values = await measureAlternately(count, takers);
-      return (network: PolicyNetwork) => summarize(values[sides.indexOf(network)] ?? []);
+      return (network: NamespaceLab) => summarize(values[sides.indexOf(network)] ?? []);
     };
     const sides = [enforcing, ...baselines.keys()];
     const connects = await sample(runs, [...sides, empty], measureConnects);

@@ -1,6 +1,14 @@
 import { readdirSync, readlinkSync } from "node:fs";
 import { parseArgs } from "node:util";
-import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
+import {
+  declareTask,
+  startBackend,
+  startLoad,
+  VIP_SUFFIX,
+  type VipContainer,
+  waitForBackends,
+} from "../support/vip-lab.ts";
 import { memoryOf } from "./single-agent.ts";
 
 // A soak test. Containers start and stop while clients use a virtual IP, DNS and the API. With --kill, one agent is
@@ -23,27 +31,26 @@ const LOAD = {
 };
 const PAUSE_MS = 1500;
 
-const lab = new VipLab();
+const lab = new ClusterLab();
 const findings = new Set<string>();
 let containers = 0;
 
 /** Runs a short-lived container with its own name, virtual IP and host port. */
 async function churn(): Promise<void> {
-  const { cluster } = lab;
   const name = `brief${++containers}`;
   const runOptions = ["--node", String(1 + (containers % nodes)), "--name", name, "--publish", "8081:80"];
-  await cluster.labs.ok("lab", "run", ...runOptions, "--vip", `${name}:80`, "--", "dcos-net", "lab", "serve");
+  await lab.labs.ok("lab", "run", ...runOptions, "--vip", `${name}:80`, "--", "dcos-net", "lab", "serve");
   await Bun.sleep(PAUSE_MS);
   const api = "curl -sf 127.0.0.1:62080/metrics 127.0.0.1:62080/v1/vips";
-  await cluster.onHost(2, "sh", "-ec", `${api}; dig @198.51.100.1 ${name}.${VIP_SUFFIX}`);
+  await lab.onHost(2, "sh", "-ec", `${api}; dig @198.51.100.1 ${name}.${VIP_SUFFIX}`);
   for (const host of lab.hosts) {
-    for (const { object, cause } of (await lab.status(host)).findings ?? []) findings.add(`${object}: ${cause}`);
+    for (const { object, cause } of lab.agentStatus(host).findings ?? []) findings.add(`${object}: ${cause}`);
   }
-  await cluster.labs.ok("lab", "stop", "--name", name);
+  await lab.labs.ok("lab", "stop", "--name", name);
 }
 
 async function usageOf(host: number): Promise<string> {
-  const { pid } = (await lab.status(host)).process;
+  const { pid } = lab.agentStatus(host).process;
   const procDirectory = `/proc/${pid}`;
   const megabytes = (key: "VmRSS" | "RssAnon") => Math.round(memoryOf(pid, key) / 2 ** 20);
   const open = readdirSync(`${procDirectory}/fd`).flatMap((name) => {
@@ -58,14 +65,14 @@ async function usageOf(host: number): Promise<string> {
 }
 
 try {
-  await lab.up(nodes);
+  await lab.upAndAgree(nodes);
   const backends: VipContainer[] = [];
-  for (const host of lab.hosts) backends.push(await lab.container(`web${host}`, host));
-  for (const backend of backends) lab.declare(backend, { vips: { tcp: ["11.9.0.1:80"], udp: ["11.9.0.1:53"] } });
+  for (const host of lab.hosts) backends.push(await startBackend(lab, `web${host}`, host));
+  for (const backend of backends) declareTask(lab, backend, { vips: { tcp: ["11.9.0.1:80"], udp: ["11.9.0.1:53"] } });
   const weights = Object.fromEntries(backends.map(({ address }) => [address, 1]));
-  for (const host of lab.hosts) await lab.has(host, "udp 11.9.0.1:53", weights);
-  const clients = [lab.kernel(2), (await lab.container("client", nodes)).kernel];
-  const loads = clients.map((kernel) => lab.load(kernel, LOAD));
+  for (const host of lab.hosts) await waitForBackends(lab, host, "udp 11.9.0.1:53", weights);
+  const clients = [lab.host(2), (await startBackend(lab, "client", nodes)).kernel];
+  const loads = clients.map((kernel) => startLoad(lab, kernel, LOAD));
   const start = performance.now();
   for (let minute = 1; minute <= minutes; minute++) {
     if (values.kill) await lab.restart(3 + (minute % (nodes - 2)), {}, "SIGKILL");
@@ -80,5 +87,5 @@ try {
   for (const finding of findings) console.log(`  ${finding}`);
   if (lost.length > 0 || (!values.kill && findings.size > 0)) process.exitCode = 1;
 } finally {
-  await lab.clear();
+  await lab.close();
 }

@@ -3,8 +3,11 @@ import { join, resolve } from "node:path";
 import { buildContents, buildDeclarations, EDGE_SETS, TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
 import { ipBytes, parseIp } from "../../lib/address.ts";
+import { getCluster } from "../support/closed-network.ts";
+import type { NamespaceLab } from "../support/namespace-lab.ts";
 import type { Container } from "../support/overlay-network.ts";
-import { PolicyNetwork } from "../support/policy-network.ts";
+import { openPolicyNetwork } from "../support/policy-network.ts";
+import { ensureTenant, getNode, waitForContainers } from "../support/tenant-network.ts";
 import { Host, measureMs } from "./host.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
@@ -53,7 +56,7 @@ interface Workload {
 }
 
 interface Testbed {
-  readonly network: PolicyNetwork;
+  readonly network: NamespaceLab;
   readonly workloads: readonly Workload[];
 }
 
@@ -79,7 +82,7 @@ async function measureCounting(runs: number, countsBytes: boolean): Promise<Meas
         off.push(...baseline);
       }
     }
-    const counters = first.network.node(1).kernel.nftables.rawElements("inet", TRAFFIC_TABLE, EDGE_SETS[4]) ?? [];
+    const counters = getNode(first.network, 1).kernel.nftables.rawElements("inet", TRAFFIC_TABLE, EDGE_SETS[4]) ?? [];
     if (counters.length < results.length) throw new Error("the table did not count the benchmark's traffic");
     return results.map(({ name, unit, on, off }) => {
       const samples = { dcosNet: summarize(on), baseline: summarize(off) };
@@ -97,12 +100,12 @@ async function measureCounting(runs: number, countsBytes: boolean): Promise<Meas
 }
 
 async function openTestbed(countsBytes: boolean, closers: (() => void)[]): Promise<Testbed> {
-  const network = new PolicyNetwork();
+  const network = openPolicyNetwork();
   closers.push(() => network.close());
   addDefaultTables(network);
   for (const number of NODES) addTrafficTable(network, number, countsBytes);
-  const [client, server] = [network.container(1, "open", 1), network.container(2, "open", 1)];
-  await network.waitFor([client, server]);
+  const [client, server] = [ensureTenant(network, 1, "open", 1), ensureTenant(network, 2, "open", 1)];
+  await waitForContainers(network, [client, server]);
   const workloads = [
     {
       name: "TCP throughput, one stream",
@@ -121,12 +124,12 @@ async function openTestbed(countsBytes: boolean, closers: (() => void)[]): Promi
 /** A dormant table has no hooks. */
 function setCounting({ network }: Testbed, isOn: boolean): void {
   const command = `add table inet ${TRAFFIC_TABLE}${isOn ? "" : " { flags dormant ; }"}`;
-  for (const number of NODES) network.node(number).kernel.nftables.run([command]);
+  for (const number of NODES) getNode(network, number).kernel.nftables.run([command]);
 }
 
-function addTrafficTable(network: PolicyNetwork, number: number, countsBytes: boolean): void {
-  const { port, nodes } = network.cluster;
-  const { kernel } = network.node(number);
+function addTrafficTable(network: NamespaceLab, number: number, countsBytes: boolean): void {
+  const { port, nodes } = getCluster(network);
+  const { kernel } = getNode(network, number);
   const containers = [...(nodes[number - 1]?.subnets.values() ?? [])].flatMap(({ v4 }) => v4 ?? []);
   const host = kernel.addresses().flatMap(({ address, scope }) => (scope === "global" ? address.ip : []));
   const contents = buildContents({ containers, host, agentPorts: [port], vxlanPort: port, countsBytes });

@@ -1,9 +1,10 @@
 import { join } from "node:path";
 import { TRAFFIC_TABLE } from "../../diagnosis/traffic/table.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { ClusterLab } from "../support/cluster-lab.ts";
 import { runDockerContainer } from "../support/lab-docker.ts";
 import { runIn, setRealFrames } from "../support/namespace-shell.ts";
-import { PolicyLab } from "../support/policy-lab.ts";
+import { attachContainer } from "../support/policy-lab.ts";
 import { type FlowPath, RawFlow } from "../support/raw-flow.ts";
 import { PROBE_MS, retry, until } from "../support/wait.ts";
 
@@ -53,8 +54,8 @@ export type PathName = "cache" | "vip" | "off" | "uncounted" | "direct" | "bare"
 
 /** Each path has its own pair of hosts, so that all paths exist at the same time and can be measured in turns. */
 export class TunnelPaths {
-  readonly #lab = new PolicyLab();
-  readonly #swarm = new PolicyLab();
+  readonly #lab = new ClusterLab();
+  readonly #swarm = new ClusterLab();
 
   async open(): Promise<Record<PathName, TunnelPath>> {
     const lab = this.#lab;
@@ -127,7 +128,7 @@ export class TunnelPaths {
   }
 
   async #attachPair(node: number): Promise<TunnelPath> {
-    const [client, server] = [await this.#lab.attach(node), await this.#lab.attach(node + 1)];
+    const [client, server] = [await attachContainer(this.#lab, node), await attachContainer(this.#lab, node + 1)];
     return this.#describe(client.netns, server.netns, server.addresses[0] ?? "");
   }
 

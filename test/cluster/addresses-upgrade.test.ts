@@ -1,8 +1,7 @@
 import { dirname, join } from "node:path";
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, EXECUTABLE } from "../support/lab.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry, until } from "../support/wait.ts";
 
@@ -17,7 +16,7 @@ const ISOLATED_VIP = "11.9.0.1";
 
 describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function () {
   this.bail(true);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const namespaces = new Map<string, string>();
   const addresses = new Map<string, string>();
   let outside: Bun.Subprocess | undefined;
@@ -45,7 +44,6 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
   before(async function () {
     requireRelease(this, RELEASE);
     const released = dirname(await releasedExecutable(RELEASE));
-    await sweepLabs();
     await lab.up("--nodes", "2", ...OVERLAYS.flatMap((overlay) => ["--overlay", overlay]));
     const serve = (name: string) => [EXECUTABLE, "lab", "serve", "--text", `I-am-${name}`];
     for (const name of ["open", "red"])
@@ -68,11 +66,9 @@ describeLab(`addresses and isolation after an upgrade from ${RELEASE}`, function
     await reaches("host", NEIGHBOR, "open");
     await reaches("open", ISOLATED_VIP, "red");
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(async () => {
+  lab.onClose(async () => {
     outside?.kill();
     await outside?.exited;
-    await lab.labs.clear();
   });
 
   it("name the affected objects first, and lose no request to an unused LAN address", async () => {

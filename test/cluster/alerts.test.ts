@@ -3,8 +3,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { parse } from "yaml";
 import { type AlertScenario, firing, RULES, type Scrape, withScrapeTime } from "../support/alert-rules.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -40,7 +39,7 @@ restAtFullLevel();
 
 describeLab("Prometheus alerts on a real cluster", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const plays: AlertScenario[] = [];
   let healthy: Scrape;
   /** Scraped before host 2 gets a dead upstream, which its agent eventually detects without any queries. */
@@ -106,8 +105,6 @@ describeLab("Prometheus alerts on a real cluster", function () {
       return pages;
     });
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("have metrics for unreadable tasks and a service with no healthy backend", async () => {
     const unhealthy = { name: "ill", health: "unhealthy", ports: [{ container: 80, vips: ["/ill:80"] }] };

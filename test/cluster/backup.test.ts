@@ -1,19 +1,13 @@
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { writePoolFile } from "../released/lab-node.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("a backup of a cluster whose hosts all lose their state", function () {
   this.timeout(TEST_LIMIT_MS);
-  let lab: ClusterLab;
-
-  before(async () => {
-    await sweepLabs();
-    lab = new ClusterLab();
-  });
-  after(() => lab.labs.clear());
+  const lab = useClusterLab();
 
   it("restores the subnets, overlays, settings and pools", async () => {
     const hosts = [1, 2, 3];

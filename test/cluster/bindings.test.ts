@@ -2,19 +2,17 @@ import { renameSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { HealthBody } from "../../agent/http/health.ts";
 import type { VipEntry } from "../../l4lb/api/vips.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("label claims in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const addresses = new Map<string, string>();
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2", "--l7");
     for (const name of ["shop", "blog"]) {
       await lab.labs.ok("lab", "run", "--node", "2", "--name", name, "--", "dcos-net", "lab", "serve", "--text", name);
@@ -22,8 +20,6 @@ describeLab("label claims in a running cluster", function () {
       withdraw(name);
     }
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   const pathOf = (name: string) => lab.path(2, `tasks/lab-${name}.json`);
   const withdraw = (name: string) => rmSync(pathOf(name), { force: true });

@@ -1,16 +1,25 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
-import { ClientLab, OUTSIDE } from "../support/canary-clients.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import {
+  OUTSIDE,
+  repeatScript,
+  runScript,
+  startClientCluster,
+  startServers,
+  stopLoops,
+  sumMetric,
+} from "../support/canary-clients.ts";
+import { expectVerified, readCheck } from "../support/canary-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 import { ATTACH_XDP } from "../support/xdp.ts";
 
 interface ClientFault {
   readonly name: string;
-  /** The client's request. See `ClientLab.stage` for the variables and functions. */
+  /** The client's request. See `startClientCluster` for the variables and functions. */
   readonly request: string;
   /** Set if the path is broken before the client's first request. */
   readonly neverWorked?: boolean;
@@ -154,33 +163,31 @@ const FAULTS: readonly ClientFault[] = [
 restAtFullLevel();
 
 describeLab("failures of real clients", () => {
-  const lab = new ClientLab();
+  const lab = useClusterLab();
   const listFindings = () => [1, 2].flatMap((host) => lab.findings(host));
-  const countCaptures = (result: string) => lab.metric(1, `dcos_net_canary_client_captures_total{result="${result}"}`);
-  const works = (request: string) => retry(() => lab.script(1, request));
+  const countCaptures = (result: string) =>
+    sumMetric(lab, 1, `dcos_net_canary_client_captures_total{result="${result}"}`);
+  const works = (request: string) => retry(() => runScript(lab, 1, request));
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
-    await sweepLabs();
-    await lab.stage();
-    await lab.serve("published", "--publish", "8083:83");
-    await lab.verifies(1, ["peer", "backend"]);
+    await startClientCluster(lab);
+    await startServers(lab, "published", "--publish", "8083:83");
+    await expectVerified(lab, 1, ["peer", "backend"]);
   });
-  printsLogsOfFailures(() => lab.labs.logs());
   afterEach(async () => {
-    lab.stopLoops();
+    stopLoops(lab);
     for (const host of [1, 2]) await lab.shell(host, "nft delete table inet site || true");
   });
-  after(() => lab.clear());
 
   for (const { name, request, neverWorked, on, breaks, reporter = 1, expected, cause, fix } of FAULTS) {
     it(`reports that ${name}`, async () => {
       if (!neverWorked) {
         await works(request);
-        lab.repeat(request);
+        repeatScript(lab, request);
       }
-      await lab.script(on, breaks);
-      if (neverWorked) lab.repeat(request);
+      await runScript(lab, on, breaks);
+      if (neverWorked) repeatScript(lab, request);
       const brokenAt = performance.now();
       const finding = await retry(() => {
         const found = lab.findings(reporter).find((each) => cause.test(each.cause));
@@ -189,8 +196,8 @@ describeLab("failures of real clients", () => {
       });
       console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
       expect(finding).to.include(expected);
-      if (request.includes("vip")) expect(lab.check(1, "vip")).to.include({ state: "contradicted" });
-      await lab.script(on, fix ?? /`([^`]+)`/.exec(finding.remedy)?.[1] ?? "false");
+      if (request.includes("vip")) expect(readCheck(lab, 1, "vip")).to.include({ state: "contradicted" });
+      await runScript(lab, on, fix ?? /`([^`]+)`/.exec(finding.remedy)?.[1] ?? "false");
       await works(request);
       await retry(() => expect(listFindings()).to.deep.equal([]));
     });
@@ -212,21 +219,29 @@ describeLab("failures of real clients", () => {
   ] as const) {
     it(`reports ${name}`, async () => {
       const request = `get ${address}`;
-      await lab.script(1, `$WIRE ip address add ${address} dev lo; ip route add default via ${OUTSIDE.v4} metric 9`);
+      await runScript(
+        lab,
+        1,
+        `$WIRE ip address add ${address} dev lo; ip route add default via ${OUTSIDE.v4} metric 9`,
+      );
       try {
         await works(request);
-        lab.repeat(request);
-        for (let round = 0; round < 2; round++) await lab.verifies(1, ["peer"]);
-        await lab.script(1, `PORT=$(ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*' | head -n 1); ${breaks}`);
+        repeatScript(lab, request);
+        for (let round = 0; round < 2; round++) await expectVerified(lab, 1, ["peer"]);
+        await runScript(
+          lab,
+          1,
+          `PORT=$(ip -o link show master m-dcos | grep -o 'veth[0-9a-f]*' | head -n 1); ${breaks}`,
+        );
         await retry(() => expect(lab.findings(1)[0]?.cause).to.match(cause));
         const [finding] = lab.findings(1);
         expect(finding).to.include(DEGRADED);
-        await lab.script(1, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? "false");
+        await runScript(lab, 1, /`([^`]+)`/.exec(finding?.remedy ?? "")?.[1] ?? "false");
         await works(request);
         await retry(() => expect(listFindings()).to.deep.equal([]));
       } finally {
-        lab.stopLoops();
-        await lab.script(1, "ip route flush exact 0/0; ip link delete br-new || true");
+        stopLoops(lab);
+        await runScript(lab, 1, "ip route flush exact 0/0; ip link delete br-new || true");
       }
     });
   }
@@ -236,35 +251,37 @@ describeLab("failures of real clients", () => {
     await works(request);
     const [harmless, faults] = [await countCaptures("harmless"), await countCaptures("fault")];
     await change();
-    lab.repeat(request);
+    repeatScript(lab, request);
     await retry(async () => expect(await countCaptures("harmless")).to.be.above(harmless));
     expect(await countCaptures("fault")).to.equal(faults);
     expect(listFindings()).to.deep.equal([]);
   }
 
   it("ignores a port that has been closed", async () => {
-    await lab.serve("closing");
+    await startServers(lab, "closing");
     const address = await lab.addressOf("closing");
     const netns = await lab.netnsOf("closing");
     await expectSilence(`get ${address}:86`, () => lab.shell(2, `nsenter --net=${netns} ss -Ktl sport = :86`));
   });
 
   it("ignores a container that has stopped", async () => {
-    await lab.serve("ending");
+    await startServers(lab, "ending");
     await expectSilence(`get ${await lab.addressOf("ending")}`, () => lab.labs.ok("lab", "stop", "--name", "ending"));
   });
 
   it("ignores an outside host that has died", async () => {
-    await lab.script(1, "$WIRE ip address add 10.77.0.253/24 dev underlay");
-    await expectSilence("get 10.77.0.253", () => lab.script(1, "$WIRE ip address delete 10.77.0.253/24 dev underlay"));
+    await runScript(lab, 1, "$WIRE ip address add 10.77.0.253/24 dev underlay");
+    await expectSilence("get 10.77.0.253", () =>
+      runScript(lab, 1, "$WIRE ip address delete 10.77.0.253/24 dev underlay"),
+    );
   });
 
   it("does not capture one-way UDP or a port scan", async () => {
-    const countAll = () => lab.metric(1, "dcos_net_canary_client_captures_total");
+    const countAll = () => sumMetric(lab, 1, "dcos_net_canary_client_captures_total");
     const send = '$IN_CLIENT bash -c "echo x >/dev/udp/$WEB/8125; : </dev/tcp/$WEB/$((1000 + ++n))"';
     const [faults, before] = [await countCaptures("fault"), await countAll()];
-    lab.repeat(send);
-    for (let round = 0; round < 3; round++) await lab.verifies(1, ["peer"]);
+    repeatScript(lab, send);
+    for (let round = 0; round < 3; round++) await expectVerified(lab, 1, ["peer"]);
     // The previous test's path can still be due once.
     expect(await countAll()).to.be.at.most(before + 1);
     expect([await countCaptures("fault"), listFindings()]).to.deep.equal([faults, []]);
@@ -272,8 +289,8 @@ describeLab("failures of real clients", () => {
 
   // Bun's HTTP server uses TCP_DEFER_ACCEPT.
   it("does not take deferred connections for a full accept queue", async () => {
-    lab.repeat("for i in 1 2 3; do get $WEB:88; done");
-    for (let round = 0; round < 4; round++) await lab.verifies(2, ["peer"]);
+    repeatScript(lab, "for i in 1 2 3; do get $WEB:88; done");
+    for (let round = 0; round < 4; round++) await expectVerified(lab, 2, ["peer"]);
     expect(listFindings()).to.deep.equal([]);
   });
 
@@ -288,7 +305,7 @@ describeLab("failures of real clients", () => {
     ["uplink-xdp", ATTACH_XDP],
   ] as const) {
     it(`reports ${kind} on a node that its own kernel cuts off`, async () => {
-      await lab.verifies(2, ["peer"]);
+      await expectVerified(lab, 2, ["peer"]);
       await lab.shell(2, breaks);
       await retry(() => expect(lab.findings(1).map((each) => each.kind)).to.include("node-missing"));
       const finding = await retry(() => {

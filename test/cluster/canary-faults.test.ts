@@ -1,9 +1,9 @@
 import { join } from "node:path";
 import { expect } from "chai";
 import type { CheckKind } from "../../diagnosis/canary/report.ts";
-import { CanaryLab, CLUSTER_CHECKS } from "../support/canary-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { CLUSTER_CHECKS, expectVerified, readCheck } from "../support/canary-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -127,13 +127,12 @@ const FAULTS: readonly PathFault[] = [
 restAtFullLevel();
 
 describeLab("faults that only the canary's traffic shows", () => {
-  const lab = new CanaryLab();
+  const lab = useClusterLab();
   let upstream: Bun.Subprocess | undefined;
   let variables = "";
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
-    await sweepLabs();
     await lab.up("--nodes", "2");
     const enter = ["nsenter", `--net=${join(lab.labs.root, "lab", "underlay")}`];
     await lab.onHost(1, ...enter, "ip", "address", "add", `${UPSTREAM}/24`, "dev", "underlay");
@@ -154,27 +153,23 @@ describeLab("faults that only the canary's traffic shows", () => {
       "serve",
     );
     variables = `WEB=${await lab.addressOf("web")}; NET=\${WEB%.*}; IN_WEB="nsenter --net=${await lab.netnsOf("web")}"`;
-    await lab.verifies(1, [...CLUSTER_CHECKS, "upstream", "backend"]);
+    await expectVerified(lab, 1, [...CLUSTER_CHECKS, "upstream", "backend"]);
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => {
-    upstream?.kill();
-    return lab.labs.clear();
-  });
+  lab.onClose(() => upstream?.kill());
 
   for (const { name, on, breaks, check, cause, fix } of FAULTS) {
     it(`reports that ${name}`, async () => {
       await lab.shell(on, `${variables}; ${breaks}`);
       const brokenAt = performance.now();
       const finding = await retry(() => {
-        expect(lab.check(1, check)).to.include({ state: "failing" });
+        expect(readCheck(lab, 1, check)).to.include({ state: "failing" });
         const found = lab.findings(1).find((each) => cause.test(each.cause));
         if (found === undefined) throw new Error(JSON.stringify(lab.findings(1)));
         return found;
       });
       console.log(`      after ${((performance.now() - brokenAt) / 1000).toFixed(1)} s: ${finding.cause}`);
       await lab.shell(on, `${variables}; ${fix ?? /`([^`]+)`/.exec(finding.remedy)?.[1]}`);
-      await lab.verifies(1, [...CLUSTER_CHECKS, "upstream", "backend"]);
+      await expectVerified(lab, 1, [...CLUSTER_CHECKS, "upstream", "backend"]);
       await lab.shell(on, "nft delete table inet site || true");
     });
   }

@@ -1,9 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { expect } from "chai";
-import { CanaryLab, CLUSTER_CHECKS } from "../support/canary-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { CLUSTER_CHECKS, expectSkipped, expectVerified, readCheck } from "../support/canary-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -12,33 +12,28 @@ const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset | sed '
 const CANARY_OBJECT = /dcos-net-canary|62510|198\.51\.100\.8\b/;
 
 describeLab("the canary", () => {
-  const lab = new CanaryLab();
+  const lab = useClusterLab();
   const alarms = new Set<string>();
   let watcher: Timer | undefined;
   const listObjects = (host: number) => lab.shell(host, LIST_OBJECTS);
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
-    await sweepLabs();
     await lab.up("--nodes", "2");
     watcher = setInterval(() => {
       for (const { kind, cause } of [1, 2].flatMap((host) => lab.findings(host)))
         if (kind === "traffic-fails" || kind === "canary-detached") alarms.add(cause);
     }, 500);
   });
-  printsLogsOfFailures(() => lab.labs.logs());
   afterEach(() => {
     const raised = [...alarms];
     alarms.clear();
     expect(raised, "false alarms").to.deep.equal([]);
   });
-  after(() => {
-    clearInterval(watcher);
-    return lab.labs.clear();
-  });
+  lab.onClose(() => clearInterval(watcher));
 
   it("verifies the paths without a lease, a task or a listed virtual IP", async () => {
-    await Promise.all([1, 2].map((host) => lab.verifies(host, CLUSTER_CHECKS)));
+    await Promise.all([1, 2].map((host) => expectVerified(lab, host, CLUSTER_CHECKS)));
     const status = await lab.command(1, "status");
     expect(status).to.match(/^verified +DNS, peers, virtual IP, host port, masquerading, by traffic in the last \d/m);
     expect(status).to.match(/^not checked +backends: the cluster has no virtual IP$/m);
@@ -60,9 +55,8 @@ describeLab("the canary", () => {
 
   it("removes all of its objects when it is turned off", async () => {
     expect(await listObjects(2)).to.match(CANARY_OBJECT);
-    lab.configure(2, { ...lab.config(2), canary: "off" });
-    await lab.signal(2, "SIGHUP");
-    await lab.skips(2, "dns", /^canary is off$/);
+    await lab.reload(2, { canary: "off" });
+    await expectSkipped(lab, 2, "dns", /^canary is off$/);
     // Like every removed virtual IP, the address itself refuses connections for another minute.
     expect(await listObjects(2)).not.to.match(/canary|198\.51\.100\.8 \. |dcos_masquerade|dcos_host_ports/);
   });
@@ -70,10 +64,9 @@ describeLab("the canary", () => {
   restAtFullLevel();
 
   it("does not report a peer whose canary is off", async () => {
-    await lab.skips(1, "peer", /no other live node has a canary/);
-    lab.configure(2, { ...lab.config(2), canary: "on" });
-    await lab.signal(2, "SIGHUP");
-    await lab.verifies(1, CLUSTER_CHECKS);
+    await expectSkipped(lab, 1, "peer", /no other live node has a canary/);
+    await lab.reload(2, { canary: "on" });
+    await expectVerified(lab, 1, CLUSTER_CHECKS);
   });
 
   it("loses its link with a killed agent, and the next agent removes the rest", async () => {
@@ -82,28 +75,28 @@ describeLab("the canary", () => {
     lab.configure(2, { ...lab.config(2), canary: "off" });
     await lab.start(2);
     await retry(async () => expect(await listObjects(2)).not.to.match(CANARY_OBJECT));
-    await lab.restartWith(2, { canary: "on" });
-    await lab.verifies(2, CLUSTER_CHECKS);
+    await lab.restart(2, { canary: "on" });
+    await expectVerified(lab, 2, CLUSTER_CHECKS);
   });
 
   it("discounts stalls of its own agent and of a peer", async () => {
-    await lab.verifies(1, CLUSTER_CHECKS);
+    await expectVerified(lab, 1, CLUSTER_CHECKS);
     // The agent runs for a twentieth of the time, in stalls that are longer than a probe waits.
     const pid = lab.agentStatus(2).process.pid;
     await lab.shell(2, `for i in $(seq 14); do kill -STOP ${pid}; sleep 1.5; kill -CONT ${pid}; sleep 0.08; done`);
-    await Promise.all([1, 2].map((host) => lab.verifies(host, CLUSTER_CHECKS)));
+    await Promise.all([1, 2].map((host) => expectVerified(lab, host, CLUSTER_CHECKS)));
   });
 
   it("replaces its link if another program deletes it", async () => {
     await lab.shell(1, "ip link delete dcos-net-canary");
-    await lab.verifies(1, CLUSTER_CHECKS);
+    await expectVerified(lab, 1, CLUSTER_CHECKS);
   });
 
   it("gives its host port to a container", async () => {
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "holder", "--publish", "62510:80", "--", "sleep", "1d");
-    await lab.skips(1, "host-port", /a container has port 62510/);
+    await expectSkipped(lab, 1, "host-port", /a container has port 62510/);
     await lab.labs.ok("lab", "stop", "--name", "holder");
-    await lab.verifies(1, CLUSTER_CHECKS);
+    await expectVerified(lab, 1, CLUSTER_CHECKS);
   });
 
   it("works under a deny-all policy, and contacts no task", async () => {
@@ -121,12 +114,12 @@ describeLab("the canary", () => {
       "lab",
       "serve",
     );
-    await lab.verifies(1, ["backend"]);
+    await expectVerified(lab, 1, ["backend"]);
     const path = lab.path(1, "deny.json");
     writeFileSync(path, JSON.stringify({ name: "deny", tasks: {}, ingress: [], egress: [] }));
     await lab.command(1, "policy", "apply", path);
-    await lab.skips(1, "backend", /network policy/);
-    await Promise.all([1, 2].map((host) => lab.verifies(host, ["dns", "peer", "vip", "host-port"])));
+    await expectSkipped(lab, 1, "backend", /network policy/);
+    await Promise.all([1, 2].map((host) => expectVerified(lab, host, ["dns", "peer", "vip", "host-port"])));
     expect(JSON.parse(await lab.command(1, "policy", "denied", "--json"))).to.include({ total: 0 });
     // The canary's result must also hold for a restricted container.
     for (const transport of ["+notcp", "+tcp"])
@@ -142,8 +135,8 @@ describeLab("the canary", () => {
 
   it("works on an isolated network", async () => {
     await lab.command(1, "network", "update", "dcos", "--isolated");
-    await lab.skips(1, "masquerade", /not open/);
-    await Promise.all([1, 2].map((host) => lab.verifies(host, ["dns", "peer", "vip", "host-port", "backend"])));
+    await expectSkipped(lab, 1, "masquerade", /not open/);
+    await Promise.all([1, 2].map((host) => expectVerified(lab, host, ["dns", "peer", "vip", "host-port", "backend"])));
     expect(lab.findings(1)).to.deep.equal([]);
     await lab.labs.ok("lab", "stop", "--name", "web");
   });
@@ -151,24 +144,27 @@ describeLab("the canary", () => {
   it("moves to the least restricted network, and does not keep it in use", async () => {
     await lab.command(1, "network", "create", "second");
     await retry(() => expect(lab.agentStatus(1).canary?.attachment).to.include({ network: "second" }));
-    await lab.verifies(1, ["dns", "peer", "vip", "host-port"]);
+    await expectVerified(lab, 1, ["dns", "peer", "vip", "host-port"]);
     await lab.command(1, "network", "rm", "second");
     await retry(async () => expect(await listObjects(1)).not.to.include("second"));
     await lab.command(1, "network", "update", "dcos", "--no-isolated");
-    await lab.verifies(1, CLUSTER_CHECKS);
+    await expectVerified(lab, 1, CLUSTER_CHECKS);
   });
 
   it("states which services are off, and verifies the socket data plane", async () => {
-    await lab.restartWith(2, { dns: "off", l4lb: "off" });
-    await lab.verifies(2, ["peer", "host-port", "masquerade"]);
-    expect([lab.check(2, "dns")?.detail, lab.check(2, "vip")?.detail]).to.deep.equal(["dns is off", "l4lb is off"]);
-    await lab.restartWith(2, { dns: "on", l4lb: "socket" });
-    await lab.verifies(2, CLUSTER_CHECKS);
+    await lab.restart(2, { dns: "off", l4lb: "off" });
+    await expectVerified(lab, 2, ["peer", "host-port", "masquerade"]);
+    expect([readCheck(lab, 2, "dns")?.detail, readCheck(lab, 2, "vip")?.detail]).to.deep.equal([
+      "dns is off",
+      "l4lb is off",
+    ]);
+    await lab.restart(2, { dns: "on", l4lb: "socket" });
+    await expectVerified(lab, 2, CLUSTER_CHECKS);
   });
 
   it("works through the encrypted tunnel", async () => {
     await lab.command(1, "encryption", "set", "required");
-    await Promise.all([1, 2].map((host) => lab.verifies(host, CLUSTER_CHECKS)));
+    await Promise.all([1, 2].map((host) => expectVerified(lab, host, CLUSTER_CHECKS)));
   });
 
   it("does not keep `cleanup` from removing anything after a crash", async () => {

@@ -1,9 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { expectNoLoss, expectNoLossTillSignal } from "../support/ping.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -12,18 +11,14 @@ const ALL = [1, 2, 3] as const;
 
 describeLab("a cluster of three hosts with one master", function () {
   this.timeout(TEST_LIMIT_MS);
-  let lab: ClusterLab;
+  const lab = useClusterLab();
 
   before(async () => {
-    await sweepLabs();
-    lab = new ClusterLab();
     await lab.up("--nodes", "3");
     for (const number of ALL) {
       await lab.labs.ok("lab", "run", "--node", String(number), "--name", `c${number}`, "--", "sleep", "1h");
     }
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("bootstraps: hosts discover each other, the leader allocates subnets, and containers connect", async () => {
     await lab.agree(ALL, 3);
@@ -131,8 +126,7 @@ describeLab("a cluster of three hosts with one master", function () {
         writeFileSync(secret, "another secret of sixteen bytes or more\n", { mode: 0o600 });
         const before = lab.config(3);
         // An agent reports each address only once, so restart it.
-        await lab.signal(1, "SIGTERM");
-        await lab.start(1);
+        await lab.restart(1);
         await lab.signal(3, "SIGTERM");
         lab.configure(3, { ...before, ...changes(secret) });
         const known = lab.log(1).length;

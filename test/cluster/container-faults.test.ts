@@ -1,9 +1,17 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
-import { ClientLab, OUTSIDE } from "../support/canary-clients.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import {
+  OUTSIDE,
+  repeatScript,
+  runScript,
+  startClientCluster,
+  startServers,
+  stopLoops,
+} from "../support/canary-clients.ts";
+import { expectVerified } from "../support/canary-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { listCommands } from "../support/remedies.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -39,20 +47,20 @@ const SINK =
 restAtFullLevel();
 
 describeLab("faults inside a container", () => {
-  const lab = new ClientLab();
+  const lab = useClusterLab();
   const children: Bun.Subprocess[] = [];
   let netns = "";
   /** Runs a command with the network and the resolv.conf of the container `own`. */
   let inOwn = "";
 
   const listFindings = () => [1, 2].flatMap((host) => lab.findings(host));
-  const works = (request: string) => retry(() => lab.script(1, request));
+  const works = (request: string) => retry(() => runScript(lab, 1, request));
   const configure = (resolvConf: string) => writeFileSync(lab.path(1, "resolv.conf"), resolvConf);
   const get = (host: string) => `${inOwn} curl --noproxy '*' -fs -m ${PROBE_SECONDS} -o /dev/null http://${host}/`;
-  const setRange = (range: string) => lab.script(1, `${inOwn} sysctl -w net.ipv4.ip_local_port_range="${range}"`);
+  const setRange = (range: string) => runScript(lab, 1, `${inOwn} sysctl -w net.ipv4.ip_local_port_range="${range}"`);
   const trace = async (destination: string): Promise<TraceOutput> =>
-    JSON.parse(await lab.script(1, `dcos-net trace --from ${netns} ${destination} --json || true`));
-  const apply = (host: number, remedy = "") => lab.script(host, listCommands(remedy)[0] ?? "false");
+    JSON.parse(await runScript(lab, 1, `dcos-net trace --from ${netns} ${destination} --json || true`));
+  const apply = (host: number, remedy = "") => runScript(lab, host, listCommands(remedy)[0] ?? "false");
   const awaitFinding = (host: number, cause: RegExp) =>
     retry(() => {
       const found = lab.findings(host).find((each) => cause.test(each.cause));
@@ -63,7 +71,7 @@ describeLab("faults inside a container", () => {
   /** The canary's rounds have the same interval as the inspections. */
   const expectSilence = async () => {
     for (let round = 0; round < 4; round++) {
-      await lab.verifies(1, ["peer"]);
+      await expectVerified(lab, 1, ["peer"]);
       expect(listFindings()).to.deep.equal([]);
     }
   };
@@ -75,8 +83,7 @@ describeLab("faults inside a container", () => {
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
-    await sweepLabs();
-    await lab.stage();
+    await startClientCluster(lab);
     configure(NODE_DNS);
     const mounted = ["unshare", "--mount", "sh", "-ec"];
     const script = `mount --bind ${lab.path(1, "resolv.conf")} /etc/resolv.conf; exec`;
@@ -85,19 +92,17 @@ describeLab("faults inside a container", () => {
     inOwn = `nsenter --net=${netns} ${mounted.join(" ")} '${script} "$@"' -`;
     await works(get(VIP_NAME));
   });
-  printsLogsOfFailures(() => lab.labs.logs());
   afterEach(async () => {
-    lab.stopLoops();
+    stopLoops(lab);
     for (const child of children.splice(0)) child.kill();
     configure(NODE_DNS);
     await setRange("32768 60999");
   });
-  after(() => lab.clear());
 
   it("reports a resolver on the container's loopback interface, but only if it is used and dead", async () => {
     configure("nameserver 127.0.0.53\n");
     await expectSilence();
-    lab.repeat(get(VIP_NAME));
+    repeatScript(lab, get(VIP_NAME));
     const finding = await awaitFinding(1, /only its own loopback interface \(127\.0\.0\.53\)/);
     expect(finding).to.include({ kind: "container-resolver-dead", area: "application" });
     const { broken } = await trace(`http://${VIP_NAME}/`);
@@ -112,14 +117,14 @@ describeLab("faults inside a container", () => {
   it("ignores a sidecar resolver behind a NAT rule, although other datagrams are refused", async () => {
     spawnInOwn(WILDCARD, "127.0.0.1", "15053");
     const chain = "type nat hook output priority -100; udp dport 53 redirect to 15053";
-    await lab.script(1, `${inOwn} nft 'table ip sidecar { chain c { ${chain}; }; }'`);
+    await runScript(lab, 1, `${inOwn} nft 'table ip sidecar { chain c { ${chain}; }; }'`);
     try {
       configure("nameserver 127.0.0.53\n");
       await works(get("a.site.test"));
-      lab.repeat(`${inOwn} bash -c 'echo x >/dev/udp/127.0.0.1/8125'`);
+      repeatScript(lab, `${inOwn} bash -c 'echo x >/dev/udp/127.0.0.1/8125'`);
       await expectSilence();
     } finally {
-      await lab.script(1, `${inOwn} nft delete table ip sidecar`);
+      await runScript(lab, 1, `${inOwn} nft delete table ip sidecar`);
     }
   });
 
@@ -147,7 +152,7 @@ describeLab("faults inside a container", () => {
     const connect = `${inOwn} bash -c ': </dev/tcp/${sink}/81'`;
     await setRange("40000 40099");
     await spawnInOwn(LEAK, sink).stdout.getReader().read();
-    await lab.script(1, `! ${connect}`);
+    await runScript(lab, 1, `! ${connect}`);
     const cause = /100 connections to [\d.]+:81 use up the source ports 40000 to 40099/;
     const finding = await awaitFinding(1, cause);
     expect(finding).to.include({ kind: "container-ports-exhausted", area: "application" });
@@ -164,9 +169,9 @@ describeLab("faults inside a container", () => {
   it("reports a smaller MTU in the container, but only if packets are lost", async () => {
     const echo = `$IN_CLIENT python3 -c "import socket; s = socket.socket(2, 2); s.settimeout(${PROBE_SECONDS})
 s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
-    await lab.script(2, "$IN_WEB ip link set eth0 mtu 1300");
+    await runScript(lab, 2, "$IN_WEB ip link set eth0 mtu 1300");
     await expectSilence();
-    lab.repeat(echo);
+    repeatScript(lab, echo);
     const finding = await awaitFinding(2, /its MTU is 1300, but the host's end of the link has 1450/);
     expect(finding).to.include({ kind: "container-mtu", area: "application" });
     await apply(2, finding.remedy);
@@ -176,7 +181,7 @@ s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
 
   it("traces a filter outside the node that rejects the container's source ports", async () => {
     const filter = (rule: string) =>
-      lab.script(1, `$WIRE nft 'table ip acl { chain c { type filter hook output priority 0; ${rule} drop; }; }'`);
+      runScript(lab, 1, `$WIRE nft 'table ip acl { chain c { type filter hook output priority 0; ${rule} drop; }; }'`);
     try {
       await filter("tcp sport 80 tcp dport < 32768");
       await setRange("1024 30000");
@@ -188,38 +193,38 @@ s.sendto(bytes(1400), ('$WEB', 5300)); s.recv(9)"`;
       await setRange("1024 30000");
       expect((await trace(`${OUTSIDE.v4}:80`)).broken?.text).to.match(/last seen on node n1, leaving through eth0$/);
     } finally {
-      await lab.script(1, "$WIRE nft delete table ip acl");
+      await runScript(lab, 1, "$WIRE nft delete table ip acl");
     }
   });
 
   it("completes a trace although the host cannot reach its own agent", async () => {
     // With a default route, the requests to the agent leave the host and are lost instead of rejected.
-    await lab.script(1, `ip route add default via ${OUTSIDE.v4} metric 999; ip rule delete pref 0`);
+    await runScript(lab, 1, `ip route add default via ${OUTSIDE.v4} metric 999; ip rule delete pref 0`);
     try {
       const { hops, missing } = await trace(`${OUTSIDE.v4}:80`);
       expect(missing[0]).to.match(/^no cluster state.*the request timed out$/);
       // Forwarded traffic still works while the neighbor entries last, so either result is correct.
       expect(hops.find(({ hop }) => hop === "connect")?.text).to.include(`${OUTSIDE.v4}:80`);
     } finally {
-      await lab.script(1, "ip rule add pref 0 lookup local; ip route delete default metric 999");
+      await runScript(lab, 1, "ip rule add pref 0 lookup local; ip route delete default metric 999");
     }
     await works(get(VIP_NAME));
     await awaitNoFindings();
   });
 
   it("names the route of a VPN client that takes a published backend's replies", async () => {
-    await lab.serve("vpn", "--vip", "/vpn:80", "--publish", "8080:80");
+    await startServers(lab, "vpn", "--vip", "/vpn:80", "--publish", "8080:80");
     const request = get(VIP_NAME.replace("web", "vpn"));
     await works(request);
-    lab.repeat(request);
-    for (let round = 0; round < 2; round++) await lab.verifies(1, ["backend"]);
+    repeatScript(lab, request);
+    for (let round = 0; round < 2; round++) await expectVerified(lab, 1, ["backend"]);
     const vpn = `ip tuntap add tun0 mode tun; ip address add 10.8.0.6/24 dev tun0; ip link set tun0 up
       ip route add 0.0.0.0/1 via 10.8.0.1; ip route add 128.0.0.0/1 via 10.8.0.1`;
-    await lab.script(2, `nsenter --net=${await lab.netnsOf("vpn")} sh -ec '${vpn}'`);
+    await runScript(lab, 2, `nsenter --net=${await lab.netnsOf("vpn")} sh -ec '${vpn}'`);
     const cause = /route `0\.0\.0\.0\/1 via 10\.8\.0\.1 dev tun0` in container/;
     const finding = await awaitFinding(1, cause);
     // The canary and the real client report independently.
-    for (let round = 0; round < 2; round++) await lab.verifies(1, ["peer"]);
+    for (let round = 0; round < 2; round++) await expectVerified(lab, 1, ["peer"]);
     for (const each of listFindings()) {
       expect(each.cause).to.match(cause);
       expect(each.area).to.equal("application");

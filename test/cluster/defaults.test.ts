@@ -1,7 +1,6 @@
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Prints the executable of every process in the caller's network namespace, except for the shell and its children. */
@@ -11,20 +10,17 @@ done`;
 
 describeLab("a cluster without isolation, encryption or policy", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const { labs } = lab;
   const shell = (script: string) => lab.onHost(1, "sh", "-ec", script);
   const listLines = async (script: string) => (await shell(script)).split("\n").filter(Boolean);
   const readFilter = () => shell("nft list table inet dcos_tunnel");
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2");
     await labs.ok(..."lab run --node 1 --name web -- sleep 1d".split(" "));
     await retry(async () => expect(await readFilter()).to.include("10.77.0.2"));
   });
-  printsLogsOfFailures(() => labs.logs());
-  after(() => labs.clear());
 
   it("has only the VXLAN filter, which uses no connection tracking", async () => {
     const tables = await listLines("nft list tables | cut -d ' ' -f 3");

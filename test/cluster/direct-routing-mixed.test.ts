@@ -1,10 +1,11 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { DirectCluster } from "../support/direct-cluster.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { expectDirect, expectDirectPeer, expectLinks, setDirectRouting } from "../support/direct-cluster.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
+import { startBackend } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 restAtFullLevel();
@@ -12,24 +13,24 @@ restAtFullLevel();
 for (const release of ["a5a9f4e"]) {
   describeLab(`direct routing in a cluster with ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
-    const lab = new DirectCluster();
-    const { cluster } = lab;
-    printsLogsOfFailures(() => cluster.labs.logs());
-    after(() => lab.clear());
+    const lab = useClusterLab();
 
     it("keeps the older node in the tunnel", async function () {
       requireRelease(this, release);
       const path = dirname(await releasedExecutable(release));
-      await sweepLabs();
-      await lab.up(3);
-      const [a, b, old] = [await lab.container("a", 1), await lab.container("b", 2), await lab.container("old", 3)];
+      await lab.upAndAgree(3);
+      const [a, b, old] = [
+        await startBackend(lab, "a", 1),
+        await startBackend(lab, "b", 2),
+        await startBackend(lab, "old", 3),
+      ];
       await lab.run(1, "config set direct_routing on");
-      await lab.expectDirect(1, 3);
-      await cluster.signal(3, "SIGTERM");
-      await cluster.start(3, `PATH=${path}`);
-      await lab.expectPeer(1, 3, "the release is older");
-      await lab.expectLinks(a, old, "vtep1024");
-      await lab.expectLinks(a, b, "eth0");
+      await expectDirect(lab, 1, 3);
+      await lab.signal(3, "SIGTERM");
+      await lab.start(3, `PATH=${path}`);
+      await expectDirectPeer(lab, 1, 3, "the release is older");
+      await expectLinks(lab, a, old, "vtep1024");
+      await expectLinks(lab, a, b, "eth0");
     });
   });
 }
@@ -44,14 +45,11 @@ for (const [option, expectation] of [
 ] as const) {
   describeLab(`direct routing in a lab with ${option}`, function () {
     this.timeout(TEST_LIMIT_MS);
-    const lab = new DirectCluster();
-    printsLogsOfFailures(() => lab.cluster.labs.logs());
-    after(() => lab.clear());
+    const lab = useClusterLab();
 
     it("reports the ranges that it can use", async () => {
-      await sweepLabs();
-      await lab.cluster.up("--nodes", "2", option);
-      for (const host of [1, 2]) await lab.turn(host, "on");
+      await lab.up("--nodes", "2", option);
+      for (const host of [1, 2]) await setDirectRouting(lab, host, "on");
       await retry(async () => expect(await lab.run(1, "status")).to.match(expectation));
     });
   });

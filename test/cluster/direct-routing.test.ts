@@ -2,11 +2,24 @@ import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { DirectRoute } from "../../overlay/direct/cli/route.ts";
 import type { Trace } from "../../overlay/trace.ts";
-import { DirectCluster, findIpv6 } from "../support/direct-cluster.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import {
+  expectDirect,
+  expectDirectPeer,
+  expectLinks,
+  filterUnderlay,
+  findIpv6,
+  findLinks,
+  listDirectObjects,
+  readDirectReport,
+  runInHostNetns,
+  setDirectRouting,
+} from "../support/direct-cluster.ts";
+import { canPing } from "../support/encryption-cluster.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
+import { declareTask, findVipAddress, readServices, startBackend } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
@@ -18,8 +31,7 @@ const SILENT = "no probe arrives";
 describeLab("direct routing", function () {
   this.timeout(TEST_LIMIT_MS);
   this.bail(true);
-  const lab = new DirectCluster();
-  const { cluster } = lab;
+  const lab = useClusterLab();
   let client: VipContainer;
   let server: VipContainer;
   const connections: PeerConnection[] = [];
@@ -33,45 +45,42 @@ describeLab("direct routing", function () {
     JSON.parse(await lab.run(1, `overlay explain ${address} --json`));
   const expectHealthy = () =>
     retry(async () => {
-      for (const host of [1, 2]) expect((await lab.status(host)).findings).to.deep.equal([]);
+      for (const host of [1, 2]) expect(lab.agentStatus(host).findings).to.deep.equal([]);
     });
   /** Also forgets earlier failures, whose hold times would add up. */
   const restartProbes = async () => {
-    await lab.turn(2, "off");
-    await lab.expectPeer(1, 2, "direct_routing is off there");
-    await lab.turn(2, "on");
-    await lab.expectDirect(1, 2);
+    await setDirectRouting(lab, 2, "off");
+    await expectDirectPeer(lab, 1, 2, "direct_routing is off there");
+    await setDirectRouting(lab, 2, "on");
+    await expectDirect(lab, 1, 2);
   };
 
   before(async () => {
-    await sweepLabs();
-    await lab.up(2);
-    [client, server] = [await lab.container("client", 1), await lab.container("server", 2)];
+    await lab.upAndAgree(2);
+    [client, server] = [await startBackend(lab, "client", 1), await startBackend(lab, "server", 2)];
     await server.peer.serve({ protocol: "tcp", address: findIpv6(server), port: BACKEND_PORT });
-    lab.declare(server, { vips: { tcp: [`/web:${BACKEND_PORT}`] } });
+    declareTask(lab, server, { vips: { tcp: [`/web:${BACKEND_PORT}`] } });
     const vip = await retry(async () => {
-      const address = (await lab.addressOf(1, "web")) ?? "";
-      expect(Object.keys(lab.inKernel(1))).to.include(`tcp ${address}:${BACKEND_PORT}`);
+      const address = (await findVipAddress(lab, 1, "web")) ?? "";
+      expect(Object.keys(readServices(lab, 1))).to.include(`tcp ${address}:${BACKEND_PORT}`);
       return address;
     });
     await openConnections(server.address, findIpv6(server), vip);
   });
-  printsLogsOfFailures(() => cluster.labs.logs());
-  after(() => lab.clear());
 
   it("stays in the tunnel while only one node has the setting", async () => {
-    expect(await lab.report(1)).to.equal(undefined);
-    await lab.turn(1, "on");
-    await lab.expectPeer(1, 2, "direct_routing is off there");
-    expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]);
+    expect(await readDirectReport(lab, 1)).to.equal(undefined);
+    await setDirectRouting(lab, 1, "on");
+    await expectDirectPeer(lab, 1, 2, "direct_routing is off there");
+    expect([...(await listDirectObjects(lab, 1)), ...(await listDirectObjects(lab, 2))]).to.deep.equal([]);
   });
 
   it("bypasses the tunnel in both families, and keeps open connections", async () => {
-    await lab.turn(2, "on");
-    await lab.expectDirect(1, 2);
-    await lab.expectLinks(client, server, UPLINK);
+    await setDirectRouting(lab, 2, "on");
+    await expectDirect(lab, 1, 2);
+    await expectLinks(lab, client, server, UPLINK);
     await expectConnections();
-    await openConnections(server.address, findIpv6(server), (await lab.addressOf(1, "web")) ?? "");
+    await openConnections(server.address, findIpv6(server), (await findVipAddress(lab, 1, "web")) ?? "");
     for (const { greeting } of connections)
       expect([client.address, findIpv6(client)]).to.include(greeting.split(" ")[1]);
     await retry(async () =>
@@ -100,8 +109,8 @@ describeLab("direct routing", function () {
   restAtFullLevel();
 
   it("keeps IPv4 in the tunnel, and reports it on both nodes, while one uplink has `rp_filter=1`", async () => {
-    lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
-    lab.kernel(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
+    lab.host(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "1");
+    lab.host(2).setSysctl("net/ipv4/conf/all/rp_filter", "0");
     for (const [host, peer, uplink] of [
       [1, "n2", "the uplink there"],
       [2, "n1", "eth0 on this node"],
@@ -116,41 +125,41 @@ describeLab("direct routing", function () {
         ),
       );
     }
-    await lab.expectLinks(client, server, TUNNEL, [4]);
-    await lab.expectLinks(client, server, UPLINK, [6]);
+    await expectLinks(lab, client, server, TUNNEL, [4]);
+    await expectLinks(lab, client, server, UPLINK, [6]);
     expect(await explain(server.address)).to.not.have.property("direct");
-    lab.kernel(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "2");
-    await lab.expectDirect(1, 2);
+    lab.host(2).setSysctl("net/ipv4/conf/eth0/rp_filter", "2");
+    await expectDirect(lab, 1, 2);
   });
 
   it("falls back while the underlay filters source addresses", async () => {
-    await lab.filterUnderlay("iifname n1 ip saddr != 10.77.0.1", "iifname n1 ip6 saddr fd01::/16");
+    await filterUnderlay(lab, "iifname n1 ip saddr != 10.77.0.1", "iifname n1 ip6 saddr fd01::/16");
     await expectConnections();
-    await lab.expectPeer(1, 2, "those of this node are lost");
-    await lab.expectPeer(2, 1, SILENT);
-    await lab.expectLinks(client, server, TUNNEL);
-    const metrics = await lab.shell(1, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    await expectDirectPeer(lab, 1, 2, "those of this node are lost");
+    await expectDirectPeer(lab, 2, 1, SILENT);
+    await expectLinks(lab, client, server, TUNNEL);
+    const metrics = await runInHostNetns(lab, 1, "curl", "-sS", "http://127.0.0.1:62080/metrics");
     expect(metrics).to.include('dcos_net_direct_peers{state="tunnel"} 1');
     expect(metrics).to.match(/^dcos_net_direct_fallbacks_total [1-9]/m);
   });
 
   it("returns when the underlay stops filtering", async () => {
     await expectHealthy();
-    await lab.filterUnderlay();
-    await lab.expectDirect(1, 2);
-    await lab.expectLinks(client, server, UPLINK);
+    await filterUnderlay(lab);
+    await expectDirect(lab, 1, 2);
+    await expectLinks(lab, client, server, UPLINK);
     await expectConnections();
   });
 
   it("is followed by `trace`, and is neither a finding nor traffic of the service map", async () => {
-    const netns = await cluster.netnsOf("client");
+    const netns = await lab.netnsOf("client");
     const [v4, v6] = [server.address, findIpv6(server)];
     for (const address of [v4, v6]) await server.peer.serve({ protocol: "tcp", address, port: 9000 });
     await retry(async () => {
       expect(await lab.run(1, `trace --from ${netns} ${v4}:9000`)).to.include("directly to 10.77.0.2 on eth0");
       expect(await lab.run(1, `trace --from ${netns} [${v6}]:9000`)).to.include("directly to fe80:");
       // The server does not speak HTTP, so a later hop fails.
-      const { stdout } = await cluster.tryCommand(1, "trace", "--from", netns, `web.lab:${BACKEND_PORT}`);
+      const { stdout } = await lab.tryCommand(1, "trace", "--from", netns, `web.lab:${BACKEND_PORT}`);
       expect(stdout).to.include("directly to 10.77.0.2 on eth0");
     });
     await expectHealthy();
@@ -163,41 +172,41 @@ describeLab("direct routing", function () {
   });
 
   it("takes over busy connections from the flow cache, and hands them back", async () => {
-    lab.cluster.configure(1, { ...lab.cluster.config(1), flow_cache_qdisc: "on" });
-    await lab.turn(1, "on");
+    lab.configure(1, { ...lab.config(1), flow_cache_qdisc: "on" });
+    await setDirectRouting(lab, 1, "on");
     const keepBusy = (isDone: () => Promise<boolean>) =>
       until(async () => {
         for (let round = 0; round < 50; round++) await expectConnections();
         return isDone();
       }, "a change of the path");
-    const isCached = async () => (await lab.status(1)).flowCache?.state === "active";
+    const isCached = async () => lab.agentStatus(1).flowCache?.state === "active";
     const counter = "add rule inet plain checks iifname eth0 tcp sport 8080 counter";
     const chain = "add chain inet plain checks { type filter hook prerouting priority -400; }";
-    await lab.turn(2, "off");
+    await setDirectRouting(lab, 2, "off");
     await keepBusy(isCached);
-    await lab.shell(1, "nft", `add table inet plain; ${chain}; ${counter}`);
-    await lab.turn(2, "on");
-    await keepBusy(async () => /packets \d{4}/.test(await lab.shell(1, "nft", "list table inet plain")));
-    await lab.shell(1, "nft", "delete table inet plain");
-    await lab.filterUnderlay("ip saddr 9.0.0.0/8", "ip6 saddr fd01::/16");
-    await keepBusy(async () => (await lab.report(1))?.peers.tunnel === 1);
-    await lab.filterUnderlay();
-    await lab.expectDirect(1, 2);
+    await runInHostNetns(lab, 1, "nft", `add table inet plain; ${chain}; ${counter}`);
+    await setDirectRouting(lab, 2, "on");
+    await keepBusy(async () => /packets \d{4}/.test(await runInHostNetns(lab, 1, "nft", "list table inet plain")));
+    await runInHostNetns(lab, 1, "nft", "delete table inet plain");
+    await filterUnderlay(lab, "ip saddr 9.0.0.0/8", "ip6 saddr fd01::/16");
+    await keepBusy(async () => (await readDirectReport(lab, 1))?.peers.tunnel === 1);
+    await filterUnderlay(lab);
+    await expectDirect(lab, 1, 2);
   });
 
   it("keeps the traffic of hosts in the tunnel", async () => {
     const gateway = server.address.replace(/\d+$/, "1");
-    expect(await lab.findLinks(client, 2, gateway)).to.deep.equal([TUNNEL, TUNNEL]);
-    expect(await lab.shell(1, "ip", "route", "get", server.address)).to.include(TUNNEL);
+    expect(await findLinks(lab, client, 2, gateway)).to.deep.equal([TUNNEL, TUNNEL]);
+    expect(await runInHostNetns(lab, 1, "ip", "route", "get", server.address)).to.include(TUNNEL);
   });
 
   it("decides for each family, and needs full-size packets", async () => {
     await restartProbes();
-    await lab.filterUnderlay("ip6 saddr fd01::/16 meta length > 1400");
-    await retry(async () => expect((await lab.report(1))?.peers.partial).to.equal(1));
-    await lab.expectLinks(client, server, TUNNEL, [6]);
-    await lab.expectLinks(client, server, UPLINK, [4]);
-    await lab.filterUnderlay();
+    await filterUnderlay(lab, "ip6 saddr fd01::/16 meta length > 1400");
+    await retry(async () => expect((await readDirectReport(lab, 1))?.peers.partial).to.equal(1));
+    await expectLinks(lab, client, server, TUNNEL, [6]);
+    await expectLinks(lab, client, server, UPLINK, [4]);
+    await filterUnderlay(lab);
   });
 
   for (const [name, chain, rule] of [
@@ -207,11 +216,11 @@ describeLab("direct routing", function () {
     it(`falls back behind ${name} on the uplink`, async () => {
       await restartProbes();
       const table = `add table inet other; add chain inet other checks { type ${chain}; }`;
-      await lab.shell(2, "nft", `${table}; add rule inet other checks ${rule}`);
-      await retry(async () => expect((await lab.report(1))?.peers.tunnel).to.equal(1));
-      await lab.expectLinks(client, server, TUNNEL);
+      await runInHostNetns(lab, 2, "nft", `${table}; add rule inet other checks ${rule}`);
+      await retry(async () => expect((await readDirectReport(lab, 1))?.peers.tunnel).to.equal(1));
+      await expectLinks(lab, client, server, TUNNEL);
       await expectConnections();
-      await lab.shell(2, "nft", "delete table inet other");
+      await runInHostNetns(lab, 2, "nft", "delete table inet other");
     });
   }
 
@@ -222,33 +231,33 @@ describeLab("direct routing", function () {
       "ip link delete dcos-net-probe0",
       "ip link set dcos-net-probe1 nomaster",
     ]) {
-      await lab.shell(1, ...command.split(" "));
+      await runInHostNetns(lab, 1, ...command.split(" "));
       await retry(async () =>
-        expect(await lab.shell(1, "ip", "link", "show", "master", "m-dcos")).to.match(
+        expect(await runInHostNetns(lab, 1, "ip", "link", "show", "master", "m-dcos")).to.match(
           /probe0[\s\S]*probe1|probe1[\s\S]*probe0/,
         ),
       );
-      await lab.expectLinks(client, server, UPLINK);
+      await expectLinks(lab, client, server, UPLINK);
     }
   });
 
   it("is subject to network policies", async () => {
     const target = { address: server.address, port: BACKEND_PORT };
-    const path = cluster.path(1, "policy.json");
+    const path = lab.path(1, "policy.json");
     const apply = (from: string) => {
       const ingress = [{ from: [{ name: from }] }];
       writeFileSync(path, JSON.stringify({ name: "server", tasks: { name: "server" }, ingress }));
       return lab.run(1, `policy apply ${path}`);
     };
-    lab.declare(client, { vips: {} });
+    declareTask(lab, client, { vips: {} });
     await apply("client");
     await restartProbes();
-    await lab.expectLinks(client, server, UPLINK, [4]);
-    for (const address of [server.address, (await lab.addressOf(1, "web")) ?? ""])
+    await expectLinks(lab, client, server, UPLINK, [4]);
+    for (const address of [server.address, (await findVipAddress(lab, 1, "web")) ?? ""])
       expect(await client.peer.probe({ ...target, address }, 1)).to.deep.equal({ [server.address]: 1 });
     await apply("other");
     expect(await client.peer.probe(target, 1)).to.deep.equal({ refused: 1 });
-    await lab.expectDirect(1, 2);
+    await expectDirect(lab, 1, 2);
     await lab.run(1, "policy rm server");
     connections.length = 0;
     await openConnections(server.address, findIpv6(server));
@@ -258,82 +267,89 @@ describeLab("direct routing", function () {
     await lab.run(1, "network create shop --subnet 10.90.0.0/16");
     await lab.run(1, "network update dcos --isolated");
     await retry(async () => expect(await lab.run(1, "status")).to.include("network dcos, network shop: closed and"));
-    await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
-    await lab.expectLinks(client, server, TUNNEL);
+    await retry(async () =>
+      expect([...(await listDirectObjects(lab, 1)), ...(await listDirectObjects(lab, 2))]).to.deep.equal([]),
+    );
+    await expectLinks(lab, client, server, TUNNEL);
     await expectConnections();
     const route = [server.address, "via", "10.77.0.2", "dev", UPLINK];
-    await lab.shell(1, "ip", "route", "add", ...route);
-    expect(await lab.reaches(client, server.address)).to.equal(false);
-    await lab.shell(1, "ip", "route", "delete", ...route);
+    await runInHostNetns(lab, 1, "ip", "route", "add", ...route);
+    expect(await canPing(lab, client, server.address)).to.equal(false);
+    await runInHostNetns(lab, 1, "ip", "route", "delete", ...route);
     await lab.run(1, "network update dcos --no-isolated");
-    await lab.expectDirect(1, 2);
-    await lab.expectLinks(client, server, UPLINK);
+    await expectDirect(lab, 1, 2);
+    await expectLinks(lab, client, server, UPLINK);
   });
 
   it("has no direct route once encryption is enabled", async () => {
     await lab.run(1, "encryption set preferred");
-    expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]);
-    await lab.expectLinks(client, server, "dcos-wg");
-    await retry(async () => expect((await lab.report(1))?.problem).to.equal("encryption is enabled"));
+    expect([...(await listDirectObjects(lab, 1)), ...(await listDirectObjects(lab, 2))]).to.deep.equal([]);
+    await expectLinks(lab, client, server, "dcos-wg");
+    await retry(async () => expect((await readDirectReport(lab, 1))?.problem).to.equal("encryption is enabled"));
     await lab.run(1, "encryption set off");
-    await lab.expectDirect(1, 2);
+    await expectDirect(lab, 1, 2);
     await expectConnections();
   });
 
   it("keeps connections while a killed agent's node disagrees with its peer", async () => {
     await retry(async () => {
-      await lab.expectDirect(1, 2);
-      await cluster.signal(2, "SIGSTOP");
-      const isDirect = (await lab.listObjects(2)).some((line) => /^9\.0\.\d+\.0\/24 /.test(line));
-      await cluster.signal(2, isDirect ? "SIGKILL" : "SIGCONT");
+      await expectDirect(lab, 1, 2);
+      await lab.signal(2, "SIGSTOP");
+      const isDirect = (await listDirectObjects(lab, 2)).some((line) => /^9\.0\.\d+\.0\/24 /.test(line));
+      await lab.signal(2, isDirect ? "SIGKILL" : "SIGCONT");
       expect(isDirect).to.equal(true);
     });
-    await lab.expectPeer(1, 2, SILENT);
-    expect(await lab.findLinks(client, 2, server.address)).to.deep.equal([TUNNEL, UPLINK]);
+    await expectDirectPeer(lab, 1, 2, SILENT);
+    expect(await findLinks(lab, client, 2, server.address)).to.deep.equal([TUNNEL, UPLINK]);
     await expectConnections();
     await openConnections(server.address, findIpv6(server));
-    expect((await cluster.tryCommand(2, "status")).stdout).to.include("direct routing  not probed");
-    expect((await cluster.tryCommand(2, "cleanup", "--dry-run")).stdout).to.include("direct routes in table 4171");
+    expect((await lab.tryCommand(2, "status")).stdout).to.include("direct routing  not probed");
+    expect((await lab.tryCommand(2, "cleanup", "--dry-run")).stdout).to.include("direct routes in table 4171");
   });
 
   it("removes a killed agent's routes at the next start, even if the setting is off", async () => {
-    cluster.configure(2, { ...cluster.config(2), direct_routing: "off" });
-    await cluster.start(2);
-    expect(await lab.listObjects(2)).to.deep.equal([]);
+    lab.configure(2, { ...lab.config(2), direct_routing: "off" });
+    await lab.start(2);
+    expect(await listDirectObjects(lab, 2)).to.deep.equal([]);
     await restartProbes();
   });
 
   it("returns to the tunnel when the agent stops", async () => {
-    await cluster.signal(2, "SIGTERM");
-    expect(await lab.listObjects(2)).to.deep.equal([]);
-    await lab.expectLinks(client, server, TUNNEL);
+    await lab.signal(2, "SIGTERM");
+    expect(await listDirectObjects(lab, 2)).to.deep.equal([]);
+    await expectLinks(lab, client, server, TUNNEL);
     await expectConnections();
-    await cluster.start(2);
-    await lab.expectDirect(1, 2);
+    await lab.start(2);
+    await expectDirect(lab, 1, 2);
   });
 
   it("removes everything from both nodes when one turns it off", async () => {
-    await lab.turn(2, "off");
-    await retry(async () => expect([...(await lab.listObjects(1)), ...(await lab.listObjects(2))]).to.deep.equal([]));
+    await setDirectRouting(lab, 2, "off");
+    await retry(async () =>
+      expect([...(await listDirectObjects(lab, 1)), ...(await listDirectObjects(lab, 2))]).to.deep.equal([]),
+    );
     await expectConnections();
   });
 
   it("does not count a node that has left, until it returns", async () => {
     // `leave` stops the agent with this signal.
-    await cluster.signal(2, "SIGUSR1");
+    await lab.signal(2, "SIGUSR1");
     await retry(async () =>
-      expect(await lab.report(1)).to.deep.include({ peers: { direct: 0, partial: 0, tunnel: 0 }, groups: [] }),
+      expect(await readDirectReport(lab, 1)).to.deep.include({
+        peers: { direct: 0, partial: 0, tunnel: 0 },
+        groups: [],
+      }),
     );
-    await cluster.start(2);
-    await lab.expectPeer(1, 2, "direct_routing is off there");
+    await lab.start(2);
+    await expectDirectPeer(lab, 1, 2, "direct_routing is off there");
   });
 
   it("leaves nothing after `cleanup`, nor on the peer once the node is forgotten", async () => {
     await restartProbes();
-    await cluster.signal(2, "SIGKILL");
-    await cluster.command(2, "cleanup", "--force");
-    expect(await lab.listObjects(2)).to.deep.equal([]);
+    await lab.signal(2, "SIGKILL");
+    await lab.command(2, "cleanup", "--force");
+    expect(await listDirectObjects(lab, 2)).to.deep.equal([]);
     await retry(() => lab.run(1, "node forget n2"));
-    await retry(async () => expect(await lab.listObjects(1)).to.deep.equal([]));
+    await retry(async () => expect(await listDirectObjects(lab, 1)).to.deep.equal([]));
   });
 });

@@ -1,9 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -16,13 +15,12 @@ restAtFullLevel();
 
 describeLab("Mesos-DNS names in a three-host cluster", function () {
   this.timeout(TEST_LIMIT_MS);
-  const cluster = new ClusterLab();
+  const cluster = useClusterLab();
   const { labs } = cluster;
   const masters: Bun.Subprocess[] = [];
   const lead = (address: string) => writeFileSync(cluster.path(1, "mesos-leader"), address);
 
   before(async () => {
-    await sweepLabs();
     await cluster.up("--nodes", "3");
     lead(MASTERS[0]);
     for (const [index, address] of MASTERS.entries()) {
@@ -31,14 +29,11 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
     }
     const masterUrls = MASTERS.map((address) => `http://${address}:${PORT}`).join(",");
     cluster.configure(1, { ...cluster.config(1), mesos_dns: "on", mesos_master: masterUrls });
-    await cluster.signal(1, "SIGTERM");
-    await cluster.start(1);
+    await cluster.restart(1);
     await labs.ok("lab", "run", "--node", "2", "--name", "client", "--", "sleep", "1h");
   });
-  printsLogsOfFailures(() => labs.logs());
-  after(async () => {
+  cluster.onClose(() => {
     for (const master of masters) master.kill();
-    await labs.clear();
   });
 
   const dig = (...query: string[]) =>

@@ -4,9 +4,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { stopStandby } from "../../agent/host/standby.ts";
 import { linuxFiles } from "../../kernel/file.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -80,13 +79,12 @@ restAtFullLevel();
 
 describeLab("third-party resolvers in a container", function () {
   this.timeout(TEST_LIMIT_MS);
-  const cluster = new ClusterLab();
+  const cluster = useClusterLab();
   const { labs } = cluster;
   let directory = "";
   let [v4, v6] = ["", ""];
 
   before(async () => {
-    await sweepLabs();
     directory = mkdtempSync(join(tmpdir(), "dcos-net-resolvers-"));
     writeFileSync(join(directory, "nsswitch.conf"), "hosts: files dns\n");
     writeFileSync(join(directory, "resolv.conf"), `nameserver 198.51.100.1\nnameserver 198.51.100.2\nsearch ${ZONE}\n`);
@@ -109,11 +107,7 @@ describeLab("third-party resolvers in a container", function () {
     await eventuallyEquals(HANG_MS, () => dig("+short", `web.${ZONE}`), `${v4}\n`);
     await eventuallyEquals(HANG_MS, () => dig("+short", `shop.${ZONE}`), "9.0.77.1\n");
   });
-  printsLogsOfFailures(() => labs.logs());
-  after(async () => {
-    await labs.clear();
-    rmSync(directory, { recursive: true, force: true });
-  });
+  after(() => rmSync(directory, { recursive: true, force: true }));
 
   /** Writes a task file on host 1. */
   function define(name: string, tasks: readonly object[]): void {
@@ -270,22 +264,17 @@ describeLab("third-party resolvers in a container", function () {
 
 describeLab("a host's resolv.conf", function () {
   this.timeout(TEST_LIMIT_MS);
-  const cluster = new ClusterLab();
-  const { labs } = cluster;
+  const cluster = useClusterLab();
   const FOREIGN = "nameserver 10.77.0.99\nsearch corp.example\n";
   let file = "";
 
   before(async () => {
-    await sweepLabs();
     await cluster.up("--nodes", "1");
     file = cluster.path(1, "resolv.conf");
     writeFileSync(file, FOREIGN);
     cluster.configure(1, { ...cluster.config(1), dns_resolv_conf: file, dns_search: "dcos.thisdcos.directory" });
-    await cluster.signal(1, "SIGTERM");
-    await cluster.start(1);
+    await cluster.restart(1);
   });
-  printsLogsOfFailures(() => labs.logs());
-  after(() => labs.clear());
 
   const read = async () => readFileSync(file, "utf8");
   const command = (...words: string[]) =>

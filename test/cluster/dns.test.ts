@@ -1,9 +1,8 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { NOTRACK_TABLE } from "../../dns/notrack.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
@@ -13,18 +12,15 @@ const TCP_LOAD = fileURLToPath(new URL("../support/dns-load-tcp.ts", import.meta
 
 describeLab("DNS names in a three-host cluster", function () {
   this.timeout(TEST_LIMIT_MS);
-  const cluster = new ClusterLab();
+  const cluster = useClusterLab();
   const { labs } = cluster;
 
   before(async () => {
-    await sweepLabs();
     const overlays = ["dcos=9.0.0.0/8,fd01:b::/64", "shop=10.91.0.0/16,fd00:91::/64,isolated"];
     await cluster.up("--nodes", "3", ...overlays.flatMap((overlay) => ["--overlay", overlay]));
     await labs.ok("lab", "run", "--node", "1", "--name", "web", "--", "sleep", "1h");
     await labs.ok("lab", "run", "--node", "2", "--name", "client", "--", "sleep", "1h");
   });
-  printsLogsOfFailures(() => labs.logs());
-  after(() => labs.clear());
 
   const digIn = (container: string, server: string, ...query: string[]) =>
     cluster.inContainer(container, "dig", "+short", "+tries=1", `+timeout=${REPLY_SECONDS}`, `@${server}`, ...query);
@@ -165,8 +161,7 @@ describeLab("DNS names in a three-host cluster", function () {
       "3000",
     );
     await Bun.sleep(1000);
-    await cluster.signal(2, "SIGTERM");
-    await cluster.start(2);
+    await cluster.restart(2);
     const { stdout, stderr } = await load;
     const { sent, good } = JSON.parse(stdout || stderr) as Record<string, number>;
     expect(sent).to.be.at.least(200);
@@ -175,8 +170,7 @@ describeLab("DNS names in a three-host cluster", function () {
 
   it("are not served by an agent with DNS disabled", async () => {
     cluster.configure(3, { ...cluster.config(3), dns: "off" });
-    await cluster.signal(3, "SIGTERM");
-    await cluster.start(3);
+    await cluster.restart(3);
     await labs.ok("lab", "run", "--node", "3", "--name", "mute", "--", "sleep", "1h");
     const addresses = () => labs.execOk({ node: "3" }, "ip", "-brief", "address");
     await eventually(HANG_MS, addresses, (listed) => !listed.includes("198.51.100."));

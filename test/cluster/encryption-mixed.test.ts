@@ -1,11 +1,19 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { EncryptionCluster } from "../support/encryption-cluster.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import {
+  canPing,
+  expectFinding,
+  expectNoLoss,
+  expectPeers,
+  findTunnels,
+  readEncryption,
+} from "../support/encryption-cluster.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
+import { startBackend } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 restAtFullLevel();
@@ -14,43 +22,43 @@ for (const release of ["a5a9f4e"]) {
   describeLab(`tunnel encryption in a cluster with ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
     this.bail(true);
-    const lab = new EncryptionCluster();
-    const { cluster } = lab;
+    const lab = useClusterLab();
     let path = "";
     let containers: readonly [VipContainer, VipContainer, VipContainer];
     const startOldRelease = async (): Promise<void> => {
-      await cluster.signal(3, "SIGTERM");
-      await cluster.start(3, `PATH=${path}`);
+      await lab.signal(3, "SIGTERM");
+      await lab.start(3, `PATH=${path}`);
     };
 
     before(async function () {
       requireRelease(this, release);
       path = dirname(await releasedExecutable(release));
-      await sweepLabs();
-      await lab.up(3);
-      containers = [await lab.container("a", 1), await lab.container("b", 2), await lab.container("old", 3)];
+      await lab.upAndAgree(3);
+      containers = [
+        await startBackend(lab, "a", 1),
+        await startBackend(lab, "b", 2),
+        await startBackend(lab, "old", 3),
+      ];
       await startOldRelease();
       await retry(async () =>
-        expect((await lab.encryption(1)).nodes[2])
+        expect((await readEncryption(lab, 1)).nodes[2])
           .to.include({ alive: true })
           .and.not.have.property("mode"),
       );
     });
-    printsLogsOfFailures(() => cluster.labs.logs());
-    after(() => lab.clear());
 
     it("refuses `required`, names the older node and changes nothing", async () => {
       expect(await lab.refused(1, "encryption set required")).to.include("n3 runs an older release");
-      expect((await lab.encryption(2)).mode).to.equal("off");
+      expect((await readEncryption(lab, 2)).mode).to.equal("off");
     });
 
     it("keeps the older node working under `preferred`, and reports it as not encrypting", async () => {
       const [a, b, old] = containers;
-      await lab.expectNoLoss(old, a, async () => void (await lab.run(2, "encryption set preferred")));
-      expect(await lab.findTunnels(a, b)).to.deep.equal(["wireguard"]);
-      expect(await lab.findTunnels(a, old)).to.deep.equal(["vxlan"]);
-      await lab.expectPeers(1, { n2: "encrypted", n3: "plaintext" });
-      await lab.expectFinding(1, "encryption-unsupported", "n3 runs an older release");
+      await expectNoLoss(lab, old, a, async () => void (await lab.run(2, "encryption set preferred")));
+      expect(await findTunnels(lab, a, b)).to.deep.equal(["wireguard"]);
+      expect(await findTunnels(lab, a, old)).to.deep.equal(["vxlan"]);
+      await expectPeers(lab, 1, { n2: "encrypted", n3: "plaintext" });
+      await expectFinding(lab, 1, "encryption-unsupported", "n3 runs an older release");
       expect(await lab.run(1, "node ls")).to.match(/^n3 .* plaintext /m);
       expect(await lab.refused(1, "encryption set required")).to.include("n3 runs an older release");
     });
@@ -58,18 +66,18 @@ for (const release of ["a5a9f4e"]) {
     it("encrypts the node's traffic once the node is upgraded", async () => {
       const [a, , old] = containers;
       await lab.restart(3);
-      await lab.expectPeers(1, { n2: "encrypted", n3: "encrypted" });
+      await expectPeers(lab, 1, { n2: "encrypted", n3: "encrypted" });
       await lab.run(3, "encryption set required");
-      expect(await lab.findTunnels(a, old)).to.deep.equal(["wireguard"]);
+      expect(await findTunnels(lab, a, old)).to.deep.equal(["wireguard"]);
     });
 
     it("cuts off and reports a node that is rolled back under `required`", async () => {
       const [a, b, old] = containers;
       await startOldRelease();
-      await lab.expectFinding(1, "peer-cut-off", "n3 runs an older release");
-      await lab.expectPeers(1, { n2: "encrypted", n3: "cut-off" });
-      expect(await lab.reaches(old, a.address)).to.equal(false);
-      expect(await lab.findTunnels(a, b)).to.deep.equal(["wireguard"]);
+      await expectFinding(lab, 1, "peer-cut-off", "n3 runs an older release");
+      await expectPeers(lab, 1, { n2: "encrypted", n3: "cut-off" });
+      expect(await canPing(lab, old, a.address)).to.equal(false);
+      expect(await findTunnels(lab, a, b)).to.deep.equal(["wireguard"]);
     });
   });
 }

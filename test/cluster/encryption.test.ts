@@ -1,11 +1,21 @@
 import { existsSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
-import { EncryptionCluster, pathWithout } from "../support/encryption-cluster.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import {
+  canPing,
+  expectFinding,
+  expectNoLoss,
+  expectPeers,
+  findTunnels,
+  listWireguardPeers,
+  pathWithout,
+  readEncryption,
+} from "../support/encryption-cluster.ts";
+import { describeLab } from "../support/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
+import { startBackend } from "../support/vip-lab.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const HAS_MODULE = existsSync("/sys/module/wireguard");
@@ -13,32 +23,28 @@ const HAS_MODULE = existsSync("/sys/module/wireguard");
 describeLab("tunnel encryption in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
   this.bail(true);
-  const lab = new EncryptionCluster();
-  const { cluster } = lab;
+  const lab = useClusterLab();
   let client: VipContainer;
   let backend: VipContainer;
   const privateKey = (host: number): string =>
-    JSON.parse(readFileSync(cluster.path(host, "state/wireguard.key"), "utf8")).privateKey;
+    JSON.parse(readFileSync(lab.path(host, "state/wireguard.key"), "utf8")).privateKey;
 
   before(async () => {
-    await sweepLabs();
-    await lab.up(3);
-    [client, backend] = [await lab.container("client", 2), await lab.container("backend", 3)];
+    await lab.upAndAgree(3);
+    [client, backend] = [await startBackend(lab, "client", 2), await startBackend(lab, "backend", 3)];
   });
-  printsLogsOfFailures(() => cluster.labs.logs());
-  after(() => lab.clear());
 
   it("has no key, and refuses `required` without the stage `preferred`", async () => {
-    expect(statSync(cluster.path(1, "state/wireguard.key"), { throwIfNoEntry: false })).to.equal(undefined);
+    expect(statSync(lab.path(1, "state/wireguard.key"), { throwIfNoEntry: false })).to.equal(undefined);
     const request = ["-H", "Content-Type: application/json", "-d", '{"mode":"required"}'];
-    const response = await cluster.onHost(1, "curl", "-sS", ...request, "http://127.0.0.1:62080/v1/encryption");
+    const response = await lab.onHost(1, "curl", "-sS", ...request, "http://127.0.0.1:62080/v1/encryption");
     expect(response).to.include("no tunnel key yet: n1, n2, n3");
     expect(await lab.refused(1, "encryption set preferred --port 64000")).to.include("vxlan_port");
     expect(await lab.refused(1, "encryption rotate")).to.include("encryption is off");
   });
 
   it("loses no request while it is enabled, disabled and enabled again", async () => {
-    await lab.expectNoLoss(client, backend, async () => {
+    await expectNoLoss(lab, client, backend, async () => {
       for (const [host, mode, tunnel] of [
         [1, "required", "wireguard"],
         [2, "off", "vxlan"],
@@ -46,18 +52,18 @@ describeLab("tunnel encryption in a running cluster", function () {
       ] as const) {
         const { nodes } = JSON.parse(await lab.run(host, `encryption set ${mode} --json`));
         expect(nodes.map((node: { mode: string }) => node.mode)).to.deep.equal([mode, mode, mode]);
-        expect(await lab.findTunnels(client, backend)).to.deep.equal([tunnel]);
+        expect(await findTunnels(lab, client, backend)).to.deep.equal([tunnel]);
       }
     });
   });
 
   it("shows the state of each peer", async () => {
-    await lab.expectPeers(2, { n1: "encrypted", n3: "encrypted" });
+    await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
     const nodes: NodeEntry[] = JSON.parse(await lab.run(2, "node ls --json"));
     expect(nodes.map(({ encryption }) => encryption?.state)).to.deep.equal(["encrypted", undefined, "encrypted"]);
     expect(await lab.run(2, `trace ${backend.address}`)).to.include("traffic to n3 is encrypted");
     await retry(async () => expect(await lab.run(2, "status")).to.match(/^encryption +required .* 2 encrypted$/m));
-    const metrics = await cluster.onHost(2, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    const metrics = await lab.onHost(2, "curl", "-sS", "http://127.0.0.1:62080/metrics");
     expect(metrics).to.include('dcos_net_encryption_peers{state="encrypted"} 2');
   });
 
@@ -65,41 +71,41 @@ describeLab("tunnel encryption in a running cluster", function () {
     it("rotates all keys, and keeps the private keys out of logs, reports and backups", async () => {
       const before = lab.hosts.map(privateKey);
       await lab.run(1, "encryption rotate --all");
-      expect(await lab.findTunnels(client, backend)).to.deep.equal(["wireguard"]);
+      expect(await findTunnels(lab, client, backend)).to.deep.equal(["wireguard"]);
       expect(lab.hosts.map(privateKey).filter((key) => before.includes(key))).to.deep.equal([]);
-      expect(statSync(cluster.path(1, "state/wireguard.key")).mode & 0o777).to.equal(0o600);
-      const archive = cluster.path(1, "report.tar.gz");
+      expect(statSync(lab.path(1, "state/wireguard.key")).mode & 0o777).to.equal(0o600);
+      const archive = lab.path(1, "report.tar.gz");
       await lab.run(1, `report ${archive}`);
       const backup = await lab.run(1, "overlay backup -");
       expect(backup).to.match(/"mode": ?"required"/);
-      const published = [backup, await Bun.$`tar -xzOf ${archive}`.text(), cluster.log(1)].join();
+      const published = [backup, await Bun.$`tar -xzOf ${archive}`.text(), lab.log(1)].join();
       for (const key of [before[0] ?? "", privateKey(1)])
         expect(published).not.to.include(key).and.not.include(Uint8Array.fromBase64(key).toHex());
     });
 
     it("keeps the mode on a node that has no peer and a lost or damaged file", async () => {
-      await cluster.plug(2, false);
-      for (const damage of [() => {}, () => writeFileSync(cluster.path(2, "state/encryption.json"), "{")]) {
-        await cluster.signal(2, "SIGKILL");
-        rmSync(cluster.path(2, "state/definition"), { force: true });
+      await lab.plug(2, false);
+      for (const damage of [() => {}, () => writeFileSync(lab.path(2, "state/encryption.json"), "{")]) {
+        await lab.signal(2, "SIGKILL");
+        rmSync(lab.path(2, "state/definition"), { force: true });
         damage();
-        await cluster.start(2);
-        await retry(async () => expect((await lab.encryption(2)).appliedMode).to.equal("required"));
+        await lab.start(2);
+        await retry(async () => expect((await readEncryption(lab, 2)).appliedMode).to.equal("required"));
       }
-      await cluster.plug(2, true);
-      await lab.expectPeers(2, { n1: "encrypted", n3: "encrypted" });
+      await lab.plug(2, true);
+      await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
       await lab.agree();
     });
 
     it("refuses the key of a node whose identity is not pinned, until the identity is trusted", async () => {
-      await cluster.signal(3, "SIGTERM");
-      rmSync(cluster.path(3, "state/identity.pem"));
-      await cluster.start(3);
-      await lab.expectFinding(2, "encryption-key-refused", "n3");
-      await lab.expectPeers(2, { n1: "encrypted", n3: "cut-off" });
-      const { stdout } = await cluster.tryCommand(3, "status");
+      await lab.signal(3, "SIGTERM");
+      rmSync(lab.path(3, "state/identity.pem"));
+      await lab.start(3);
+      await expectFinding(lab, 2, "encryption-key-refused", "n3");
+      await expectPeers(lab, 2, { n1: "encrypted", n3: "cut-off" });
+      const { stdout } = await lab.tryCommand(3, "status");
       await lab.run(1, /node trust \S+ [0-9a-f]{64}/.exec(stdout.replace(/\s+/g, " "))?.[0] ?? expect.fail(stdout));
-      await lab.expectPeers(2, { n1: "encrypted", n3: "encrypted" });
+      await expectPeers(lab, 2, { n1: "encrypted", n3: "encrypted" });
     });
 
     it("reports a blocked port between two other nodes, refuses `required`, and finishes when repeated", async () => {
@@ -107,30 +113,30 @@ describeLab("tunnel encryption in a running cluster", function () {
       const rule = "add rule inet block input ip saddr != HOST udp dport 64001 drop";
       const chain = "add table inet block; add chain inet block input { type filter hook input priority 0; }";
       const { private_ip: address = "" } = JSON.parse(await lab.run(1, "node show n1 --json"))[0];
-      await cluster.onHost(3, "nft", `${chain}; ${rule.replace("HOST", address)}`);
+      await lab.onHost(3, "nft", `${chain}; ${rule.replace("HOST", address)}`);
       await retry(async () => {
         const refusal = await lab.refused(1, `encryption set required --timeout ${PROBE_SECONDS}s`);
         expect(refusal)
           .to.include("the mode is now preferred")
           .and.match(/n2 does not reach n3|n3 does not reach n2/);
       });
-      await lab.expectFinding(2, "encryption-blocked", "n3");
-      await lab.expectPeers(2, { n1: "encrypted", n3: "plaintext" });
-      expect(await lab.findTunnels(client, backend)).to.deep.equal(["vxlan"]);
-      await cluster.onHost(3, "nft", "delete table inet block");
+      await expectFinding(lab, 2, "encryption-blocked", "n3");
+      await expectPeers(lab, 2, { n1: "encrypted", n3: "plaintext" });
+      expect(await findTunnels(lab, client, backend)).to.deep.equal(["vxlan"]);
+      await lab.onHost(3, "nft", "delete table inet block");
       await lab.run(1, "encryption set required");
     });
 
     if (!HAS_MODULE) {
       it("names a node that has neither the module nor wireguard-go", async () => {
         await lab.run(1, "encryption set off");
-        await cluster.signal(3, "SIGTERM");
-        await cluster.start(3, `PATH=${pathWithout("wireguard-go", cluster.path(3, "bin"))}`);
+        await lab.signal(3, "SIGTERM");
+        await lab.start(3, `PATH=${pathWithout("wireguard-go", lab.path(3, "bin"))}`);
         await lab.agree();
         expect(await lab.refused(1, "encryption set required")).to.match(/n3 cannot encrypt: .*wireguard-go/);
-        await lab.expectFinding(3, "encryption-unavailable", "wireguard-go");
-        await lab.expectFinding(2, "peer-plaintext", "n3 cannot encrypt");
-        expect(await lab.findTunnels(client, backend)).to.deep.equal(["vxlan"]);
+        await expectFinding(lab, 3, "encryption-unavailable", "wireguard-go");
+        await expectFinding(lab, 2, "peer-plaintext", "n3 cannot encrypt");
+        expect(await findTunnels(lab, client, backend)).to.deep.equal(["vxlan"]);
         await lab.restart(3);
         await lab.agree();
         await lab.run(1, "encryption set required");
@@ -142,21 +148,23 @@ describeLab("tunnel encryption in a running cluster", function () {
     const tunnelAddress = async (name: string): Promise<string> =>
       JSON.parse(await lab.run(1, `node show ${name} --json`))[0].vtep[0].split("/")[0];
     const targets = [await tunnelAddress("n1"), client.address];
-    for (const target of targets) expect(await lab.reaches(backend, target), target).to.equal(true);
+    for (const target of targets) expect(await canPing(lab, backend, target), target).to.equal(true);
     // With its agent stopped, the removed host keeps its key and its peers, as a stolen host would.
-    await cluster.signal(3, "SIGSTOP");
-    await cluster.signal(2, "SIGKILL");
+    await lab.signal(3, "SIGSTOP");
+    await lab.signal(2, "SIGKILL");
     await lab.run(1, "node remove n3 --force");
-    await cluster.start(2);
+    await lab.start(2);
     const expectRevoked = async (): Promise<void> => {
-      await lab.expectPeers(1, { n2: "encrypted" });
-      await lab.expectPeers(2, { n1: "encrypted" });
-      const [{ publicKey: key1 } = {}, { publicKey: key2 } = {}] = (await lab.encryption(1)).nodes;
-      await retry(async () => expect([await lab.listPeers(1), await lab.listPeers(2)]).to.deep.equal([[key2], [key1]]));
-      expect(await Promise.all(targets.map((target) => lab.reaches(backend, target)))).to.deep.equal([false, false]);
+      await expectPeers(lab, 1, { n2: "encrypted" });
+      await expectPeers(lab, 2, { n1: "encrypted" });
+      const [{ publicKey: key1 } = {}, { publicKey: key2 } = {}] = (await readEncryption(lab, 1)).nodes;
+      await retry(async () =>
+        expect([await listWireguardPeers(lab, 1), await listWireguardPeers(lab, 2)]).to.deep.equal([[key2], [key1]]),
+      );
+      expect(await Promise.all(targets.map((target) => canPing(lab, backend, target)))).to.deep.equal([false, false]);
     };
     await expectRevoked();
-    await cluster.signal(3, "SIGCONT");
+    await lab.signal(3, "SIGCONT");
     for (const host of [1, 2]) await lab.restart(host, {}, "SIGKILL");
     await expectRevoked();
   });
@@ -165,11 +173,10 @@ describeLab("tunnel encryption in a running cluster", function () {
 atFullLevel(() => {
   describeLab("tunnel encryption in a static cluster", function () {
     this.timeout(TEST_LIMIT_MS);
-    const lab = new EncryptionCluster();
-    after(() => lab.clear());
+    const lab = useClusterLab();
 
     it("is refused with the reason", async () => {
-      await lab.cluster.up("--nodes", "1", "--static");
+      await lab.up("--nodes", "1", "--static");
       for (const command of ["set required", "set preferred", "rotate", "status"])
         expect(await lab.refused(1, `encryption ${command}`)).to.include("static cluster have no identities");
     });

@@ -1,9 +1,8 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
 import type { CaptureResult } from "../../diagnosis/evidence/model.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -15,7 +14,7 @@ restAtFullLevel();
 
 describeLab("captures between agents", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   let source: string;
   let sourcePort = 20_000;
 
@@ -36,7 +35,6 @@ describeLab("captures between agents", function () {
   }
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2");
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1d");
     const serve = ["dcos-net", "lab", "serve", "--port", "80"];
@@ -44,8 +42,6 @@ describeLab("captures between agents", function () {
     source = await lab.addressOf("client");
     await retry(() => lab.inContainer("client", "curl", "-fs", "-m", "2", `http://${VIP}/`));
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("names a rule on the backend's node, and its command restores the virtual IP", async () => {
     const rule = ["-t", "raw", "-A", "PREROUTING", "-d", await lab.addressOf("web"), "-j", "DROP"];

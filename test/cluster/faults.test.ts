@@ -1,9 +1,8 @@
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { FAULTS, type Fault, type RunPrinted } from "../support/faults.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { atFullLevel, casesByLevel } from "../support/level.ts";
 import { listCommands, Remedies } from "../support/remedies.ts";
 import { INSPECTIONS, listPrintedCommands, RUN_BY_FAULT } from "../support/remedy-coverage.ts";
@@ -16,15 +15,12 @@ interface Diagnosis {
 }
 
 describeLab("fault diagnosis in a cluster", () => {
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
-    await sweepLabs();
     await lab.up("--nodes", "3");
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   const request = async (host: number, ...command: string[]): Promise<string> =>
     (await lab.labs.exec({ node: String(host) }, "dcos-net", ...command)).stdout;

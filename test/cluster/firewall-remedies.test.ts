@@ -2,9 +2,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -17,7 +16,7 @@ restAtFullLevel();
 
 describeLab("firewalls of other programs", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
 
   const shell = (host: number, script: string) => lab.onHost(host, "bash", "-c", script);
   const filter = (host: number, hook: string, ...rules: string[]) =>
@@ -60,7 +59,6 @@ describeLab("firewalls of other programs", function () {
     (await Promise.all([1, 2].map((n) => shell(n, "ip route")))).join().match(/mtu lock/g);
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2");
     const serve = ["--", "dcos-net", "lab", "serve", "--port", "80"];
     await lab.labs.ok(
@@ -80,8 +78,6 @@ describeLab("firewalls of other programs", function () {
   });
   beforeEach(awaitHealthy);
   afterEach(() => Promise.all([1, 2].map((host) => shell(host, "nft 'add table inet site; delete table inet site'"))));
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("leaves containers with DNS and a tunnel after the fixes for a default-deny input chain", async () => {
     await filter(1, "input", "policy drop", ESTABLISHED, "iif lo accept", "meta l4proto ipv6-icmp accept");

@@ -1,7 +1,15 @@
 import { expect } from "chai";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { DROP_INVALID, FAMILIES, FlowCacheLab } from "../support/flow-cache-lab.ts";
-import { sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import {
+  addRules,
+  DROP_INVALID,
+  FAMILIES,
+  openCachedFlow,
+  startCachingHosts,
+  useRealFrames,
+  waitForCacheState,
+  waitForPath,
+} from "../support/flow-cache-lab.ts";
 import { runDockerContainer } from "../support/lab-docker.ts";
 import { atFullLevel } from "../support/level.ts";
 import { runIn } from "../support/namespace-shell.ts";
@@ -12,32 +20,25 @@ import { TEST_LIMIT_MS } from "../support/wait.ts";
 atFullLevel(() => {
   describePeer("the flow cache with Docker", { programs: ["dockerd", "busybox", "ethtool"] }, function () {
     this.timeout(TEST_LIMIT_MS);
-    let lab: FlowCacheLab;
+    const lab = useClusterLab();
 
-    before(async () => {
-      await sweepLabs();
-      lab = new FlowCacheLab();
-      await lab.up("--nodes", "2", "--docker");
-    });
-    printsLogsOfFailures(() => lab.labs.logs());
-    afterEach(() => lab.undo());
-    after(() => lab.close());
+    before(() => startCachingHosts(lab, "--nodes", "2", "--docker"));
 
     it("carries flows between Docker containers, and releases the link of a removed one", async () => {
-      await lab.addRules(DROP_INVALID);
-      await lab.useRealFrames();
+      await addRules(lab, DROP_INVALID);
+      await useRealFrames(lab);
       const client = lab.kernelAt(await runDockerContainer(lab, 1, "--network", "dcos"));
       const server = lab.kernelAt(await runDockerContainer(lab, 2, "--network", "dcos", "--name", "server"));
       for (const family of FAMILIES) {
         const list = await runIn(server, `ip -${family} -brief address show dev eth0 scope global`);
         const path = { client, server, address: /(\S+)\//.exec(list)?.[1] ?? "no address", port: 5000 + family };
-        await lab.waitForPath(path);
-        const flow = await lab.cache("tcp", path);
+        await waitForPath(path);
+        const flow = await openCachedFlow(lab, "tcp", path);
         for (const from of ["client", "server"] as const) flow.transfer(10 * MIB, from);
-        await lab.cache("udp", path);
+        await openCachedFlow(lab, "udp", path);
       }
       await lab.onHost(2, "docker", "rm", "--force", "server");
-      await lab.waitForState("idle");
+      await waitForCacheState(lab, "idle");
       await lab.agree([1, 2], 2);
       expect(lab.log(2)).not.to.include('"level":"error"');
     });

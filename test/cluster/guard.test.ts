@@ -1,8 +1,7 @@
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { hasProtectedTables } from "../support/kernel-release.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { casesByLevel, itAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -17,7 +16,7 @@ const LOSE_KERNEL_STATE = "nft flush ruleset; for link in vtep1024 m-open m-red 
 
 describeLab("the guards of isolated networks", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const { labs } = lab;
   const addresses = new Map<string, readonly string[]>();
 
@@ -56,12 +55,9 @@ describeLab("the guards of isolated networks", function () {
   }
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2", ...OVERLAYS.flatMap((overlay) => ["--overlay", overlay]));
     await Promise.all([run("db", "red"), run("web", "red"), run("far", "red", 2), run("other", "blue")]);
   });
-  printsLogsOfFailures(() => labs.logs());
-  after(() => labs.clear());
 
   it("keeps a container from using or attracting its neighbor's addresses", async () => {
     await run("thief", "red");

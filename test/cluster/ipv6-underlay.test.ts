@@ -1,19 +1,16 @@
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("hosts on an IPv6-only underlay", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2", "--underlay", "ipv6");
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "far", "--", "dcos-net", "lab", "serve", "--port", "80");
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "near", "--", "sleep", "1d");
   });
-
-  after(() => lab.labs.clear());
 
   it("carry IPv4 and IPv6 container traffic and resolve container names", async () => {
     const far = (await lab.status()).containers.find(({ name }) => name === "far");

@@ -1,8 +1,7 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, EXECUTABLE } from "../support/lab.ts";
 import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { REPLY_SECONDS, retry } from "../support/wait.ts";
@@ -14,7 +13,7 @@ const BALANCER_VIP = "11.9.0.2:80";
 
 // test/kernel/isolation*.test.ts cover the rules. This suite covers the agent's part. The clients are on host 2.
 describeLab("isolated overlays in a cluster", () => {
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const namespaces = new Map<string, string>();
   let server = "";
 
@@ -46,7 +45,6 @@ describeLab("isolated overlays in a cluster", () => {
   const readStatus = async () => (await lab.tryCommand(1, "status")).stdout.replace(/\s+/g, " ");
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2", ...byLevel([], ["--l7"]), ...OVERLAYS.flatMap((overlay) => ["--overlay", overlay]));
     const run = (node: string, name: string, overlay: string, ...command: string[]) =>
       lab.labs.ok("lab", "run", "--node", node, "--name", name, "--overlay", overlay, "--", ...command);
@@ -57,8 +55,6 @@ describeLab("isolated overlays in a cluster", () => {
       if (name === "db") server = addresses[0] ?? "";
     }
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("follow the shared key of a task, and explain a refusal", async () => {
     declare({});

@@ -2,11 +2,10 @@ import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
 import { expect } from "chai";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { samplePool } from "../support/l7-pool-documents.ts";
 import { buildApp } from "../support/l7-standalone.ts";
-import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.ts";
+import { describeLab, EXECUTABLE, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -47,7 +46,7 @@ restAtFullLevel();
 
 describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE}`, function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const children: Bun.Subprocess[] = [];
   let released = "";
 
@@ -109,7 +108,6 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
   before(async function () {
     requireRelease(this, RELEASE);
     released = await releasedExecutable(RELEASE);
-    await sweepLabs();
     await lab.up("--nodes", "1");
     await lab.signal(1, "SIGKILL");
     lab.wipe(1);
@@ -127,11 +125,9 @@ describeLab(`the API and layer 7 load balancers during an upgrade from ${RELEASE
     startStandalone(released, "beside");
     await expectReleasedBehavior(released);
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(async () => {
+  lab.onClose(async () => {
     for (const child of children) child.kill();
     await Promise.all(children.map(({ exited }) => exited));
-    await lab.labs.clear();
   });
 
   it("names a task file that only the new agent accepts", async () => {

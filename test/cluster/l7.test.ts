@@ -3,9 +3,8 @@ import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
 import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
 import type { NodeResult } from "../../l7lb/api/pool-status.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { atFullLevel, restAtFullLevel } from "../support/level.ts";
 import { buildDefinition } from "../support/pool-api.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -15,7 +14,7 @@ const POOL = "external.dcos-net.l4lb.thisdcos.directory";
 
 describeLab("layer 7 load balancers on three hosts", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
 
   const deploy = (name: string, host: number) =>
     lab.labs.ok(
@@ -35,14 +34,11 @@ describeLab("layer 7 load balancers on three hosts", function () {
   };
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "3", "--l7");
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "client", "--", "sleep", "1h");
     await deploy("shop1", 2);
     for (const host of [1, 2, 3]) await eventuallyEquals(HANG_MS, () => servers(`10.77.0.${host}`), "shop1");
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   atFullLevel(() => {
     it("report a task without a health check that they cannot reach, until it recovers", async () => {
@@ -73,8 +69,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
 
   const restartWith = async (settings: object) => {
     lab.configure(3, { ...lab.config(3), ...settings });
-    await lab.signal(3, "SIGTERM");
-    await lab.start(3);
+    await lab.restart(3);
   };
   const pools = async () => (existsSync(lab.path(3, "run/l7")) ? readdirSync(lab.path(3, "run/l7")).join() : "");
   const haproxyListeners = async () => {

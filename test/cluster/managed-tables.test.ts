@@ -1,11 +1,12 @@
 import { expect } from "chai";
 import { FEATURES } from "../../bin/features.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
+import { attachContainer, enforcePolicies, type LabContainer } from "../support/policy-lab.ts";
 import type { Conversation } from "../support/policy-traffic.ts";
+import { getTraffic } from "../support/policy-traffic.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -18,7 +19,7 @@ restAtFullLevel();
 describeLab("the nftables tables of an agent", function () {
   this.timeout(TEST_LIMIT_MS);
   this.bail(true);
-  let lab: PolicyLab;
+  const lab = useClusterLab();
   let ruleset: Ruleset;
   let web: LabContainer;
   let stranger: LabContainer;
@@ -33,7 +34,9 @@ describeLab("the nftables tables of an agent", function () {
     });
 
   const expectStranger = (expected: "passes" | "refused") =>
-    lab.traffic.expect([{ from: stranger, address: web.addresses[0] ?? "", protocol: "tcp", port: 9000, expected }]);
+    getTraffic(lab).expect([
+      { from: stranger, address: web.addresses[0] ?? "", protocol: "tcp", port: 9000, expected },
+    ]);
 
   async function expectRepair(damage: string): Promise<void> {
     const before = ruleset.describe();
@@ -45,17 +48,15 @@ describeLab("the nftables tables of an agent", function () {
   }
 
   before(async () => {
-    await sweepLabs();
-    lab = new PolicyLab();
     await lab.up("--nodes", "2");
     ruleset = new Ruleset(lab.host(1));
     await lab.reload(1, { protect_tables: "off" });
     await lab.command(1, "network", "create", "red", "--isolated");
-    await retry(() => lab.attach(1, [], { overlay: "red" }));
+    await retry(() => attachContainer(lab, 1, [], { overlay: "red" }));
     const portMappings = [{ hostPort: 8080, containerPort: 9000, protocol: "tcp" }];
-    web = await lab.attach(1, [], { capabilities: { portMappings } });
-    const [near, far] = [await lab.attach(1), await lab.attach(2)];
-    stranger = await lab.attach(2);
+    web = await attachContainer(lab, 1, [], { capabilities: { portMappings } });
+    const [near, far] = [await attachContainer(lab, 1), await attachContainer(lab, 2)];
+    stranger = await attachContainer(lab, 2);
     const ports = [{ protocol: "tcp", container: 80, vips: [`${VIP.address}:${VIP.port}`] }];
     const task = (id: string, name: string, { addresses }: LabContainer) => ({ id, name, addresses });
     lab.setTasks(1, "shop", [{ ...task("web", "web", web), ports }, task("near", "friend", near)]);
@@ -65,18 +66,16 @@ describeLab("the nftables tables of an agent", function () {
         .to.include("stranger")
         .and.include("web"),
     );
-    await lab.enforce([POLICY]);
-    await lab.traffic.serve(web, [9000]);
+    await enforcePolicies(lab, [POLICY]);
+    await getTraffic(lab).serve(web, [9000]);
     await retry(() => expect(ruleset.save()).to.include(VIP.address));
     await waitForTables(["dcos_egress", "dcos_traffic", "dcos_tunnel", ...CONTAINER_TABLES]);
     const at = (port: number) => ({ kernel: web.kernel, address: web.addresses[0] ?? "", port });
     connections = [
-      await lab.traffic.converse("tcp", far, at(81)),
-      await lab.traffic.converse("tcp", near, at(80), VIP),
+      await getTraffic(lab).converse("tcp", far, at(81)),
+      await getTraffic(lab).converse("tcp", near, at(80), VIP),
     ];
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.close());
 
   for (const mode of ["off", "required"])
     describe(`with encryption ${mode}`, () => {
@@ -99,7 +98,7 @@ describeLab("the nftables tables of an agent", function () {
     it("follow the current settings and policies", async () => {
       saved = ruleset.save();
       await lab.command(1, "encryption", "set", "off");
-      await lab.enforce([]);
+      await enforcePolicies(lab, []);
       await lab.reload(1, { traffic_counters: "off" });
       await lab.command(1, "config", "set", "vxlan_port", "64002");
       await waitForTables(["dcos_egress"], ["dcos_encryption", "dcos_policy", "dcos_traffic"]);

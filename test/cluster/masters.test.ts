@@ -1,9 +1,8 @@
 import { expect } from "chai";
 import type { StoreStatus } from "../../cluster/allocation/operations.ts";
 import { requireZooKeeper, ZOOKEEPER_URL } from "../../lab/zookeeper.ts";
-import { ClusterLab, LabZooKeeper } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { LabZooKeeper, useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
@@ -16,7 +15,7 @@ restAtFullLevel();
 
 describeLab("a cluster of five hosts with three masters and ZooKeeper", function () {
   this.timeout(TEST_LIMIT_MS);
-  let lab: ClusterLab;
+  const lab = useClusterLab();
   let zooKeeper: LabZooKeeper;
 
   before(async function () {
@@ -26,16 +25,12 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       if (process.env["CI"] === "true") throw new Error("the Debian package zookeeper, or Java, is not installed");
       skipBecause(this, "ZooKeeper or Java is not installed");
     }
-    await sweepLabs();
-    lab = new ClusterLab();
     await lab.up("--nodes", String(ALL.length), "--zk");
     zooKeeper = new LabZooKeeper(lab);
     for (const number of [4, 5]) {
       await lab.labs.ok("lab", "run", "--node", String(number), "--name", `c${number}`, "--", "sleep", "1h");
     }
   });
-  printsLogsOfFailures(() => lab?.labs.logs() ?? {});
-  after(() => lab?.labs.clear());
 
   /** Returns the host numbers of the masters that currently claim leadership. */
   const leaders = async (): Promise<number[]> => {
@@ -90,8 +85,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
         (texts) => texts.every((text) => text !== ""),
       );
       expect(problems.join("\n")).to.include("ZooKeeper");
-      await lab.signal(5, "SIGTERM");
-      await lab.start(5);
+      await lab.restart(5);
       zooKeeper.start();
       await leader();
       await eventually(
@@ -124,8 +118,7 @@ describeLab("a cluster of five hosts with three masters and ZooKeeper", function
       outputs.push(rejected.stderr, unreachable.stderr);
       expect(await mastersAfter("node", "promote", "n2")).to.deep.equal(["n1", "n2"]);
       expect(await mastersAfter("node", "demote", "n1")).to.deep.equal(["n2"]);
-      await lab.signal(2, "SIGTERM");
-      await lab.start(2);
+      await lab.restart(2);
       expect(await leader()).to.equal(2);
       await lab.agree(ALL, 5);
     });

@@ -3,9 +3,8 @@ import { dirname } from "node:path";
 import { expect } from "chai";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, EXECUTABLE } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { LATEST_RELEASE, releasedExecutable, requireRelease, SECOND_RELEASE } from "../support/released.ts";
 import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -15,7 +14,7 @@ restAtFullLevel();
 for (const release of [SECOND_RELEASE]) {
   describeLab(`a layer 7 load balancer of release ${release}`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
-    const lab = new ClusterLab();
+    const lab = useClusterLab();
     const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=shop.test"];
     const PORTS = [80, 8000];
     const BATCH = 20;
@@ -34,7 +33,6 @@ for (const release of [SECOND_RELEASE]) {
 
     before(async function () {
       requireRelease(this, release);
-      await sweepLabs();
       await lab.up("--nodes", "2");
       await restart(2, await releasedExecutable(release), { l7: "on" });
       // No ACME server listens, so the node publishes a failed order, which has the most new fields.
@@ -51,8 +49,6 @@ for (const release of [SECOND_RELEASE]) {
       await lab.tryCommand(1, "pool", "create", lab.path(1, "pool.json"));
       await retry(async () => expect(await lab.onHost(1, "sh", "-c", buildRequests(1))).to.equal("200\n200\n"));
     });
-    printsLogsOfFailures(() => lab.labs.logs());
-    after(() => lab.labs.clear());
 
     it("accepts the facts of a placed pool and of an ACME certificate", async () => {
       const readFacts = (host: number, kind: string) =>

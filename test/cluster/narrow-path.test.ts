@@ -1,13 +1,12 @@
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 describeLab("a path whose MTU is below the link MTU", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2", "--mtu", "1380");
     for (const node of [1, 2]) {
       // Otherwise the kernel forwards coalesced packets unsegmented as long as they stay on this machine.
@@ -16,8 +15,6 @@ describeLab("a path whose MTU is below the link MTU", function () {
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "far", "--", "dcos-net", "lab", "serve", "--port", "80");
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "near", "--", "sleep", "1d");
   });
-
-  after(() => lab.labs.clear());
 
   it("carries large responses without configuration once probes have found the path MTU", async () => {
     const fetching = ["lab", "exec", "--name", "near", "--", "dcos-net", "lab", "fetch"];

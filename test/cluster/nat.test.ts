@@ -1,6 +1,5 @@
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -8,14 +7,9 @@ restAtFullLevel();
 
 describeLab("a host behind NAT", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
 
-  before(async () => {
-    await sweepLabs();
-    await lab.up("--nodes", "2", "--nat");
-  });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
+  before(() => lab.up("--nodes", "2", "--nat"));
 
   it("reaches its peers, which report it as unreachable", async () => {
     await lab.onHost(2, "ping", "-c", "1", "-w", String(REPLY_SECONDS), "10.77.0.1");

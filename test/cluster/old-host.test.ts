@@ -4,10 +4,9 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { CheckResult } from "../../bin/preflight.ts";
 import type { MigrationPlan } from "../../dcos/migrate/plan.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { MASTER_FILES, withDaemonKeys } from "../support/dcos-files.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
+import { eventually, type Finished } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { buildOldLinuxExecutable, HAS_OLD_GLIBC, OLD_LINUX_NEEDS, OLD_RELEASE } from "../support/old-linux.ts";
@@ -35,7 +34,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
   this.timeout(TEST_LIMIT_MS);
   let directory: string;
   let executable: string;
-  let lab: ClusterLab;
+  const lab = useClusterLab();
   let server: string;
 
   const searchPath = () => `PATH=${directory}:${process.env["PATH"]}`;
@@ -63,10 +62,8 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
   }
 
   before(async () => {
-    await sweepLabs();
     directory = mkdtempSync(join(tmpdir(), "dcos-net-old-host-"));
     executable = buildOldLinuxExecutable(directory);
-    lab = new ClusterLab();
     await lab.up("--nodes", "2");
     const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", "served"];
     await lab.labs.ok("lab", "run", "--node", "2", "--name", "web", "--", ...serve);
@@ -75,11 +72,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     await Promise.all(HOSTS.map((number) => lab.signal(number, "SIGKILL")));
     await Promise.all(HOSTS.map(switchToOldAgent));
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(async () => {
-    await lab?.labs.clear();
-    rmSync(directory, { recursive: true });
-  });
+  after(() => rmSync(directory, { recursive: true }));
 
   it("runs under the filter and without libnftables", async () => {
     await expectHealthy();

@@ -4,7 +4,7 @@ import { expect } from "chai";
 import type { Locator, Page } from "playwright-core";
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { TestAuthority } from "../support/certificates.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -22,7 +22,7 @@ restAtFullLevel();
 
 describeLab("operator tasks in the web UI", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const errors: string[] = [];
   let authority: TestAuthority | undefined;
   let upstream: Bun.Subprocess | undefined;
@@ -65,20 +65,18 @@ describeLab("operator tasks in the web UI", function () {
       ],
       ...["--local=/#/", "--host-record=real.example,192.0.2.7", "--cname=www.example,real.example"],
     ]);
-    lab.configure(1, { ...lab.config(1), dns_upstreams: `${UPSTREAM}:5353` });
-    await lab.signal(1, "SIGHUP");
+    await lab.reload(1, { dns_upstreams: `${UPSTREAM}:5353` });
     browser = await openBrowser({ netns, baseURL: "http://127.0.0.1:62080/" });
     browser.context.on("weberror", (error) => errors.push(error.error().message));
     page = await browser.context.newPage();
     await page.goto("ui/");
   });
 
-  after(async () => {
+  lab.onClose(async () => {
     await browser?.close();
     upstream?.kill();
     await upstream?.exited;
     authority?.remove();
-    await lab.labs.clear();
   });
 
   afterEach(() => {
@@ -301,8 +299,7 @@ describeLab("operator tasks in the web UI", function () {
   });
 
   it("keeps the history across an agent restart", async () => {
-    await lab.signal(1, "SIGTERM");
-    await lab.start(1);
+    await lab.restart(1);
     await openTab("History");
     await shows(/Agent started on n1.*Certificate spare\.pem removed.*Agent started on n1/);
   });

@@ -5,7 +5,7 @@ import type { BrowserContext, Page } from "playwright-core";
 import { AdminRouter } from "../support/admin-router.ts";
 import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -42,7 +42,7 @@ interface AxeResult {
 
 describeLab("the web UI in a browser", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   let browser: TestBrowser;
   let context: BrowserContext;
   let page: Page;
@@ -74,10 +74,9 @@ describeLab("the web UI in a browser", function () {
     page = await context.newPage();
   });
 
-  after(async () => {
+  lab.onClose(async () => {
     await browser?.close();
     await router?.close();
-    await lab.labs.clear();
   });
 
   afterEach(() => {

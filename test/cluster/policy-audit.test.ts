@@ -2,9 +2,8 @@ import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "no
 import { expect } from "chai";
 import type { DenialsBody } from "../../policy/api/policy-audit.ts";
 import { formatDeniedPort, formatParty } from "../../policy/denials/denial.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { atFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -12,11 +11,10 @@ const AUDIT = "name: audit\nmode: audit\ntasks: { framework: lab }\ningress: []\
 
 describeLab("a policy audit on two hosts", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const addresses = new Map<string, string>();
 
   before(async () => {
-    await sweepLabs();
     await lab.up("--nodes", "2");
     const serve = ["dcos-net", "lab", "serve", "--port", "80", "--text", "served"];
     await Promise.all([run(2, "db", serve), run(1, "web", serve), run(1, "job"), run(1, "idle"), run(1, "plain")]);
@@ -28,8 +26,6 @@ describeLab("a policy audit on two hosts", function () {
     for (const name of ["db", "web"])
       await lab.inContainer(name, "dcos-net", "lab", "fetch", "--wait", `${REPLY_SECONDS}`, "http://127.0.0.1/");
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   const run = (host: number, name: string, command = ["sleep", "1h"]) =>
     lab.labs.ok("lab", "run", "--node", `${host}`, "--name", name, "--", ...command);

@@ -3,12 +3,19 @@ import { contains, parseIp } from "../../lib/address.ts";
 import type { EnforcementBody } from "../../policy/api/policies.ts";
 import type { Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { IS_FULL, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { loadPolicyCases } from "../support/policy-cases.ts";
-import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
-import { type Attempt, attemptsTo, type Conversation } from "../support/policy-traffic.ts";
+import {
+  attachContainer,
+  enforcePolicies,
+  findGateway,
+  hasPolicyTable,
+  type LabContainer,
+  waitForRevision,
+} from "../support/policy-lab.ts";
+import { type Attempt, attemptsTo, type Conversation, getTraffic } from "../support/policy-traffic.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const NODES = [1, 2];
@@ -20,7 +27,7 @@ describeLab("network policy with real agents", function () {
   const cases = loadPolicyCases();
   const initial = cases[0]?.steps[0]?.workloads ?? [];
   const containers = new Map<string, LabContainer>();
-  let lab: PolicyLab;
+  const lab = useClusterLab();
   let port = 2000;
 
   const container = (id: string): LabContainer => containers.get(id) ?? expect.fail(`no container ${id}`);
@@ -49,22 +56,18 @@ describeLab("network policy with real agents", function () {
   }
 
   before(async () => {
-    await sweepLabs();
-    lab = new PolicyLab();
     await lab.up("--nodes", "2", "--overlay", "dcos=10.90.0.0/16,fd00:90::/64");
     for (const { id, addresses } of initial) {
-      const node = NODES.find((number) => addresses.some((each) => contains(lab.gateway(number), parseIp(each))));
-      containers.set(id, await lab.attach(node ?? 0, addresses));
-      await lab.traffic.serve(container(id), [80, 81]);
+      const node = NODES.find((number) => addresses.some((each) => contains(findGateway(lab, number), parseIp(each))));
+      containers.set(id, await attachContainer(lab, node ?? 0, addresses));
+      await getTraffic(lab).serve(container(id), [80, 81]);
     }
     await declare(initial);
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.close());
 
   /** `x/a` is the server. Under {@link FROM_A}, `x/b` on its bridge and `z/b` on the other node may connect. */
   const expectFromA = () =>
-    lab.traffic.expect([
+    getTraffic(lab).expect([
       ...["x/b", "z/b"].flatMap((id) => attemptsTo(id, container(id), container("x/a"), 80, "passes")),
       ...["x/c", "z/c"].flatMap((id) => attemptsTo(id, container(id), container("x/a"), 80, "refused")),
     ]);
@@ -72,7 +75,7 @@ describeLab("network policy with real agents", function () {
   function converse(protocol: "tcp" | "udp", ...clients: string[]): Promise<Conversation[]> {
     const { kernel, addresses } = container("x/a");
     const open = (id: string, address: string) =>
-      lab.traffic.converse(protocol, container(id), { kernel, address, port: port++ });
+      getTraffic(lab).converse(protocol, container(id), { kernel, address, port: port++ });
     return Promise.all(clients.flatMap((id) => addresses.map((address) => open(id, address))));
   }
 
@@ -84,14 +87,14 @@ describeLab("network policy with real agents", function () {
   }
 
   it("creates nothing without a policy, and keeps allowed connections when the first one arrives", async () => {
-    expect(NODES.map((node) => lab.hasTable(node))).to.deep.equal([false, false]);
+    expect(NODES.map((node) => hasPolicyTable(lab, node))).to.deep.equal([false, false]);
     const allowed = [...(await converse("tcp", "x/b", "z/b")), ...(await converse("udp", "x/b", "z/b"))];
     const forbidden = [...(await converse("tcp", "x/c", "z/c")), ...(await converse("udp", "x/c", "z/c"))];
-    await lab.enforce([FROM_A, { name: "clients", tasks: { name: "b" }, ingress: [] }]);
+    await enforcePolicies(lab, [FROM_A, { name: "clients", tasks: { name: "b" }, ingress: [] }]);
     await expectFromA();
     await expectCarried(allowed, true);
     await expectCarried(forbidden, false);
-    await lab.enforce([CLOSED]);
+    await enforcePolicies(lab, [CLOSED]);
     await expectCarried(allowed, false);
   });
 
@@ -103,13 +106,13 @@ describeLab("network policy with real agents", function () {
         const isRelabeled = !Bun.deepEquals(workloads, declared);
         if (isRelabeled) await declare(workloads);
         declared = workloads;
-        await lab.enforce(documents);
+        await enforcePolicies(lab, documents);
         const attempts = probes.map(({ client, server, protocol, port, allowed }): Attempt => {
           if (protocol === "sctp") throw new Error("the test has no SCTP servers");
           const [address = ""] = server.addresses;
           return { from: container(client.id), address, protocol, port, expected: allowed ? "passes" : "refused" };
         });
-        const check = () => lab.traffic.expect(attempts, `${name}, step ${index + 1}`);
+        const check = () => getTraffic(lab).expect(attempts, `${name}, step ${index + 1}`);
         // The revision covers only the policies, so a change of labels may still be on its way to the kernel.
         await (isRelabeled ? retry(check) : check());
         count += attempts.length;
@@ -120,7 +123,7 @@ describeLab("network policy with real agents", function () {
   });
 
   it("keeps enforcing while an agent is stopped, and through its restart without a saved view", async () => {
-    await lab.enforce([FROM_A]);
+    await enforcePolicies(lab, [FROM_A]);
     await retry(expectFromA);
     const open = await converse("tcp", "x/b", "z/b");
     const { node } = container("x/a");
@@ -131,7 +134,7 @@ describeLab("network policy with real agents", function () {
       await lab.agree([node], 1, 1);
       await expectFromA();
       await lab.start(other);
-      await lab.waitForRevision();
+      await waitForRevision(lab);
     }
 
     await lab.signal(node, "SIGTERM");
@@ -140,7 +143,7 @@ describeLab("network policy with real agents", function () {
     const traffic = async () => {
       while (isRestarting) await expectFromA().then(() => Bun.sleep(20));
     };
-    const restart = () => lab.start(node).then(() => lab.waitForRevision(undefined, [node, other]));
+    const restart = () => lab.start(node).then(() => waitForRevision(lab, undefined, [node, other]));
     await Promise.all([traffic(), restart().finally(() => (isRestarting = false))]);
     await expectFromA();
     await expectCarried(open, true);
@@ -149,7 +152,7 @@ describeLab("network policy with real agents", function () {
   it("survives or repairs a flush of the ruleset", async () => {
     const { node } = container("x/a");
     nft(node, "flush ruleset");
-    await until(() => lab.hasTable(node), "the table");
+    await until(() => hasPolicyTable(lab, node), "the table");
     await expectFromA();
   });
 
@@ -160,22 +163,22 @@ describeLab("network policy with real agents", function () {
     const other = container("z/b").node;
     await Promise.all(NODES.map((number) => lab.signal(number, "SIGTERM")));
     expect(nft(node, `delete table inet ${POLICY_TABLE}`).exitCode).to.equal(0);
-    const attaching = lab.attach(node).then(
-      () => lab.hasTable(node),
+    const attaching = attachContainer(lab, node).then(
+      () => hasPolicyTable(lab, node),
       (error: Error) => error.message.includes("(code 11)"),
     );
     await lab.start(node);
     expect(await attaching).to.equal(true);
-    await until(() => lab.hasTable(node), "the table");
+    await until(() => hasPolicyTable(lab, node), "the table");
     await retry(expectFromA);
     await lab.start(other);
-    await lab.waitForRevision();
+    await waitForRevision(lab);
   });
 
   it("gives the next holder of an address none of the previous holder's flows", async () => {
     const server = container("z/c");
     const [previous, address] = [container("x/c"), container("x/c").addresses[0] ?? ""];
-    await lab.enforce([{ name: "next", tasks: { framework: "next" }, ingress: [] }]);
+    await enforcePolicies(lab, [{ name: "next", tasks: { framework: "next" }, ingress: [] }]);
     const open = (host: LabContainer, received: string[]) =>
       host.kernel.enter(() =>
         Bun.udpSocket({ port: 3000, socket: { data: (_, data) => void received.push(`${data}`) } }),
@@ -187,17 +190,17 @@ describeLab("network policy with real agents", function () {
       await until(() => atServer.length > 0, "the first datagram");
       await previous.detach();
       await declare(initial.filter(({ id }) => id !== "x/c"));
-      const next = await lab.attach(previous.node, [address]);
+      const next = await attachContainer(lab, previous.node, [address]);
       sockets.push(await open(next, atNext));
-      await lab.traffic.serve(next, [80]);
+      await getTraffic(lab).serve(next, [80]);
       lab.setTasks(next.node, "next", [{ name: "next", addresses: next.addresses }]);
       const flows = () => lab.host(next.node).conntrack.list(4);
       await until(() => !flows().some(({ sourcePort }) => sourcePort === 3000), "the deletion of the flow");
       await retry(() =>
-        lab.traffic.expect(attemptsTo("next", server, { addresses: [address] }, 80, "refused", ["tcp"])),
+        getTraffic(lab).expect(attemptsTo("next", server, { addresses: [address] }, 80, "refused", ["tcp"])),
       );
       sockets[0]?.send("late", 3000, address);
-      await lab.traffic.expect(attemptsTo("next", next, server, 80, "passes"));
+      await getTraffic(lab).expect(attemptsTo("next", next, server, 80, "passes"));
       expect(atNext).to.deep.equal([]);
     } finally {
       for (const socket of sockets) socket.close();
@@ -218,10 +221,10 @@ describeLab("network policy with real agents", function () {
 
   it("removes the table with the last policy, also on a node that was stopped at that time", async () => {
     await lab.signal(2, "SIGTERM");
-    await lab.enforce([], [1]);
-    expect(NODES.map((node) => lab.hasTable(node))).to.deep.equal([false, true]);
+    await enforcePolicies(lab, [], [1]);
+    expect(NODES.map((node) => hasPolicyTable(lab, node))).to.deep.equal([false, true]);
     await lab.start(2);
-    await until(() => !lab.hasTable(2), "the removal of the table");
-    await lab.traffic.expect(attemptsTo("open", container("z/c"), container("x/a"), 80, "passes"));
+    await until(() => !hasPolicyTable(lab, 2), "the removal of the table");
+    await getTraffic(lab).expect(attemptsTo("open", container("z/c"), container("x/a"), 80, "passes"));
   });
 });

@@ -1,9 +1,10 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { atFullLevel } from "../support/level.ts";
-import { type LabContainer, PolicyLab } from "../support/policy-lab.ts";
+import { attachContainer, enforcePolicies, type LabContainer } from "../support/policy-lab.ts";
+import { getTraffic } from "../support/policy-traffic.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const CLOSED = { name: "closed", tasks: { name: "server" }, ingress: [] };
@@ -13,28 +14,26 @@ const ROUNDS = 5;
 atFullLevel(() => {
   describeLab("the revocation of access", function () {
     this.timeout(TEST_LIMIT_MS);
-    let lab: PolicyLab;
+    const lab = useClusterLab();
     let client: LabContainer;
     let server: LabContainer;
     let port = 2000;
 
     before(async () => {
-      await sweepLabs();
-      lab = new PolicyLab();
       await lab.up("--nodes", "2");
-      [client, server] = [await lab.attach(1), await lab.attach(2)];
+      [client, server] = [await attachContainer(lab, 1), await attachContainer(lab, 2)];
       lab.setTasks(1, "shop", [{ name: "client", addresses: client.addresses }]);
       lab.setTasks(2, "shop", [{ name: "server", addresses: server.addresses }]);
       writeFileSync(lab.path(1, "revoked.json"), JSON.stringify({ ...OPEN, ingress: [] }));
     });
-    printsLogsOfFailures(() => lab.labs.logs());
-    after(() => lab.close());
 
     /** Returns the milliseconds from the start of a command on n1 until n2 resets a busy connection. */
     async function measure(args: readonly string[]): Promise<number> {
-      await lab.enforce([CLOSED, OPEN]);
+      await enforcePolicies(lab, [CLOSED, OPEN]);
       const [address = ""] = server.addresses;
-      const connection = await retry(() => lab.traffic.converse("tcp", client, { ...server, address, port: port++ }));
+      const connection = await retry(() =>
+        getTraffic(lab).converse("tcp", client, { ...server, address, port: port++ }),
+      );
       const startedAt = performance.now();
       const sender = setInterval(() => void connection.carries("client", false), 5);
       const reset = until(() => connection.isClosed("client"), "the reset").then(() => performance.now());

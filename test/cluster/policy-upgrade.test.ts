@@ -1,10 +1,10 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
 import type { PolicyListBody } from "../../policy/api/policies.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { PolicyCommandLab } from "../support/policy-command-lab.ts";
+import { applyPolicyFile, expectConnection, startWebTask, waitForOutput } from "../support/policy-command-lab.ts";
 import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -19,52 +19,53 @@ restAtFullLevel();
 for (const release of RELEASES_BEFORE_0_3) {
   describeLab(`network policy during an upgrade from ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
-    const lab = new PolicyCommandLab();
+    const lab = useClusterLab();
     const states = async (): Promise<string[]> =>
-      (JSON.parse((await lab.run(1, "policy ls --json")).stdout) as PolicyListBody).nodes.map(({ state }) => state);
+      (JSON.parse((await lab.tryRun(1, "policy ls --json")).stdout) as PolicyListBody).nodes.map(({ state }) => state);
 
     before(async function () {
       requireRelease(this, release);
       const released = dirname(await releasedExecutable(release));
-      await sweepLabs();
       await lab.up("--nodes", "2");
-      await Promise.all([lab.serve(1, "db"), lab.serve(1, "blog"), lab.serve(2, "web"), lab.serve(2, "old")]);
+      await Promise.all([
+        startWebTask(lab, 1, "db"),
+        startWebTask(lab, 1, "blog"),
+        startWebTask(lab, 2, "web"),
+        startWebTask(lab, 2, "old"),
+      ]);
       await lab.signal(2, "SIGTERM");
       await lab.start(2, `PATH=${released}`);
-      await lab.prints(1, "policy ls --json", /older-release/);
-      await lab.prints(1, "task ls", /^(?=.*\bold\b)(?=.*\bweb\b)/s);
+      await waitForOutput(lab, 1, "policy ls --json", /older-release/);
+      await waitForOutput(lab, 1, "task ls", /^(?=.*\bold\b)(?=.*\bweb\b)/s);
     });
-    printsLogsOfFailures(() => lab.labs.logs());
-    after(() => lab.labs.clear());
 
     it("does not report the older node while there are no policies", async () => {
-      expect((await lab.run(1, "status")).stdout).not.to.include("network policy");
+      expect((await lab.tryRun(1, "status")).stdout).not.to.include("network policy");
     });
 
     it("reports the older node as not enforcing in apply, ls, check and status", async () => {
-      const { status, stdout } = await lab.apply(1, POLICY);
+      const { status, stdout } = await applyPolicyFile(lab, 1, POLICY);
       expect(status).to.equal(0);
       expect(stdout).to.include(
         "on 1 of 2 nodes\n  not enforced on n2: the node runs a release without network policies",
       );
       expect(await states()).to.deep.equal(["enforcing", "older-release"]);
-      expect((await lab.run(1, "policy check blog old 80")).stdout).to.include("not enforced on node n2");
-      await lab.prints(1, "status", /network policy on node n2: not enforced/);
+      expect((await lab.tryRun(1, "policy check blog old 80")).stdout).to.include("not enforced on node n2");
+      await waitForOutput(lab, 1, "status", /network policy on node n2: not enforced/);
     });
 
     it("enforces on the upgraded node, and recognizes the older node's tasks", async () => {
-      await lab.expectConnection("old", "db", "refused");
-      await lab.expectConnection("web", "db", "allowed");
-      await lab.expectConnection("blog", "old", "allowed");
+      await expectConnection(lab, "old", "db", "refused");
+      await expectConnection(lab, "web", "db", "allowed");
+      await expectConnection(lab, "blog", "old", "allowed");
       expect(lab.log(2)).not.to.match(/"level":"error"|fact refused/);
     });
 
     it("enforces on the older node once it is upgraded", async () => {
-      await lab.signal(2, "SIGTERM");
-      await lab.start(2);
-      await lab.prints(1, "policy ls", /enforced on 2 of 2 nodes/);
-      await lab.expectConnection("blog", "old", "refused");
-      await lab.prints(1, "status", /^healthy\nnode /);
+      await lab.restart(2);
+      await waitForOutput(lab, 1, "policy ls", /enforced on 2 of 2 nodes/);
+      await expectConnection(lab, "blog", "old", "refused");
+      await waitForOutput(lab, 1, "status", /^healthy\nnode /);
     });
   });
 }

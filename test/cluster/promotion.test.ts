@@ -27,7 +27,7 @@ describeLab("promotion with a file store", function () {
     lab = new ClusterLab();
   });
   printsLogsOfFailures(() => lab.labs.logs());
-  afterEach(() => lab.labs.clear());
+  afterEach(() => lab.close());
 
   for (const release of casesByLevel(RELEASES_BEFORE_0_3, (each) => each === SECOND_RELEASE)) {
     it(`replaces a master of release ${release} without losing a packet`, async function () {
@@ -50,8 +50,7 @@ describeLab("promotion with a file store", function () {
         await lab.start(1, releasedPath);
         await awaitFinding(3, "master-replaced");
         await lab.command(3, "node", "promote");
-        await lab.signal(1, "SIGTERM");
-        await lab.start(1);
+        await lab.restart(1);
         await lab.agree([1, 2, 3], 3);
       });
       expectNoLossTillSignal(output);

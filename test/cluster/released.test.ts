@@ -4,9 +4,8 @@ import { expect } from "chai";
 import { describeShape } from "../released/output.ts";
 import { callFirstNode, type RpcCapture } from "../released/record-rpc.ts";
 import { setCurrentBootId } from "../released/recording.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -63,7 +62,7 @@ for (const recorded of RECORDED) {
     this.timeout(TEST_LIMIT_MS);
     const hasLayer7 = existsSync(join(recorded, "pool-list.json"));
     const hasDefinition = existsSync(join(recorded, "rpc.json"));
-    let lab: ClusterLab;
+    const lab = useClusterLab();
 
     const expectRecorded = async (number: number, words: keyof typeof KEPT, file: string) => {
       const keep = KEPT[words] as (value: unknown) => unknown;
@@ -78,8 +77,6 @@ for (const recorded of RECORDED) {
     };
 
     before(async () => {
-      await sweepLabs();
-      lab = new ClusterLab();
       await lab.up("--nodes", "3");
       for (const number of ALL) await lab.signal(number, "SIGTERM");
       for (const number of ALL) {
@@ -97,8 +94,6 @@ for (const recorded of RECORDED) {
         writeFileSync(lab.config(1)["cluster_secret_file"] ?? "", readFileSync(join(recorded, "secret")));
       for (const number of ALL) await lab.start(number);
     });
-    printsLogsOfFailures(() => lab.labs.logs());
-    after(() => lab.labs.clear());
 
     it("keep their IDs, tunnel endpoints and subnets", async () => {
       await lab.agree(ALL, 3);

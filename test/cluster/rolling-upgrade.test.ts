@@ -1,11 +1,19 @@
 import { readlinkSync, realpathSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { expect } from "chai";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, EXECUTABLE, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, EXECUTABLE, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { RELEASES, RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
-import { VIP_SUFFIX, VipLab } from "../support/vip-lab.ts";
+import {
+  declareTask,
+  startBackend,
+  startLoad,
+  startLookups,
+  VIP_SUFFIX,
+  waitForBackends,
+  withdrawTask,
+} from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -22,14 +30,14 @@ restAtFullLevel();
 for (const release of RELEASES) {
   describeLab(`three hosts with agents of release ${release}`, function () {
     this.timeout(2 * TEST_LIMIT_MS);
-    const lab = new VipLab();
+    const lab = useClusterLab();
     let released = "";
 
     /** Restarts a host's agent from the executable in `directory`. */
     async function switchAgent(host: number, directory: string): Promise<void> {
-      await lab.cluster.signal(host, "SIGTERM");
-      await lab.cluster.start(host, `PATH=${directory}`);
-      expect(readlinkSync(`/proc/${(await lab.status(host)).process.pid}/exe`)).to.equal(
+      await lab.signal(host, "SIGTERM");
+      await lab.start(host, `PATH=${directory}`);
+      expect(readlinkSync(`/proc/${lab.agentStatus(host).process.pid}/exe`)).to.equal(
         realpathSync(join(directory, "dcos-net")),
       );
     }
@@ -37,7 +45,7 @@ for (const release of RELEASES) {
     /** Waits until a virtual IP's name resolves on all hosts, or on none. */
     async function awaitName(label: string, wanted: boolean): Promise<void> {
       for (const host of lab.hosts) {
-        const request = () => lab.cluster.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
+        const request = () => lab.onHost(host, "dig", "+short", "@198.51.100.1", `${label}.${VIP_SUFFIX}`);
         await eventually(HANG_MS, request, (answer) => answer.startsWith("11.") === wanted);
       }
     }
@@ -45,7 +53,7 @@ for (const release of RELEASES) {
     /** A rotation must fail and name the last host while its release cannot rotate. */
     async function expectRotation(host: number): Promise<void> {
       const last = lab.hosts.at(-1);
-      const rotate = () => lab.cluster.onHost(host, "dcos-net", "secret", "rotate").catch(String);
+      const rotate = () => lab.onHost(host, "dcos-net", "secret", "rotate").catch(String);
       const canRotate = host === last || !RELEASES_BEFORE_0_3.includes(release);
       const expected = canRotate ? /use the new secret/ : new RegExp(`older release: .*n${last}`);
       await retry(async () => expect(await rotate()).to.match(expected));
@@ -54,21 +62,18 @@ for (const release of RELEASES) {
     before(async function () {
       requireRelease(this, release);
       released = dirname(await releasedExecutable(release));
-      await sweepLabs();
-      await lab.up(3);
+      await lab.upAndAgree(3);
     });
-    printsLogsOfFailures(() => lab.cluster.labs.logs());
-    after(() => lab.clear());
 
     it("lose no request or DNS answer during a rolling upgrade and a downgrade without `rollback`", async () => {
-      const backends = [await lab.container("a", 1), await lab.container("b", 3)];
-      const client = await lab.container("client", 2);
+      const backends = [await startBackend(lab, "a", 1), await startBackend(lab, "b", 3)];
+      const client = await startBackend(lab, "client", 2);
       for (const host of lab.hosts) await switchAgent(host, released);
-      for (const backend of backends) lab.declare(backend, { vips: VIPS });
-      await lab.has(2, "udp 11.9.0.1:53", Object.fromEntries(backends.map(({ address }) => [address, 1])));
+      for (const backend of backends) declareTask(lab, backend, { vips: VIPS });
+      await waitForBackends(lab, 2, "udp 11.9.0.1:53", Object.fromEntries(backends.map(({ address }) => [address, 1])));
       await awaitName("web", true);
-      const load = lab.load(client.kernel, LOAD);
-      const lookUps = lab.lookUps(client.kernel, {
+      const load = startLoad(lab, client.kernel, LOAD);
+      const lookUps = startLookups(lab, client.kernel, {
         server: "198.51.100.1",
         name: `web.${VIP_SUFFIX}`,
         port: 80,
@@ -81,9 +86,9 @@ for (const release of RELEASES) {
           // The rollback then also proves that the earlier release reads the rotated secret file.
           if (directory !== released) await expectRotation(host);
           const brief = { ...client, name: "brief", node: host };
-          lab.declare(brief, { vips: { tcp: ["/brief:80"] } });
+          declareTask(lab, brief, { vips: { tcp: ["/brief:80"] } });
           await awaitName("brief", true);
-          lab.withdraw(brief);
+          withdrawTask(lab, brief);
           await awaitName("brief", false);
           await lab.agree();
         }

@@ -2,10 +2,10 @@ import { copyFileSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { SecretReport } from "../../cluster/trust/commands.ts";
 import { type BareHosts, bareHosts } from "../support/bare-hosts.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { atFullLevel, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
-import { VipLab } from "../support/vip-lab.ts";
+import { declareTask, startBackend, startLoad, waitForBackends } from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -20,14 +20,12 @@ const LOAD = {
 describeLab("cluster secrets and node identities", function () {
   this.timeout(TEST_LIMIT_MS);
   this.bail(true);
-  const lab = new VipLab();
-  const { cluster } = lab;
-  const command = (host: number) => ["dcos-net", "--config", cluster.path(host, "config.json")];
-  const run = (host: number, line: string) => cluster.onHost(host, ...command(host), ...line.split(" "));
-  const secretOf = (host: number) => readFileSync(cluster.path(host, "secret"), "utf8");
+  const lab = useClusterLab();
+  const command = (host: number) => ["dcos-net", "--config", lab.path(host, "config.json")];
+  const secretOf = (host: number) => readFileSync(lab.path(host, "secret"), "utf8");
   const awaitStatus = (host: number, pattern: RegExp) =>
     retry(async () => {
-      const { stdout, status } = await cluster.labs.run(
+      const { stdout, status } = await lab.labs.run(
         "lab",
         "exec",
         "--node",
@@ -41,31 +39,28 @@ describeLab("cluster secrets and node identities", function () {
     });
 
   before(async () => {
-    await sweepLabs();
-    await lab.up(3);
+    await lab.upAndAgree(3);
     // Lab hosts share one secret file, which would give them a new secret without a transfer.
     for (const host of lab.hosts) {
-      const config = cluster.config(host);
-      copyFileSync(config["cluster_secret_file"] ?? "", cluster.path(host, "secret"));
-      cluster.configure(host, { ...config, cluster_secret_file: cluster.path(host, "secret") });
-      await cluster.signal(host, "SIGHUP");
+      const config = lab.config(host);
+      copyFileSync(config["cluster_secret_file"] ?? "", lab.path(host, "secret"));
+      lab.configure(host, { ...config, cluster_secret_file: lab.path(host, "secret") });
+      await lab.signal(host, "SIGHUP");
     }
   });
-  printsLogsOfFailures(() => cluster.labs.logs());
-  after(() => lab.clear());
 
   itAtFullLevel("accept a second secret file that is added and removed by a reload", async () => {
-    const original = cluster.config(1);
-    const path = cluster.path(1, "secret.old");
+    const original = lab.config(1);
+    const path = lab.path(1, "secret.old");
     writeFileSync(path, "the second secret of this cluster\n", { mode: 0o600 });
     for (const [config, count] of [
       [{ ...original, old_cluster_secret_file: path }, 2],
       [original, 1],
     ] as const) {
-      cluster.configure(1, config);
-      await cluster.signal(1, "SIGHUP");
+      lab.configure(1, config);
+      await lab.signal(1, "SIGHUP");
       await retry(async () => {
-        const { nodes }: SecretReport = JSON.parse(await run(2, "secret ls --json"));
+        const { nodes }: SecretReport = JSON.parse(await lab.run(2, "secret ls --json"));
         const { primary, accepted = [] } = nodes.find(({ hostname }) => hostname === "n1") ?? {};
         expect(new Set([primary, ...accepted]).size).to.equal(count);
       });
@@ -73,63 +68,63 @@ describeLab("cluster secrets and node identities", function () {
   });
 
   it("lose no request during two concurrent rotations, and stay out of the logs", async () => {
-    const [client, backend] = [await lab.container("client", 2), await lab.container("backend", 3)];
-    lab.declare(backend, { vips: VIPS });
-    await lab.has(2, "udp 11.9.0.1:53", { [backend.address]: 1 });
+    const [client, backend] = [await startBackend(lab, "client", 2), await startBackend(lab, "backend", 3)];
+    declareTask(lab, backend, { vips: VIPS });
+    await waitForBackends(lab, 2, "udp 11.9.0.1:53", { [backend.address]: 1 });
     const before = secretOf(1);
-    const load = lab.load(client.kernel, LOAD);
-    await Promise.all([run(2, "secret rotate"), run(3, "secret rotate")]);
+    const load = startLoad(lab, client.kernel, LOAD);
+    await Promise.all([lab.run(2, "secret rotate"), lab.run(3, "secret rotate")]);
     await lab.agree();
     expectServed(await load.end(), []);
     for (const host of lab.hosts) {
       expect(secretOf(host)).to.equal(secretOf(1)).and.not.equal(before);
       const secret = secretOf(host).trim();
-      expect(cluster.log(host)).not.to.include(secret).and.not.include(btoa(secret));
+      expect(lab.log(host)).not.to.include(secret).and.not.include(btoa(secret));
     }
   });
 
   restAtFullLevel();
 
   it("reach a node that was down for two rotations", async () => {
-    await cluster.signal(1, "SIGKILL");
-    for (const host of [2, 3]) expect(await run(host, "secret rotate")).to.include("if they return: n1");
-    rmSync(cluster.path(1, "state/facts.snapshot"), { force: true });
-    await cluster.start(1);
-    await cluster.agree([1, 2, 3], 3);
+    await lab.signal(1, "SIGKILL");
+    for (const host of [2, 3]) expect(await lab.run(host, "secret rotate")).to.include("if they return: n1");
+    rmSync(lab.path(1, "state/facts.snapshot"), { force: true });
+    await lab.start(1);
+    await lab.agree([1, 2, 3], 3);
     expect(secretOf(1)).to.equal(secretOf(2));
   });
 
   it("converge after both sides of a partition rotate", async () => {
-    await cluster.plug(3, false);
-    await Promise.all([run(1, "secret rotate"), run(3, "secret rotate")]);
-    await cluster.plug(3, true);
-    await cluster.agree([1, 2, 3], 3);
+    await lab.plug(3, false);
+    await Promise.all([lab.run(1, "secret rotate"), lab.run(3, "secret rotate")]);
+    await lab.plug(3, true);
+    await lab.agree([1, 2, 3], 3);
     expect(secretOf(3)).to.equal(secretOf(1));
   });
 
   it("recover from a lost key file with the command that status suggests", async () => {
-    await cluster.signal(2, "SIGTERM");
-    rmSync(cluster.path(2, "state/identity.pem"));
-    await cluster.start(2);
-    await run(3, await awaitStatus(2, /node trust \S+ [0-9a-f]{64}/));
-    await cluster.agree([1, 2, 3], 3);
+    await lab.signal(2, "SIGTERM");
+    rmSync(lab.path(2, "state/identity.pem"));
+    await lab.start(2);
+    await lab.run(3, await awaitStatus(2, /node trust \S+ [0-9a-f]{64}/));
+    await lab.agree([1, 2, 3], 3);
   });
 
   it("exclude a removed node with its tasks and routes, also under a new ID", async () => {
-    const [subnet = ""] = await cluster.subnetsOf(3);
-    const lookUpRoute = () => cluster.onHost(2, "ip", "route", "get", subnet.replace(/0\/24$/, "2")).catch(String);
+    const [subnet = ""] = await lab.subnetsOf(3);
+    const lookUpRoute = () => lab.onHost(2, "ip", "route", "get", subnet.replace(/0\/24$/, "2")).catch(String);
     expect(await lookUpRoute()).to.include("dev vtep1024");
-    await run(2, "node remove n3 --force");
-    await cluster.agree([1, 2], 2);
+    await lab.run(2, "node remove n3 --force");
+    await lab.agree([1, 2], 2);
     await retry(async () => expect(await lookUpRoute()).to.include("No route to host"));
-    expect(await run(1, "task ls")).not.to.include("backend");
+    expect(await lab.run(1, "task ls")).not.to.include("backend");
     await awaitStatus(3, /was removed from the cluster/);
-    await cluster.signal(3, "SIGTERM");
-    rmSync(cluster.path(3, "state/node-id"));
-    await cluster.start(3);
+    await lab.signal(3, "SIGTERM");
+    rmSync(lab.path(3, "state/node-id"));
+    await lab.start(3);
     await awaitStatus(3, /does not trust this node/);
     expect(secretOf(3)).not.to.equal(secretOf(1));
-    const { nodes } = JSON.parse(await run(1, "secret ls --json")) as SecretReport;
+    const { nodes } = JSON.parse(await lab.run(1, "secret ls --json")) as SecretReport;
     expect(nodes.map(({ identity }) => identity)).to.deep.equal(["trusted", "trusted", "removed"]);
   });
 });

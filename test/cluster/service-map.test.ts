@@ -5,8 +5,7 @@ import type { Page } from "playwright-core";
 import { formatPairPort } from "../../diagnosis/traffic/format.ts";
 import type { PairTraffic, TrafficReport } from "../../diagnosis/traffic/report.ts";
 import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
@@ -21,7 +20,7 @@ const MARKUP = "<img src=x onerror=alert(1)>";
 
 describeLab("the service map", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const browserErrors: string[] = [];
   let browser: TestBrowser;
   let page: Page;
@@ -97,12 +96,8 @@ describeLab("the service map", function () {
     browser.context.on("weberror", (error) => browserErrors.push(error.error().message));
     page = await browser.context.newPage();
   });
-  printsLogsOfFailures(() => lab.labs.logs());
   afterEach(() => expect(browserErrors.splice(0)).to.deep.equal([]));
-  after(async () => {
-    await browser?.close();
-    await lab.labs.clear();
-  });
+  lab.onClose(() => browser?.close());
 
   it("counts each connection once and names its ends, also after the client has ended", async () => {
     await waitForPairs(
@@ -219,8 +214,7 @@ describeLab("the service map", function () {
     const waitForGap = (state: string) =>
       eventually(HANG_MS, read, ({ incomplete: [gap] }) => gap?.name === "n2" && gap.state === state);
     lab.configure(2, { ...lab.config(2), traffic_counters: "off" });
-    await lab.signal(2, "SIGTERM");
-    await lab.start(2);
+    await lab.restart(2);
     await waitForGap("not-counting");
     await lab.signal(2, "SIGKILL");
     expect((await waitForGap("no-response")).nodes.map(({ name }) => name)).to.deep.equal(["n1"]);

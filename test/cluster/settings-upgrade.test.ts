@@ -1,10 +1,10 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
-import { VipLab } from "../support/vip-lab.ts";
+import { findVipAddress, writeTasks } from "../support/vip-lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const POOL = "12.0.0.0-12.0.255.255";
@@ -14,9 +14,8 @@ restAtFullLevel();
 for (const release of RELEASES_BEFORE_0_3) {
   describeLab(`cluster-wide settings during an upgrade from ${release}`, function () {
     this.timeout(TEST_LIMIT_MS);
-    const lab = new VipLab();
-    const { cluster } = lab;
-    const run = (host: number, line: string) => cluster.onHost(host, "dcos-net", ...line.split(" ")).catch(String);
+    const lab = useClusterLab();
+    const run = (host: number, line: string) => lab.onHost(host, "dcos-net", ...line.split(" ")).catch(String);
     const prints = (host: number, line: string, text: string) =>
       eventually(
         HANG_MS,
@@ -27,24 +26,21 @@ for (const release of RELEASES_BEFORE_0_3) {
     before(async function () {
       requireRelease(this, release);
       const released = dirname(await releasedExecutable(release));
-      await sweepLabs();
-      await lab.up(2);
+      await lab.upAndAgree(2);
       for (const host of lab.hosts) {
-        await cluster.signal(host, "SIGKILL");
-        cluster.wipe(host);
+        await lab.signal(host, "SIGKILL");
+        lab.wipe(host);
       }
-      cluster.configure(1, { ...cluster.config(1), vxlan_port: "4789", l4lb_pool: POOL });
-      for (const host of lab.hosts) await cluster.start(host, `PATH=${released}`);
+      lab.configure(1, { ...lab.config(1), vxlan_port: "4789", l4lb_pool: POOL });
+      for (const host of lab.hosts) await lab.start(host, `PATH=${released}`);
       await eventually(
         HANG_MS,
-        () => lab.status(2),
+        () => lab.agentStatus(2),
         ({ lastSuccess }) => lastSuccess !== undefined,
       );
       const ports = [{ host: 8080, vips: ["/web:80"] }];
-      lab.writeTasks(2, "web", [{ name: "web", ports }]);
+      writeTasks(lab, 2, "web", [{ name: "web", ports }]);
     });
-    printsLogsOfFailures(() => cluster.labs.logs());
-    after(() => lab.clear());
 
     it("reports an older node's pool, and allows only the changes that the node can follow", async () => {
       await lab.restart(1);
@@ -54,7 +50,7 @@ for (const release of RELEASES_BEFORE_0_3) {
       expect(await run(1, "network create red --open")).to.match(/^created network red/);
       await eventually(
         HANG_MS,
-        () => lab.status(2),
+        () => lab.agentStatus(2),
         ({ overlays }) => overlays.includes("red"),
       );
       expect(await run(1, "network rm red")).to.match(/^removed network red/);
@@ -65,7 +61,7 @@ for (const release of RELEASES_BEFORE_0_3) {
       await run(1, "network create kept");
       await prints(1, "status", "cannot use closed networks: n2");
       expect(await run(1, "network inspect blue")).to.match(/^n2 .* unsupported/m);
-      expect(await cluster.onHost(2, "sh", "-c", "ip link; ip route show table all")).not.to.match(/blue|10\.255\./);
+      expect(await lab.onHost(2, "sh", "-c", "ip link; ip route show table all")).not.to.match(/blue|10\.255\./);
       expect(await run(1, "network rm blue")).to.match(/^removed network blue/);
     });
 
@@ -80,7 +76,7 @@ for (const release of RELEASES_BEFORE_0_3) {
       await prints(2, "config get vxlan_port", "4789");
       await eventually(
         HANG_MS,
-        () => lab.addressOf(2, "web"),
+        () => findVipAddress(lab, 2, "web"),
         (address) => address?.startsWith("12.0.") === true,
       );
     });

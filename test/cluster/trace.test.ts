@@ -3,9 +3,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
 import { MIN_ATTEMPTS } from "../../diagnosis/trace/repeat.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { TRACE_FAULTS } from "../support/trace-faults.ts";
@@ -60,7 +59,7 @@ while True: echo.sendto(*echo.recvfrom(99))
 `;
 
 describeLab("trace", () => {
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   /** The variables for {@link shell}. */
   const scene: Record<string, string> = {};
 
@@ -110,7 +109,6 @@ describeLab("trace", () => {
 
   before(async function () {
     this.timeout(TEST_LIMIT_MS);
-    await sweepLabs();
     await lab.up("--nodes", "2", ...byLevel([], ["--l7"]));
     configure("");
     const mounts = ["resolv.conf", "hosts"].map((name) => `mount --bind ${lab.path(1, name)} /etc/${name}`).join("; ");
@@ -145,14 +143,11 @@ describeLab("trace", () => {
         { protocol: "udp", container: 5301, vips: ["/sink:5301"] },
       ];
       lab.setTask(2, "datagrams", { mode: "container", addresses: [scene["ECHO"]], ports });
-      lab.configure(1, { ...lab.config(1), dns_upstreams: scene["RESOLVER"] });
-      await lab.signal(1, "SIGHUP");
+      await lab.reload(1, { dns_upstreams: scene["RESOLVER"] });
     }
     scene["VIP"] = (await works(`dig +short @198.51.100.1 ${VIP_NAME} | grep '^[0-9]'`)).stdout.trim();
     await works("curl -fsS -m 2 --noproxy '*' http://$VIP/ && dig +short +tcp @$RESOLVER a.site.test");
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("recognizes a virtual IP in a URL, although the host uses another resolver", async () => {
     const text = await expectVerified(1, `--from $CLIENT http://${VIP_NAME}/`);

@@ -1,44 +1,37 @@
 import { expect } from "chai";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { type VipContainer, VipLab } from "../support/vip-lab.ts";
+import { declareTask, startBackend, type VipContainer, waitForBackends } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 restAtFullLevel();
 
 describeLab("traffic counters in a running cluster", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new VipLab();
-  const { cluster } = lab;
+  const lab = useClusterLab();
   let client: VipContainer;
   let web: VipContainer;
   let target: { address: string; port: number };
 
   const metric = async (host: number, name: string): Promise<number> => {
-    const page = await cluster.onHost(host, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    const page = await lab.onHost(host, "curl", "-sS", "http://127.0.0.1:62080/metrics");
     const lines = page.split("\n").filter((line) => line.startsWith(`dcos_net_${name}`));
     return lines.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
   };
   const reaches = (name: string, value: number) => retry(async () => expect(await metric(1, name)).to.equal(value));
-  const listObjects = () => cluster.onHost(1, "sh", "-c", `nft list tables; ls ${cluster.config(1)["run_dir"]}`);
-  const reload = async (traffic_counters: string) => {
-    cluster.configure(1, { ...cluster.config(1), traffic_counters });
-    await cluster.signal(1, "SIGHUP");
-  };
+  const listObjects = () => lab.onHost(1, "sh", "-c", `nft list tables; ls ${lab.config(1)["run_dir"]}`);
+  const reload = (traffic_counters: string) => lab.reload(1, { traffic_counters });
 
   before(async () => {
-    await sweepLabs();
-    await lab.up(2);
-    client = await lab.container("client", 1);
-    web = await lab.container("web", 2);
-    lab.declare(web, { vips: { tcp: ["11.200.0.1:80"] } });
+    await lab.upAndAgree(2);
+    client = await startBackend(lab, "client", 1);
+    web = await startBackend(lab, "web", 2);
+    declareTask(lab, web, { vips: { tcp: ["11.200.0.1:80"] } });
     target = { address: "11.200.0.1", port: 80 };
-    await lab.has(1, "tcp 11.200.0.1:80", { [web.address]: 1 });
+    await waitForBackends(lab, 1, "tcp 11.200.0.1:80", { [web.address]: 1 });
     await retry(async () => expect(await listObjects()).to.include("traffic-counters"));
   });
-  printsLogsOfFailures(() => cluster.labs.logs());
-  after(() => lab.clear());
 
   it("counts connections on the client's node only, and reports only the open ones as open", async () => {
     expect(await client.peer.probe(target, 20)).to.deep.equal({ [web.address]: 20 });
@@ -52,20 +45,20 @@ describeLab("traffic counters in a running cluster", function () {
   });
 
   it("reports the traffic that passed while the agent was killed, and no earlier traffic", async () => {
-    await cluster.signal(1, "SIGKILL");
+    await lab.signal(1, "SIGKILL");
     await client.peer.probe(target, 7);
-    await cluster.start(1);
+    await lab.start(1);
     await reaches("traffic_accepted_total", 7);
   });
 
   it("stops and resumes the sampling of bytes on reload, and reports the omission", async () => {
-    const readTable = () => cluster.onHost(1, "nft", "list", "chain", "inet", "dcos_traffic", "forward");
+    const readTable = () => lab.onHost(1, "nft", "list", "chain", "inet", "dcos_traffic", "forward");
     await reload("connections");
     await retry(async () => expect(await readTable()).not.to.include("numgen"));
     const accepted = await metric(1, "traffic_accepted_total");
     await client.peer.probe(target, 3);
     await reaches("traffic_accepted_total", accepted + 3);
-    expect(await cluster.command(2, "traffic")).to.include("n1: not counting: bytes, because traffic_counters is");
+    expect(await lab.command(2, "traffic")).to.include("n1: not counting: bytes, because traffic_counters is");
     await reload("on");
     await retry(async () => expect(await readTable()).to.include("numgen"));
   });

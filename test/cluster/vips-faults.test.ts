@@ -2,10 +2,25 @@ import { expect } from "chai";
 import { NO_RESPONSE_TIMEOUT_MS } from "../../cluster/initial-sync.ts";
 import { computePreferredAddress } from "../../l4lb/address.ts";
 import { parseIp } from "../../lib/address.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { VIP_SUFFIX, type VipContainer, VipLab } from "../support/vip-lab.ts";
+import {
+  abandonPrograms,
+  countReceived,
+  declareTask,
+  findVip,
+  findVipAddress,
+  readServices,
+  startBackend,
+  startLoad,
+  startLookups,
+  VIP_SUFFIX,
+  type VipContainer,
+  waitForBackends,
+  waitUntilDrained,
+  withdrawTask,
+} from "../support/vip-lab.ts";
 import { expectServed } from "../support/vip-load-assertions.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import { HANG_MS, REPLY_MS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -26,38 +41,34 @@ restAtFullLevel();
 
 describeLab("virtual IPs in a cluster of three hosts", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new VipLab();
-  const { cluster } = lab;
+  const lab = useClusterLab();
   let containers: Record<"a" | "b" | "c" | "client", VipContainer>;
 
   before(async () => {
-    await sweepLabs();
-    await lab.up(3, { l4lb_pool: "11.8.0.0-11.8.0.7", l4lb_pool6: "" });
+    await lab.upAndAgree(3, { l4lb_pool: "11.8.0.0-11.8.0.7", l4lb_pool6: "" });
     containers = {
-      a: await lab.container("a", 1),
-      b: await lab.container("b", 2),
-      c: await lab.container("c", 3),
-      client: await lab.container("client", 2),
+      a: await startBackend(lab, "a", 1),
+      b: await startBackend(lab, "b", 2),
+      c: await startBackend(lab, "c", 3),
+      client: await startBackend(lab, "client", 2),
     };
   });
-  printsLogsOfFailures(() => cluster.labs.logs());
-  after(() => lab.clear());
   afterEach(async () => {
-    await lab.abandonPrograms();
-    for (const container of Object.values(containers)) lab.withdraw(container);
-    for (const host of lab.hosts) await lab.has(host, TCP_SERVICE, undefined);
+    await abandonPrograms(lab);
+    for (const container of Object.values(containers)) withdrawTask(lab, container);
+    for (const host of lab.hosts) await waitForBackends(lab, host, TCP_SERVICE, undefined);
   });
 
   const weights = (...backends: readonly VipContainer[]) =>
     Object.fromEntries(backends.map(({ address }) => [address, 1]));
   const has = async (hosts: readonly number[], service: string, backends: readonly VipContainer[]) => {
-    for (const host of hosts) await lab.has(host, service, weights(...backends));
+    for (const host of hosts) await waitForBackends(lab, host, service, weights(...backends));
   };
   /** An unreachable node's TCP backends keep weight 0 for a minute, which a slow run may exceed. */
   const hasActive = (host: number, backends: readonly VipContainer[]) =>
     eventually(
       HANG_MS,
-      async () => Object.entries(lab.inKernel(host)[TCP_SERVICE] ?? {}).filter(([, weight]) => weight > 0),
+      async () => Object.entries(readServices(lab, host)[TCP_SERVICE] ?? {}).filter(([, weight]) => weight > 0),
       (active) =>
         active.length === backends.length &&
         backends.every(({ address }) => active.some(([name]) => name === `${address}:${BACKEND_PORT}`)),
@@ -65,54 +76,54 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
 
   it("deleted objects are restored and reported in the status, and foreign objects are kept", async () => {
     const { a, b, c } = containers;
-    for (const each of [a, b, c]) lab.declare(each, { vips: VIPS });
+    for (const each of [a, b, c]) declareTask(lab, each, { vips: VIPS });
     for (const service of [TCP_SERVICE, UDP_SERVICE]) await has(lab.hosts, service, [a, b, c]);
-    for (const host of lab.hosts) await cluster.onHost(host, "sh", "-ec", FOREIGN);
-    const foreign = await cluster.onHost(1, "sh", "-ec", LOOK_FOREIGN);
+    for (const host of lab.hosts) await lab.onHost(host, "sh", "-ec", FOREIGN);
+    const foreign = await lab.onHost(1, "sh", "-ec", LOOK_FOREIGN);
     for (const round of DAMAGES) {
       await Promise.all(round.map((damage, index) => repairs(index + 1, damage)));
     }
     // Host 3 was flushed completely.
-    for (const host of [1, 2]) expect(await cluster.onHost(host, "sh", "-ec", LOOK_FOREIGN)).to.equal(foreign);
+    for (const host of [1, 2]) expect(await lab.onHost(host, "sh", "-ec", LOOK_FOREIGN)).to.equal(foreign);
   });
 
   it("a restarted agent removes stale entries only after its initial sync", async () => {
     const { a, b, c } = containers;
-    for (const each of [a, b, c]) lab.declare(each, { vips: VIPS });
+    for (const each of [a, b, c]) declareTask(lab, each, { vips: VIPS });
     for (const service of [TCP_SERVICE, UDP_SERVICE]) await has([2], service, [a, b, c]);
-    const before = lab.inKernel(2);
-    await cluster.signal(2, "SIGKILL");
-    cluster.forgetView(2);
-    await cluster.plug(2, false);
-    lab.withdraw(a);
+    const before = readServices(lab, 2);
+    await lab.signal(2, "SIGKILL");
+    lab.forgetView(2);
+    await lab.plug(2, false);
+    withdrawTask(lab, a);
     // An isolated agent stops waiting for its peers at some point, which a very slow run may reach.
     const waitsUntil = performance.now() + NO_RESPONSE_TIMEOUT_MS;
-    await cluster.start(2);
+    await lab.start(2);
     for (const start = performance.now(); performance.now() - start < HIDE_MS; await Bun.sleep(50)) {
-      const services = lab.inKernel(2);
+      const services = readServices(lab, 2);
       if (performance.now() < waitsUntil) expect(services).to.deep.equal(before);
     }
-    const { vips, cluster: known } = await lab.status(2);
+    const { vips, cluster: known } = lab.agentStatus(2);
     if (performance.now() < waitsUntil) expect(known?.isSettled, "it knows that it doesn't know all").to.equal(false);
     expect(vips?.dataplane?.kind).to.equal("nftables");
-    await cluster.plug(2, true);
+    await lab.plug(2, true);
     await has([2], TCP_SERVICE, [b, c]);
     await lab.agree();
   });
 
   it("open connections to a node's tasks survive while its agent is absent", async () => {
     const { b, c, client } = containers;
-    lab.declare(c, { vips: VIPS });
+    declareTask(lab, c, { vips: VIPS });
     await has([2], TCP_SERVICE, [c]);
     const connection = await client.peer.open("tcp", TCP);
-    lab.declare(b, { vips: VIPS });
+    declareTask(lab, b, { vips: VIPS });
     await has([2], TCP_SERVICE, [b, c]);
-    await cluster.signal(3, "SIGTERM");
+    await lab.signal(3, "SIGTERM");
     await has([2], UDP_SERVICE, [b]);
-    await lab.has(2, TCP_SERVICE, { ...weights(b), [c.address]: 0 });
+    await waitForBackends(lab, 2, TCP_SERVICE, { ...weights(b), [c.address]: 0 });
     expect(await client.peer.probe(TCP, 20)).to.deep.equal({ [b.address]: 20 });
     expect(await connection.exchange("absent")).to.equal(`${c.address} absent`);
-    await cluster.start(3);
+    await lab.start(3);
     await lab.agree();
     await has([2], TCP_SERVICE, [b, c]);
     expect(await connection.exchange("back")).to.equal(`${c.address} back`);
@@ -121,55 +132,55 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
 
   it("a dead node's backends get no new connections, but a service's last backends are kept and reported", async () => {
     const { a, b, c, client } = containers;
-    for (const each of [a, b]) lab.declare(each, { vips: VIPS });
-    lab.declare(c, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.3:80"] } });
+    for (const each of [a, b]) declareTask(lab, each, { vips: VIPS });
+    declareTask(lab, c, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.3:80"] } });
     await has(lab.hosts, TCP_SERVICE, [a, b, c]);
-    const load = lab.load(client.kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS });
+    const load = startLoad(lab, client.kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS });
     await Bun.sleep(500);
     const killedAt = Date.now();
-    await Promise.all([cluster.plug(3, false), cluster.signal(3, "SIGKILL")]);
+    await Promise.all([lab.plug(3, false), lab.signal(3, "SIGKILL")]);
     await eventually(
       HANG_MS,
-      () => lab.status(2),
+      () => lab.agentStatus(2),
       ({ cluster: known }) => known?.unreachable === 1,
     );
     await hasActive(2, [a, b]);
-    await lab.leaves(c, [a, b]);
+    await waitUntilDrained(c, [a, b]);
     const until = Date.now();
     await Bun.sleep(500);
     expectServed(await load.end(), [{ at: killedAt, until }]);
 
     await has([1, 2], "tcp 11.9.0.3:80", [c]);
-    const shown = await lab.vip(2, "11.9.0.3");
+    const shown = await findVip(lab, 2, "11.9.0.3");
     expect(shown?.addresses.map(({ lost, kernel }) => ({ lost, kernel }))).to.deep.equal([
       { lost: true, kernel: "ok" },
     ]);
     expect(shown?.backend[0]?.tasks.map(({ lost }) => lost)).to.deep.equal([true]);
 
     // Host 2 restarts without any live peer, so only its snapshot records that host 3 is dead.
-    await cluster.plug(1, false);
+    await lab.plug(1, false);
     await lab.restart(2, {}, "SIGTERM");
     await eventually(
       HANG_MS,
-      () => lab.status(2),
+      () => lab.agentStatus(2),
       ({ cluster: known }) => known?.isSettled === true && known.unreachable === 2,
     );
     await hasActive(2, [b]);
-    await cluster.plug(1, true);
+    await lab.plug(1, true);
     await hasActive(2, [a, b]);
 
-    await cluster.plug(3, true);
-    await cluster.start(3);
+    await lab.plug(3, true);
+    await lab.start(3);
     await lab.agree();
     await has(lab.hosts, TCP_SERVICE, [a, b, c]);
-    expect((await lab.vip(2, "11.9.0.3"))?.addresses.map(({ lost }) => lost)).to.deep.equal([false]);
+    expect((await findVip(lab, 2, "11.9.0.3"))?.addresses.map(({ lost }) => lost)).to.deep.equal([false]);
   });
 
   it("all hosts agree on a name's address despite collisions, restarts and a partition", async () => {
     const { a, b, c } = containers;
     const [first, second, third] = colliding(3);
     const declare = (container: VipContainer, ...labels: readonly string[]) =>
-      lab.declare(container, { vips: { tcp: labels.map((label) => `${label}:80`) } });
+      declareTask(lab, container, { vips: { tcp: labels.map((label) => `${label}:80`) } });
     const agreed = (labels: readonly string[]) => agreedOn(labels, lab.hosts);
 
     for (const container of [a, b, c]) declare(container, first, second);
@@ -180,15 +191,15 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     expect(await agreed([first, second]), "after restarts").to.deep.equal(initial);
 
     // During the partition, each side adds a name. Both names hash to the same address.
-    await cluster.plug(3, false);
-    await cluster.agree([1, 2], 2, 1);
+    await lab.plug(3, false);
+    await lab.agree([1, 2], 2, 1);
     const fourth = colliding(4)[3] ?? "";
     declare(a, first, second, third);
     const [taken] = await agreedOn([third], [1, 2]);
     declare(c, first, second, fourth);
     expect(await agreedOn([fourth], [3])).to.deep.equal([taken]);
     expect(await agreedOn([first, second], [3]), "in a partition").to.deep.equal(initial);
-    await cluster.plug(3, true);
+    await lab.plug(3, true);
     await lab.agree();
     const whole = await agreed([first, second, third, fourth]);
     expect(whole.slice(0, 3), "who was first keeps it").to.deep.equal([...initial, taken]);
@@ -196,7 +207,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     for (const host of lab.hosts) {
       await eventually(
         HANG_MS,
-        () => lab.status(host),
+        () => lab.agentStatus(host),
         ({ vips }) => vips?.problems.length === 0,
       );
     }
@@ -205,20 +216,20 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
   it("every name in DNS has a working address while virtual IPs are added and removed", async () => {
     const { c, client } = containers;
     const order = { server: "198.51.100.1", name: `shop.${VIP_SUFFIX}`, port: 80 };
-    const lookUps = lab.lookUps(client.kernel, order);
+    const lookUps = startLookups(lab, client.kernel, order);
     for (let toggle = 0; toggle < TOGGLES; toggle++) {
-      const [before] = await lab.countsOf(c);
-      lab.declare(c, { vips: { tcp: ["shop:80"] } });
+      const [before] = await countReceived(c);
+      declareTask(lab, c, { vips: { tcp: ["shop:80"] } });
       await eventually(
         HANG_MS,
-        () => lab.countsOf(c),
+        () => countReceived(c),
         ([connections]) => connections > before + 1,
       );
       await Bun.sleep(TOGGLE_MS + 10 * toggle);
-      lab.withdraw(c);
+      withdrawTask(lab, c);
       await eventually(
         HANG_MS,
-        () => lab.addressOf(client.node, "shop"),
+        () => findVipAddress(lab, client.node, "shop"),
         (address) => address === undefined,
       );
       await Bun.sleep(TOGGLE_MS);
@@ -233,15 +244,15 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
   /** Damages a host's kernel state, then waits until the agent restores it and reports the repair. */
   async function repairs(host: number, { command, named }: Damage): Promise<void> {
     const before = await snapshotState(host);
-    const { repairs: count = 0 } = (await lab.status(host)).vips ?? {};
-    await cluster.onHost(host, "sh", "-ec", command);
+    const { repairs: count = 0 } = lab.agentStatus(host).vips ?? {};
+    await lab.onHost(host, "sh", "-ec", command);
     await eventuallyEquals(HANG_MS, () => snapshotState(host), before);
     await eventually(
       HANG_MS,
-      () => lab.status(host),
+      () => lab.agentStatus(host),
       ({ vips }) => (vips?.repairs ?? 0) > count,
     );
-    const readStatus = () => cluster.labs.ok("--config", cluster.path(host, "config.json"), "status");
+    const readStatus = () => lab.labs.ok("--config", lab.path(host, "config.json"), "status");
     await eventually(HANG_MS, readStatus, (text) => new RegExp(`repaired .*${named}`).test(text));
     const peer = containers.client.node === host ? containers.client.peer : undefined;
     if (peer !== undefined) expect(Object.values(await peer.probe(TCP, 3))).to.not.include("refused");
@@ -249,14 +260,14 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
 
   /** Returns the kernel state that the agent manages on a host. */
   async function snapshotState(host: number): Promise<string> {
-    const services = Object.entries(lab.inKernel(host)).map((entry) => JSON.stringify(entry));
-    return [...services.sort(), await cluster.onHost(host, "sh", "-c", LOOK)].join("\n");
+    const services = Object.entries(readServices(lab, host)).map((entry) => JSON.stringify(entry));
+    return [...services.sort(), await lab.onHost(host, "sh", "-c", LOOK)].join("\n");
   }
 
   /** Waits until the hosts agree on the addresses of the names, and returns them. */
   async function agreedOn(labels: readonly string[], hosts: readonly number[]): Promise<(string | undefined)[]> {
     const probe = () =>
-      Promise.all(hosts.map((host) => Promise.all(labels.map((label) => lab.addressOf(host, label)))));
+      Promise.all(hosts.map((host) => Promise.all(labels.map((label) => findVipAddress(lab, host, label)))));
     const answers = await eventually(HANG_MS, probe, (all) => {
       return all.every((answer) => !answer.includes(undefined) && Bun.deepEquals(answer, all[0]));
     });

@@ -2,11 +2,23 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/bpf-sandbox.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { type VipContainer, VipLab } from "../support/vip-lab.ts";
+import {
+  abandonPrograms,
+  countReceived,
+  declareTask,
+  killBackend,
+  readServices,
+  startBackend,
+  startLoad,
+  type VipContainer,
+  waitForBackends,
+  waitUntilDrained,
+  withdrawTask,
+} from "../support/vip-lab.ts";
 import { type Death, expectServed } from "../support/vip-load-assertions.ts";
 import type { PeerConnection } from "../support/vip-peers.ts";
 import { HANG_MS, REPLY_MS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -32,52 +44,47 @@ restAtFullLevel();
 
 describeLab("virtual IPs under load", function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new VipLab();
+  const lab = useClusterLab();
   let sandbox: BpfSandbox;
   let containers: Record<"a" | "b" | "c" | "d" | "client", VipContainer>;
 
   before(async function () {
     const reason = bpfSandboxUnavailable();
     if (reason !== undefined) skipBecause(this, reason);
-    await sweepLabs();
     sandbox = openBpfSandbox();
-    await lab.up(3, { l4lb_drain_ms: DRAIN_MS });
+    await lab.upAndAgree(3, { l4lb_drain_ms: DRAIN_MS });
     containers = {
-      a: await lab.container("a", 1),
-      b: await lab.container("b", 2),
-      c: await lab.container("c", 3),
-      d: await lab.container("d", 1),
-      client: await lab.container("client", HOST, sandbox.cgroup),
+      a: await startBackend(lab, "a", 1),
+      b: await startBackend(lab, "b", 2),
+      c: await startBackend(lab, "c", 3),
+      d: await startBackend(lab, "d", 1),
+      client: await startBackend(lab, "client", HOST, sandbox.cgroup),
     };
   });
-  printsLogsOfFailures(() => lab.cluster.labs.logs());
-  after(async () => {
-    await lab.clear();
-    sandbox?.close();
-  });
+  after(() => sandbox?.close());
   afterEach(async () => {
-    await lab.abandonPrograms();
-    for (const container of Object.values(containers)) lab.withdraw(container);
+    await abandonPrograms(lab);
+    for (const container of Object.values(containers)) withdrawTask(lab, container);
   });
 
   for (const plane of PLANES) {
     it(`${plane}: clients of other backends are unaffected by additions, drains, kills and agent restarts`, async () => {
       const { a, b, c, d, client } = containers;
       await use(plane);
-      for (const each of [a, b, c]) lab.declare(each, { vips: VIPS });
+      for (const each of [a, b, c]) declareTask(lab, each, { vips: VIPS });
       await balances(plane, [a, b, c]);
       const held = await holdOn(client, a);
       const load = start(client);
       await Bun.sleep(300);
 
-      lab.declare(d, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.2:80"] } });
+      declareTask(lab, d, { vips: { ...VIPS, tcp: [...VIPS.tcp, "11.9.0.2:80"] } });
       await balances(plane, [a, b, c, d]);
       // Record the time first, because the agent may apply the drain before the test resumes.
       const drainedAt = Date.now();
-      lab.declare(a, { vips: VIPS, state: "killing" });
+      declareTask(lab, a, { vips: VIPS, state: "killing" });
       await balances(plane, [b, c, d], [a]);
-      await lab.leaves(a, [b, c, d]);
-      const drained = await lab.countsOf(a);
+      await waitUntilDrained(a, [b, c, d]);
+      const drained = await countReceived(a);
 
       await lab.restart(HOST, {}, "SIGTERM");
       expect(await held.exchange("restarted")).to.equal(`${a.address} restarted`);
@@ -88,7 +95,7 @@ describeLab("virtual IPs under load", function () {
 
       const deaths = [await die(plane, b, [c, d]), await die(plane, c, [d])];
       await repaired;
-      expect(await lab.countsOf(a), "what came to the drained backend").to.deep.equal(drained);
+      expect(await countReceived(a), "what came to the drained backend").to.deep.equal(drained);
       expectServed(await load.end(), deaths);
       const end = Date.now() + DRAIN_REST_MS;
       await lab.restart(HOST, { l4lb_drain_ms: end - drainedAt });
@@ -99,7 +106,7 @@ describeLab("virtual IPs under load", function () {
   it("switching to another data plane and back loses no new connections or datagrams", async () => {
     const { a, c, client } = containers;
     await use("nftables");
-    for (const each of [a, c]) lab.declare(each, { vips: VIPS });
+    for (const each of [a, c]) declareTask(lab, each, { vips: VIPS });
     await balances("nftables", [a, c]);
     const load = start(client);
     for (const plane of ["socket", "nftables"] as const) {
@@ -108,7 +115,7 @@ describeLab("virtual IPs under load", function () {
       const other = plane === "socket" ? undefined : sandbox;
       await eventually(
         HANG_MS,
-        async () => lab.inKernel(HOST, other),
+        async () => readServices(lab, HOST, other),
         (left) => Bun.deepEquals(left, {}),
       );
       await Bun.sleep(300);
@@ -117,7 +124,7 @@ describeLab("virtual IPs under load", function () {
   });
 
   function start({ kernel }: VipContainer) {
-    return lab.load(kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS }, sandbox.cgroup);
+    return startLoad(lab, kernel, { tcp: TCP, udp: UDP, everyMs: EVERY_MS, timeoutMs: REPLY_MS }, sandbox.cgroup);
   }
 
   /** Switches the host to the given data plane. */
@@ -130,7 +137,7 @@ describeLab("virtual IPs under load", function () {
     });
     await eventually(
       HANG_MS,
-      () => lab.status(HOST),
+      () => lab.agentStatus(HOST),
       ({ vips }) => vips?.dataplane?.kind === plane,
     );
     await lab.agree();
@@ -144,23 +151,23 @@ describeLab("virtual IPs under load", function () {
     const weighed = (all: readonly VipContainer[], weight: number) =>
       all.map(({ address }) => [address, weight] as const);
     const live = weighed(backends, 1);
-    await lab.has(HOST, TCP_SERVICE, Object.fromEntries([...live, ...weighed(drained, 0)]), on);
-    await lab.has(HOST, UDP_SERVICE, Object.fromEntries(live), on);
+    await waitForBackends(lab, HOST, TCP_SERVICE, Object.fromEntries([...live, ...weighed(drained, 0)]), on);
+    await waitForBackends(lab, HOST, UDP_SERVICE, Object.fromEntries(live), on);
   }
 
   /** The first pass would correct any damage without counting a repair. */
   async function awaitFirstPass(): Promise<void> {
-    const scrape = () => lab.cluster.onHost(HOST, "curl", "-sS", "http://127.0.0.1:62080/metrics");
+    const scrape = () => lab.onHost(HOST, "curl", "-sS", "http://127.0.0.1:62080/metrics");
     await retry(async () => expect(await scrape()).to.match(/^dcos_net_l4lb_up 1$/m));
   }
 
   /** Damages another virtual IP and waits for the agent to repair it with a full resync. */
   async function resynced(plane: Plane): Promise<void> {
     if (plane === "socket") rmSync(join(sandbox.pins, "links/connect6"));
-    else forget(lab.kernel(HOST), "backends4", "0b090002");
+    else forget(lab.host(HOST), "backends4", "0b090002");
     await eventually(
       HANG_MS,
-      () => lab.status(HOST),
+      () => lab.agentStatus(HOST),
       ({ vips }) => (vips?.repairs ?? 0) > 0,
     );
   }
@@ -171,15 +178,15 @@ describeLab("virtual IPs under load", function () {
    */
   async function die(plane: Plane, target: VipContainer, others: readonly VipContainer[]): Promise<Death> {
     const at = Date.now();
-    await lab.kill(target);
-    lab.withdraw(target);
-    const tables = async () => JSON.stringify(lab.inKernel(HOST, placeOf(plane)));
+    await killBackend(target);
+    withdrawTask(lab, target);
+    const tables = async () => JSON.stringify(readServices(lab, HOST, placeOf(plane)));
     await eventually(HANG_MS, tables, (text) => !text.includes(`"${target.address}:`));
-    await lab.leaves(target, others);
+    await waitUntilDrained(target, others);
     const until = Date.now();
-    const before = await lab.countsOf(target);
+    const before = await countReceived(target);
     await Bun.sleep(500);
-    expect(await lab.countsOf(target), `what still comes to ${target.name}`).to.deep.equal(before);
+    expect(await countReceived(target), `what still comes to ${target.name}`).to.deep.equal(before);
     return { at, until };
   }
 });

@@ -1,9 +1,8 @@
 import { expect } from "chai";
 import type { VipEntry } from "../../l4lb/api/vips.ts";
 import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -12,20 +11,16 @@ const NAME = "web.lab.l4lb.thisdcos.directory";
 
 describeLab("virtual IPs on three hosts", function () {
   this.timeout(TEST_LIMIT_MS);
-  let lab: ClusterLab;
+  const lab = useClusterLab();
   let address: string;
 
   before(async () => {
-    await sweepLabs();
-    lab = new ClusterLab();
     await lab.up("--nodes", "3");
     for (const number of ALL) await serve(number, `web${number}`);
     await lab.labs.ok("lab", "run", "--node", "1", "--name", "client", "--", "sleep", "1h");
     await isBackedBy(3);
     address = (await vip(1)).addresses.find(({ ip }) => !ip.includes(":"))?.ip ?? "none";
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   const listens = (name: string, port = "80") =>
     lab.inContainer(name, "dcos-net", "lab", "fetch", "--wait", String(REPLY_SECONDS), `http://127.0.0.1:${port}/`);

@@ -6,8 +6,8 @@ import type { ShortNameEntry } from "../../dns/api/short-names.ts";
 import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { eventually, mountsWith, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { eventually, mountsWith } from "../support/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -27,14 +27,13 @@ interface Member {
 
 describePeer("two hosts with a Docker engine each", NEEDS, function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const { labs } = lab;
   const directory = mkdtempSync(join(tmpdir(), "docker-lab-"));
   const machineBefore = machinesOwn();
   let members: readonly Member[] = [];
 
   before(async () => {
-    await sweepLabs();
     await labs.ok("lab", "up", "--nodes", "2", "--docker");
     const tar = join(directory, "rootfs.tar");
     await Bun.$`sh -ec ${imageScript(join(directory, "rootfs"), tar)}`.quiet();
@@ -43,8 +42,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
     for (const member of members) await serves(member);
   });
 
-  after(async () => {
-    await labs.clear();
+  after(() => {
     rmSync(directory, { recursive: true });
     expect(mountsWith(labs.root), "mounts").to.deep.equal([]);
     expect(controlGroups(cgroupName(labLayout(labs.root, "lab"), "")), "control groups").to.deep.equal([]);
@@ -246,8 +244,7 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
           await lab.start(1, setting);
           await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
           expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
-          await lab.signal(1, "SIGTERM");
-          await lab.start(1);
+          await lab.restart(1);
           await resolvesRemote();
         });
       }

@@ -1,9 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeDocker } from "../support/docker-engines.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { REPLY_SECONDS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
@@ -21,7 +20,7 @@ const UNDERLAYS = [
 ];
 
 function declareNetworks({ underlay, addressOf, mtu }: (typeof UNDERLAYS)[number]): void {
-  let lab: ClusterLab;
+  const lab = useClusterLab();
   let capture: Bun.Subprocess | undefined;
   const captureLog = () => lab.path(1, "capture");
   const readCapture = () => readFileSync(captureLog(), "utf8");
@@ -68,7 +67,6 @@ function declareNetworks({ underlay, addressOf, mtu }: (typeof UNDERLAYS)[number
   }
 
   before(async () => {
-    lab = new ClusterLab();
     await lab.up("--nodes", "2", "--docker", "--encrypt", "--underlay", underlay);
     const tar = lab.path(1, "rootfs.tar");
     await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
@@ -90,11 +88,7 @@ function declareNetworks({ underlay, addressOf, mtu }: (typeof UNDERLAYS)[number
     await retry(() => expect(readCapture()).to.include("ready"));
     await run(1, "open1", "dcos");
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(async () => {
-    capture?.kill();
-    await lab.labs.clear();
-  });
+  lab.onClose(() => capture?.kill());
 
   it("carries an open network, and a container's traffic to another node", async () => {
     await lab.command(1, "network", "create", "dual", "--open", "--ipv6");

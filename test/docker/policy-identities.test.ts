@@ -2,9 +2,7 @@ import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { HostPortsFact } from "../../facts/fact.ts";
 import type { DenialsBody } from "../../policy/api/policy-audit.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { atFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -25,11 +23,10 @@ atFullLevel(() => {
     { programs: ["dockerd", "docker", "runc", "busybox"] },
     function () {
       this.timeout(TEST_LIMIT_MS);
-      const lab = new ClusterLab();
+      const lab = useClusterLab();
       let server = "";
 
       before(async () => {
-        await sweepLabs();
         await lab.up("--nodes", "2", "--docker");
         const tar = lab.path(1, "rootfs.tar");
         await Bun.$`sh -ec ${imageScript(lab.path(1, "rootfs"), tar)}`.quiet();
@@ -38,8 +35,6 @@ atFullLevel(() => {
         for (const [name, labels] of Object.entries(CLIENTS)) await run(1, name, labels);
         server = await docker(2, "inspect", "--format", "{{.NetworkSettings.Networks.dcos.IPAddress}}", "db");
       });
-      printsLogsOfFailures(() => lab.labs.logs());
-      after(() => lab.labs.clear());
 
       const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
 

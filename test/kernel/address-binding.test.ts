@@ -1,15 +1,12 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import { buildBindingEntry } from "../../firewall/address-binding.ts";
 import { buildAddCommands } from "../../firewall/commands.ts";
 import { ensureBridgeOptions, planBridgeOptions } from "../../firewall/guard.ts";
 import { systemCall } from "../../kernel/ffi.ts";
 import { readPeerMac } from "../../kernel/link-netns.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { ipBytes, parseIp } from "../../lib/address.ts";
-import { type Namespace, Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
+import type { Namespace } from "../support/namespaces.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { retrySync } from "../support/wait.ts";
 
@@ -71,13 +68,8 @@ describe("a bound bridge port", () => {
 
   before(function () {
     needsRoot.call(this);
-    const [machine, directory] = [openLinux(), mkdtempSync(join(tmpdir(), "binding-"))];
-    const namespaces = new Namespaces(machine, directory);
-    close = () => {
-      namespaces.close();
-      machine.close();
-      rmSync(directory, { recursive: true });
-    };
+    const namespaces = new NamespaceLab();
+    close = () => namespaces.close();
     [host, container] = [namespaces.open("host"), namespaces.open("container")];
     const peer = { name: "eth0", mac: OWN.mac, netns: container.netns };
     host.kernel.apply([

@@ -2,31 +2,33 @@ import { expect } from "chai";
 import { FactView } from "../../facts/view.ts";
 import { probeAddresses } from "../../l4lb/agent/address-probe.ts";
 import { parseIp } from "../../lib/address.ts";
-import { addAddresses, ClosedNetwork } from "../support/closed-network.ts";
+import { addAddresses, addBridgeContainer, addMachine, addOverlayHosts, getHosts } from "../support/closed-network.ts";
 import { nodeFact } from "../support/facts.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { retry } from "../support/wait.ts";
 
 describe("the probe for unused addresses", () => {
-  let network: ClosedNetwork;
+  let network: NamespaceLab;
   const view = new FactView();
   const probe = (addresses: readonly string[], isServed = false) =>
     probeAddresses(
-      { kernel: network.hosts.node(1).kernel, nodes: view.snapshot().nodes, isServed: () => isServed },
+      { kernel: getHosts(network).node(1).kernel, nodes: view.snapshot().nodes, isServed: () => isServed },
       addresses.map(parseIp),
     );
 
   before(function () {
     needsRoot.call(this);
-    network = new ClosedNetwork({ open: {} });
+    network = new NamespaceLab();
+    addOverlayHosts(network, { open: {} });
   });
-  after(() => network?.hosts.close());
+  after(() => network?.close());
 
   it("finds hosts on the LAN and on a bridge in both families, and leaves static entries alone", async () => {
-    const { kernel } = network.hosts.node(1);
+    const { kernel } = getHosts(network).node(1);
     const neighbor = { dev: "eth0", ip: parseIp("10.0.0.60"), mac: "02:00:00:00:00:60", permanent: true };
     kernel.apply([{ do: "neighbor.add", neighbor }]);
-    const hosts = [network.addMachine(), network.addBridgeContainer()];
+    const hosts = [addMachine(network), addBridgeContainer(network)];
     const used = [...hosts.flatMap(({ addresses }) => addresses), "10.0.0.60"];
     const unused = ["10.0.0.50", "fd00::50", "172.17.0.50", "fd17::50"];
     // Neighbor discovery works only after a new link has verified its link-local address.
@@ -40,7 +42,9 @@ describe("the probe for unused addresses", () => {
   it("ignores another node's answer only for a virtual IP in service", async () => {
     const fact = nodeFact("n2");
     view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, addresses: ["10.0.0.2"] } } }]);
-    network.hosts.node(2).kernel.apply(addAddresses("lo", ["10.0.0.70/32"]));
+    getHosts(network)
+      .node(2)
+      .kernel.apply(addAddresses("lo", ["10.0.0.70/32"]));
     expect((await probe(["10.0.0.2", "10.0.0.70"])).used).to.have.length(2);
     expect((await probe(["10.0.0.70"], true)).unused).to.deep.equal(["10.0.0.70"]);
   });

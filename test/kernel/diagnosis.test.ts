@@ -1,6 +1,3 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import { diagnose } from "../../agent/health/diagnose.ts";
 import { inspectContainers } from "../../diagnosis/agent/containers.ts";
@@ -11,12 +8,11 @@ import { evaluateRuleset } from "../../diagnosis/firewall/verdict.ts";
 import { FIREWALL_RULES } from "../../diagnosis/rules/firewall.ts";
 import { EchoSocket } from "../../kernel/echo.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { lookUpRoutes } from "../../kernel/route-lookup.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { formatIp, parseIp, parsePrefix } from "../../lib/address.ts";
 import { eventually } from "../support/lab.ts";
-import { Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { testCluster } from "../support/overlay-suite.ts";
 import { HANG_MS } from "../support/wait.ts";
@@ -24,15 +20,12 @@ import { HANG_MS } from "../support/wait.ts";
 const [HERE, THERE] = [parseIp("10.9.0.1"), parseIp("10.9.0.2")];
 
 describe("kernel queries for diagnosis", () => {
-  let directory: string;
-  let namespaces: Namespaces;
+  let namespaces: NamespaceLab;
   let kernel: Kernel;
 
   before(function () {
     if (process.getuid?.() !== 0) skipBecause(this, "needs root");
-    directory = mkdtempSync(join(tmpdir(), "dcos-net-diagnosis-"));
-    const machine = openLinux();
-    namespaces = new Namespaces(machine, directory);
+    namespaces = new NamespaceLab();
     kernel = namespaces.open("here").kernel;
     const there = namespaces.open("there");
     kernel.apply([
@@ -45,10 +38,7 @@ describe("kernel queries for diagnosis", () => {
       { do: "address.add", address: { dev: "b", address: { ip: THERE, length: 24 } } },
     ]);
   });
-  after(() => {
-    namespaces?.close();
-    if (directory !== undefined) rmSync(directory, { recursive: true });
-  });
+  after(() => namespaces?.close());
 
   it("inspects a container once even if another process enters it during the inspection", async () => {
     const host = namespaces.open("host").kernel;

@@ -1,13 +1,9 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import { DnsServer } from "../../dns/server.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { localZones } from "../support/dns.ts";
-import { Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 
 const ADDRESSES = ["10.123.0.1", "10.123.0.2", "fd00:123::1", "fd00:123::2"];
@@ -17,8 +13,7 @@ describe("DNS server on a wildcard address", () => {
   before(needsRoot);
 
   it("sends UDP responses from the queried address", async () => {
-    const directory = mkdtempSync(join(tmpdir(), "dcos-net-asked-"));
-    const namespaces = new Namespaces(openLinux(), directory);
+    const namespaces = new NamespaceLab();
     const { kernel, path } = namespaces.open("host");
     kernel.apply([
       { do: "link.set", dev: "lo", set: { up: true } },
@@ -55,7 +50,6 @@ describe("DNS server on a wildcard address", () => {
     } finally {
       for (const server of servers) await server.stop();
       namespaces.close();
-      rmSync(directory, { recursive: true });
     }
   });
 });

@@ -15,7 +15,7 @@ import { KERNEL_BTF } from "../../kernel/trace/drop-trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { chain, FILTER_FAULTS, type Probe } from "../support/evidence-faults.ts";
-import { CLIENT, EvidenceNetwork, type Place, VIP, WEB } from "../support/evidence-network.ts";
+import { addEvidenceHosts, CLIENT, type Place, startCaptures, VIP, WEB } from "../support/evidence-network.ts";
 import {
   DEFAULT_ROUTE,
   EXTERNAL,
@@ -25,15 +25,16 @@ import {
   VPN,
 } from "../support/evidence-path-faults.ts";
 import { fakeClock } from "../support/fake-clock.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import { REPLY_MS, until } from "../support/wait.ts";
 
 describe("kernel evidence", () => {
-  let network: EvidenceNetwork;
+  let network: NamespaceLab;
   let coordinator: CaptureCoordinator;
 
   const openSocket = (to: string, protocol: "tcp" | "udp" = "tcp", place: Place = "client") =>
-    network.places[place].kernel.enter(() => ClientSocket.open(protocol, parseIp(to).family));
+    network.get(place).kernel.enter(() => ClientSocket.open(protocol, parseIp(to).family));
 
   async function connect(to: string, limitMs = REPLY_MS, place?: Place): Promise<string> {
     const socket = openSocket(to, "tcp", place);
@@ -79,8 +80,9 @@ describe("kernel evidence", () => {
 
   before(needsRoot);
   beforeEach(async () => {
-    network = new EvidenceNetwork();
-    ({ coordinator } = network.startAgents());
+    network = new NamespaceLab();
+    addEvidenceHosts(network);
+    ({ coordinator } = startCaptures(network));
     // Bridge ports start to forward asynchronously.
     await until(async () => (await connect(WEB[4], 50)) === "connected", "the network to carry traffic");
   });
@@ -115,7 +117,7 @@ describe("kernel evidence", () => {
     it(`blames the route of ${name} only if the destination last answered through another link`, async () => {
       network.run("n1", DEFAULT_ROUTE);
       network.run("n2", SERVE_EXTERNAL);
-      const links = new EgressLinks(network.places.n1.kernel);
+      const links = new EgressLinks(network.get("n1").kernel);
       const recordAnswer = () => links.record(new Set([EXTERNAL]));
       recordAnswer();
       network.run("n1", script);
@@ -219,7 +221,7 @@ describe("kernel evidence", () => {
 
   it("lists a table that a killed agent left on a kernel without owned tables", async () => {
     network.run("n1", "nft add table inet dcos_trace_2; nft add table bridge dcos_trace_2");
-    const resources = listTraceTables(network.places.n1.kernel);
+    const resources = listTraceTables(network.get("n1").kernel);
     expect(resources.map(({ what }) => what)).to.deep.equal(["table inet dcos_trace_2", "table bridge dcos_trace_2"]);
     for (const { remove } of resources) await remove();
     expect(listTables()).not.to.include("dcos_trace");
@@ -330,7 +332,7 @@ describe("kernel evidence", () => {
 
   it("names a full accept queue", async () => {
     const script = `socket S,2,1,0; bind S,pack("Snx12",2,82); listen S,0; $|=1; print "ready"; sleep`;
-    const server = network.places.web.kernel.enter(() => Bun.spawn(["perl", "-e", script]));
+    const server = network.get("web").kernel.enter(() => Bun.spawn(["perl", "-e", script]));
     try {
       await server.stdout.getReader().read();
       expect((await capture({ port: 82 })).explanation.kind).to.equal("answered");
@@ -342,9 +344,9 @@ describe("kernel evidence", () => {
 
   it("names a bridge port without hairpin mode", async function () {
     if (!existsSync("/proc/sys/net/bridge")) skipBecause(this, "br_netfilter is not loaded");
-    const server = network.places.client.kernel.enter(() =>
-      Bun.listen({ hostname: "0.0.0.0", port: 80, socket: { data() {}, error() {} } }),
-    );
+    const server = network
+      .get("client")
+      .kernel.enter(() => Bun.listen({ hostname: "0.0.0.0", port: 80, socket: { data() {}, error() {} } }));
     try {
       network.run(
         "n1",
@@ -402,7 +404,7 @@ describe("kernel evidence", () => {
   });
 
   it("finds rules and reports the limit on a kernel without drop reasons", async () => {
-    ({ coordinator } = network.startAgents({ files: { ...linuxFiles, read: () => undefined } }));
+    ({ coordinator } = startCaptures(network, { files: { ...linuxFiles, read: () => undefined } }));
     const refused = (await capture({ port: 81 })).explanation;
     expect(refused).to.include({ kind: "last-seen", container: WEB[4] });
     expect(refused.cause).to.include("is a TCP reset");
@@ -412,7 +414,7 @@ describe("kernel evidence", () => {
   });
 
   it("reports a peer without the method, and claims nothing about it", async () => {
-    const agents = network.startAgents();
+    const agents = startCaptures(network);
     ({ coordinator } = agents);
     agents.n2.stopServing();
     network.run("n2", "ip6tables-nft -P FORWARD DROP");
@@ -423,7 +425,7 @@ describe("kernel evidence", () => {
 
   it("limits concurrent captures, ends them at the time limit, and binds them to their caller", async () => {
     const clock = fakeClock();
-    const { sessions } = network.startAgents({ clock }).n2;
+    const { sessions } = startCaptures(network, { clock }).n2;
     const before = listTables();
     const start = () => sessions.start({ flow: IDLE_FLOW, servers: [WEB[4]], durationMs: 1000 }, "n1");
     const [first = "", second = ""] = await Promise.all([1, 2, 3, 4].map(start));

@@ -4,10 +4,26 @@ import { findMesosAgentPort, type MesosAgentSettings } from "../../lib/mesos-age
 import { readBlockedServices } from "../../overlay/blocked-services.ts";
 import { ISOLATION_TABLE } from "../../overlay/isolation.ts";
 import { isEmpty } from "../../overlay/plan.ts";
-import { addAddresses } from "../support/closed-network.ts";
+import { addAddresses, addDockerContainer, getHosts } from "../support/closed-network.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
-import { TENANT_PORT, TENANTS, TenantNetwork } from "../support/tenant-network.ts";
+import {
+  addServingBridgeContainer,
+  addServingMachine,
+  addTenantHosts,
+  announceTask,
+  ensureTenant,
+  expectOutcomes,
+  getConnections,
+  getNode,
+  publishPort,
+  restrictOverlays,
+  serveGreeting,
+  TENANT_PORT,
+  TENANTS,
+  waitForContainers,
+} from "../support/tenant-network.ts";
 import { setBridgedFirewall } from "../support/vip-network.ts";
 import { type Peer, startPeer } from "../support/vip-peers.ts";
 import { PROBE_MS, until } from "../support/wait.ts";
@@ -15,14 +31,14 @@ import { PROBE_MS, until } from "../support/wait.ts";
 const UNRESTRICTED = { open: {}, red: {}, blue: {} };
 
 describe("isolated overlays", () => {
-  let network: TenantNetwork;
+  let network: NamespaceLab;
   let stranger: Container;
   let local: Container;
   let routed: Container;
   let docker: Container;
   let settings: MesosAgentSettings = {};
   const peers: Peer[] = [];
-  const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
+  const on = (node: number, overlay: string, index?: number) => ensureTenant(network, node, overlay, index);
   const peerIn = async ({ kernel }: Container) => {
     const peer = await startPeer(kernel);
     peers.push(peer);
@@ -31,12 +47,13 @@ describe("isolated overlays", () => {
 
   before(async function () {
     needsRoot.call(this);
-    network = new TenantNetwork(TENANTS, undefined, () => ({ mesosAgent: findMesosAgentPort(settings) }));
-    stranger = network.addMachine();
-    local = network.addBridgeContainer(1);
-    routed = network.addBridgeContainer(2, false);
-    docker = network.serve(network.addDockerContainer("red"));
-    await network.waitFor([
+    network = new NamespaceLab();
+    addTenantHosts(network, TENANTS, undefined, () => ({ mesosAgent: findMesosAgentPort(settings) }));
+    stranger = addServingMachine(network);
+    local = addServingBridgeContainer(network, 1);
+    routed = addServingBridgeContainer(network, 2, false);
+    docker = serveGreeting(network, addDockerContainer(network, "red"));
+    await waitForContainers(network, [
       docker,
       on(1, "red", 2),
       ...[1, 2].flatMap((node) => Object.keys(TENANTS).map((name) => on(node, name))),
@@ -45,7 +62,7 @@ describe("isolated overlays", () => {
   afterEach(async () => {
     await Promise.all(peers.splice(0).map((peer) => peer.stop()));
     settings = {};
-    network?.restrict(TENANTS);
+    if (network !== undefined) restrictOverlays(network, TENANTS);
   });
   after(() => network?.close());
 
@@ -57,22 +74,22 @@ describe("isolated overlays", () => {
       const [client, agent] = [on(1, "red", 2), { addresses: ["10.0.0.1"] }];
       const configure = (host: string, mesos_agent_access: string): void => {
         settings = { mesos_agent: `http://${host}:${TENANT_PORT}`, mesos_agent_access };
-        network.restrict({ ...UNRESTRICTED, red });
+        restrictOverlays(network, { ...UNRESTRICTED, red });
       };
       configure("10.0.0.1", "closed");
-      await network.expect({ closed: [client, network.node(1), refused] });
-      expect(readBlockedServices(network.node(1).kernel.nftables)).to.deep.equal([
+      await expectOutcomes({ closed: [client, getNode(network, 1), refused] });
+      expect(readBlockedServices(getNode(network, 1).kernel.nftables)).to.deep.equal([
         { ip: parseIp("10.0.0.1"), protocol: "tcp", port: TENANT_PORT },
       ]);
       configure("10.0.0.1", "open");
-      await network.expect({
+      await expectOutcomes({
         open: [client, agent, "passes"],
         "other address": [client, { addresses: ["fd00::1"] }, refused],
       });
       configure("node", "open");
-      await network.expect({
-        "own host": [client, network.node(1), "passes"],
-        "other host": [client, network.node(2), refused],
+      await expectOutcomes({
+        "own host": [client, getNode(network, 1), "passes"],
+        "other host": [client, getNode(network, 2), refused],
       });
     });
   }
@@ -80,14 +97,14 @@ describe("isolated overlays", () => {
   for (const isBridgeFiltered of [false, true]) {
     describe(`with bridge-nf-call-iptables and -ip6tables at ${Number(isBridgeFiltered)}`, () => {
       before(() => {
-        for (const node of [1, 2]) setBridgedFirewall(network.node(node).kernel, isBridgeFiltered);
+        for (const node of [1, 2]) setBridgedFirewall(getNode(network, node).kernel, isBridgeFiltered);
       });
 
       for (const node of [1, 2]) {
         it(`admit only their own containers and the nodes on ${node === 1 ? "the same" : "another"} host`, () =>
-          network.expect({
+          expectOutcomes({
             "own overlay": [on(1, "red", 2), on(node, "red"), "passes"],
-            "host process": [network.node(1), on(node, "red"), "passes"],
+            "host process": [getNode(network, 1), on(node, "red"), "passes"],
             "other isolated overlay": [on(1, "blue"), on(node, "red"), "refused"],
             "open overlay": [on(1, "open"), on(node, "red"), "refused"],
             "local network": [local, on(node, "red"), "refused"],
@@ -97,7 +114,7 @@ describe("isolated overlays", () => {
       }
 
       it("connect the Docker half and the CNI half of a subnet", () =>
-        network.expect({
+        expectOutcomes({
           "Docker to CNI": [docker, on(1, "red"), "passes"],
           "CNI to Docker": [on(1, "red"), docker, "passes"],
           "CNI on another host to Docker": [on(2, "red"), docker, "passes"],
@@ -108,15 +125,15 @@ describe("isolated overlays", () => {
 
       it("let new neighbors find each other", async () => {
         const index = isBridgeFiltered ? 10 : 12;
-        await network.waitFor([on(1, "red", index), on(1, "red", index + 1)]);
-        await network.expect({ neighbor: [on(1, "red", index), on(1, "red", index + 1), "passes"] });
+        await waitForContainers(network, [on(1, "red", index), on(1, "red", index + 1)]);
+        await expectOutcomes({ neighbor: [on(1, "red", index), on(1, "red", index + 1), "passes"] });
       });
 
       it("keep their containers from the hosts, the outside and other networks", () =>
-        network.expect({
-          "own host": [on(1, "red"), network.node(1), "refused"],
+        expectOutcomes({
+          "own host": [on(1, "red"), getNode(network, 1), "refused"],
           gateway: [on(1, "red"), { addresses: ["10.65.0.1", "fd01:2::1"] }, "refused"],
-          "other host": [on(1, "red"), network.node(2), "refused"],
+          "other host": [on(1, "red"), getNode(network, 2), "refused"],
           outside: [on(1, "red"), stranger, "refused"],
           "local network": [on(1, "red"), local, "refused"],
           "open overlay": [on(1, "red"), on(1, "open"), "refused"],
@@ -126,19 +143,19 @@ describe("isolated overlays", () => {
       it("serve published ports to every client that can reach the host", async () => {
         const port = 8000 + Number(isBridgeFiltered);
         const index = 3 + Number(isBridgeFiltered);
-        for (const node of [1, 2]) network.publish(node, on(node, "red", index), port);
-        await network.waitFor([on(1, "red", index), on(2, "red", index)]);
-        await network.expect({
-          "own overlay": [on(1, "red"), network.node(1), "passes", port],
-          "other isolated overlay": [on(1, "blue"), network.node(1), "passes", port],
-          "open overlay": [on(1, "open"), network.node(1), "passes", port],
-          "local network": [local, network.node(1), "passes", port],
-          stranger: [stranger, network.node(1), "passes", port],
-          "own overlay, other host": [on(1, "red"), network.node(2), "refused", port],
-          "other isolated overlay, other host": [on(1, "blue"), network.node(2), "refused", port],
-          "open overlay, other host": [on(1, "open"), network.node(2), "passes", port],
-          "local network, other host": [local, network.node(2), "passes", port],
-          "stranger, other host": [stranger, network.node(2), "passes", port],
+        for (const node of [1, 2]) publishPort(network, node, on(node, "red", index), port);
+        await waitForContainers(network, [on(1, "red", index), on(2, "red", index)]);
+        await expectOutcomes({
+          "own overlay": [on(1, "red"), getNode(network, 1), "passes", port],
+          "other isolated overlay": [on(1, "blue"), getNode(network, 1), "passes", port],
+          "open overlay": [on(1, "open"), getNode(network, 1), "passes", port],
+          "local network": [local, getNode(network, 1), "passes", port],
+          stranger: [stranger, getNode(network, 1), "passes", port],
+          "own overlay, other host": [on(1, "red"), getNode(network, 2), "refused", port],
+          "other isolated overlay, other host": [on(1, "blue"), getNode(network, 2), "refused", port],
+          "open overlay, other host": [on(1, "open"), getNode(network, 2), "passes", port],
+          "local network, other host": [local, getNode(network, 2), "passes", port],
+          "stranger, other host": [stranger, getNode(network, 2), "passes", port],
         });
       });
     });
@@ -146,16 +163,17 @@ describe("isolated overlays", () => {
 
   it("reach the DNS addresses on the DNS port only", async () => {
     const dns = { addresses: ["198.51.100.1", "fd01:d::c633:6401"] };
-    const { kernel } = network.node(1);
+    const { kernel } = getNode(network, 1);
     kernel.apply(addAddresses("lo", ["198.51.100.1/32", "fd01:d::c633:6401/128"]));
     const server = kernel.enter(() => Bun.listen({ hostname: "::", port: 53, socket: { data() {} } }));
-    await network
-      .expect({ dns: [on(1, "red"), dns, "passes", 53], "another port": [on(1, "red"), dns, "refused"] })
-      .finally(() => server.stop(true));
+    await expectOutcomes({
+      dns: [on(1, "red"), dns, "passes", 53],
+      "another port": [on(1, "red"), dns, "refused"],
+    }).finally(() => server.stop(true));
   });
 
   it("refuse on the server's node what a node without the rules sends", async () => {
-    network.restrict(UNRESTRICTED, [2]);
+    restrictOverlays(network, UNRESTRICTED, [2]);
     // The refusal must reach a source that is not masqueraded.
     const routes = [
       ["172.17.0.99/32", "44.128.0.2"],
@@ -165,10 +183,10 @@ describe("isolated overlays", () => {
       gateway: parseIp(gateway),
       dev: "vtep1024",
     }));
-    network.node(1).kernel.apply(routes.map((route) => ({ do: "route.add", route })));
-    await network.expect({
+    getNode(network, 1).kernel.apply(routes.map((route) => ({ do: "route.add", route })));
+    await expectOutcomes({
       "own overlay": [on(2, "red"), on(1, "red"), "passes"],
-      "host process": [network.node(2), on(1, "red"), "passes"],
+      "host process": [getNode(network, 2), on(1, "red"), "passes"],
       "other isolated overlay": [on(2, "blue"), on(1, "red"), "refused"],
       "open overlay": [on(2, "open"), on(1, "red"), "refused"],
       "local network": [routed, on(1, "red"), "refused"],
@@ -194,7 +212,7 @@ describe("isolated overlays", () => {
   });
 
   it("end forbidden connections, and only those, when they become isolated", async () => {
-    network.restrict(UNRESTRICTED);
+    restrictOverlays(network, UNRESTRICTED);
     const [red, open, server] = await Promise.all([on(1, "red"), on(1, "open"), on(2, "red")].map(peerIn));
     const dial = (peer: Peer | undefined, { addresses }: Container) =>
       Promise.all(addresses.map((address) => peer?.open("tcp", { address, port: TENANT_PORT })));
@@ -202,13 +220,13 @@ describe("isolated overlays", () => {
     const cut = [
       await dial(open, on(2, "red")),
       await dial(red, on(1, "blue")),
-      await dial(red, network.node(1)),
+      await dial(red, getNode(network, 1)),
     ].flat();
     const target = { protocol: "udp", address: "10.65.1.2", port: 5001 } as const;
     await server?.serve(target);
     const flow = await open?.open("udp", target);
     expect(await flow?.exchange("before")).to.include("before");
-    network.restrict(TENANTS);
+    restrictOverlays(network, TENANTS);
     for (const connection of cut) expect(await connection?.exchange("after")).to.equal("closed");
     for (const connection of kept) expect(await connection?.exchange("after")).to.equal("after");
     expect(await flow?.exchange("after", PROBE_MS)).to.equal("timeout");
@@ -220,9 +238,9 @@ describe("isolated overlays", () => {
     internal: { closed: true, internal: true },
   })) {
     it(`end connections after a repair even if the server sends first (${kind})`, async () => {
-      for (const socket of network.connections) socket.terminate();
-      await until(() => network.connections.size === 0, "the end of earlier connections");
-      network.restrict(UNRESTRICTED);
+      for (const socket of getConnections(network)) socket.terminate();
+      await until(() => getConnections(network).size === 0, "the end of earlier connections");
+      restrictOverlays(network, UNRESTRICTED);
       const [inside, outside] = await Promise.all([on(1, "red"), local].map(peerIn));
       const dial = (peer: Peer | undefined, address: string) => peer?.open("tcp", { address, port: TENANT_PORT });
       const tracked = [
@@ -233,28 +251,28 @@ describe("isolated overlays", () => {
       // Without its entry, conntrack takes the host for the client of this connection.
       const untracked = await dial(inside, "10.65.0.1");
       const forget = ["conntrack", "--delete", "--orig-dst", "10.65.0.1"];
-      expect(network.node(1).kernel.enter(() => Bun.spawnSync(forget)).success).to.equal(true);
-      network.restrict({ ...UNRESTRICTED, red });
-      expect(network.connections.size).to.equal(4);
-      for (const socket of network.connections) socket.write("secret\n");
-      await until(() => network.connections.size === 0, "resets for all servers");
+      expect(getNode(network, 1).kernel.enter(() => Bun.spawnSync(forget)).success).to.equal(true);
+      restrictOverlays(network, { ...UNRESTRICTED, red });
+      expect(getConnections(network).size).to.equal(4);
+      for (const socket of getConnections(network)) socket.write("secret\n");
+      await until(() => getConnections(network).size === 0, "resets for all servers");
       for (const connection of [...tracked, untracked]) expect(await connection?.exchange("more")).to.equal("closed");
     });
   }
 
   it("repair a changed set of shared services, and are otherwise left alone", () => {
-    const { nftables } = network.node(1).kernel;
-    network.setTask(on(1, "red"), { balance: { shared: "true" } });
+    const { nftables } = getNode(network, 1).kernel;
+    announceTask(network, on(1, "red"), { balance: { shared: "true" } });
     const list = () => nftables.table("inet", ISOLATION_TABLE);
     const listing = list();
     expect(listing).to.include("10.65.0.2 . tcp . 8080").and.include("fd01:2::2 . tcp . 8080");
-    expect(isEmpty(network.hosts.reconcile(1).plan)).to.equal(true);
+    expect(isEmpty(getHosts(network).reconcile(1).plan)).to.equal(true);
     for (const damage of [
       "flush set inet dcos_overlay shared6",
       "add element inet dcos_overlay direct4 { 10.0.0.1 . tcp . 22 }",
     ]) {
       nftables.run([damage]);
-      network.hosts.reconcile(1);
+      getHosts(network).reconcile(1);
       expect(list()).to.equal(listing);
     }
   });

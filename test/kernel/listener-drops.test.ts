@@ -1,20 +1,15 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import { listListeningSockets } from "../../diagnosis/agent/containers.ts";
 import { ClientSocket } from "../../kernel/client-socket.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { parseIp } from "../../lib/address.ts";
-import { Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS } from "../support/wait.ts";
 
 describe("a listener's dropped connections", () => {
   it("exclude handshakes that the client resets", async function () {
     if (process.getuid?.() !== 0) skipBecause(this, "needs root");
-    const directory = mkdtempSync(join(tmpdir(), "dcos-net-listener-"));
-    const namespaces = new Namespaces(openLinux(), directory);
+    const namespaces = new NamespaceLab();
     try {
       const { kernel } = namespaces.open("host");
       kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
@@ -29,7 +24,6 @@ describe("a listener's dropped connections", () => {
       expect(listeners).to.deep.equal([{ port: 80, overflow: undefined }]);
     } finally {
       namespaces.close();
-      rmSync(directory, { recursive: true });
     }
   });
 });

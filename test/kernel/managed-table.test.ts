@@ -1,15 +1,11 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { probe } from "../../kernel/probe.ts";
 import { createIpvsFirewall } from "../../l4lb/dataplanes/ipvs-firewall.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
 import { REPLY_MS } from "../support/wait.ts";
@@ -29,15 +25,10 @@ describe("a managed table", () => {
 
   beforeEach(function () {
     needsRoot.call(this);
-    const [machine, directory] = [openLinux(), mkdtempSync(join(tmpdir(), "managed-"))];
-    const namespaces = new Namespaces(machine, directory);
+    const namespaces = new NamespaceLab();
     kernel = namespaces.open("host").kernel;
     ruleset = new Ruleset(kernel);
-    close = () => {
-      namespaces.close();
-      machine.close();
-      rmSync(directory, { recursive: true });
-    };
+    close = () => namespaces.close();
   });
   afterEach(() => close());
 

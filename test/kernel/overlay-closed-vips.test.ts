@@ -6,7 +6,15 @@ import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { bpfSandboxUnavailable, openBpfSandbox } from "../support/bpf-sandbox.ts";
-import { ClosedNetwork, expectReached } from "../support/closed-network.ts";
+import {
+  addOverlayHosts,
+  connectOverlay,
+  ensureContainer,
+  expectReached,
+  getHosts,
+  restrictRoutes,
+} from "../support/closed-network.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 import type { Container, TestNamespace } from "../support/overlay-network.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
@@ -17,7 +25,7 @@ const VIPS = ["11.0.0.1", "fd11::1"];
 const OVERLAYS = ["dcos", "front", "inner"];
 
 describe("virtual IPs and closed overlays", () => {
-  let network: ClosedNetwork;
+  let network: NamespaceLab;
   let node: Kernel;
   /** The backends by name. Backend number N serves port N + 1 of the virtual IPs. */
   const backends = new Map<string, Container>();
@@ -26,22 +34,24 @@ describe("virtual IPs and closed overlays", () => {
 
   before(async function () {
     needsRoot.call(this);
-    network = new ClosedNetwork();
-    node = network.hosts.node(1).kernel;
-    clients.set("host", network.hosts.node(1));
+    network = new NamespaceLab();
+    addOverlayHosts(network);
+    node = getHosts(network).node(1).kernel;
+    clients.set("host", getHosts(network).node(1));
     for (const overlay of OVERLAYS) {
-      clients.set(overlay, network.container(1, overlay, 1));
-      for (const number of [1, 2]) backends.set(`${overlay} on ${number}`, network.container(number, overlay, 2));
+      clients.set(overlay, ensureContainer(network, 1, overlay, 1));
+      for (const number of [1, 2])
+        backends.set(`${overlay} on ${number}`, ensureContainer(network, number, overlay, 2));
     }
     // The backend's default route is on the overlay of one of the clients.
-    backends.set("back on 1", network.connect(network.container(1, "front", 3), 1, "back", 3));
+    backends.set("back on 1", connectOverlay(network, ensureContainer(network, 1, "front", 3), 1, "back", 3));
     for (const inner of [
-      network.container(1, "inner", 1),
-      network.container(1, "inner", 2),
-      network.container(2, "inner", 2),
+      ensureContainer(network, 1, "inner", 1),
+      ensureContainer(network, 1, "inner", 2),
+      ensureContainer(network, 2, "inner", 2),
     ])
-      network.restrictRoutes(inner, ["10.67.0.0/16", "fd01:4::/64", "11.0.0.0/8", "fd11::/64"]);
-    await expectReached(Object.fromEntries([...backends].map(([name, to]) => [name, [network.hosts.node(1), to]])));
+      restrictRoutes(inner, ["10.67.0.0/16", "fd01:4::/64", "11.0.0.0/8", "fd11::/64"]);
+    await expectReached(Object.fromEntries([...backends].map(([name, to]) => [name, [getHosts(network).node(1), to]])));
     for (const [name, { kernel }] of backends) {
       const socket = { open: (client: Bun.Socket) => void client.end(`${name.replaceAll(" ", "_")} - -\n`), data() {} };
       listeners.push(kernel.enter(() => Bun.listen({ hostname: "::", port: BACKEND_PORT, socket })));
@@ -49,7 +59,7 @@ describe("virtual IPs and closed overlays", () => {
   });
   after(() => {
     for (const listener of listeners) listener.stop(true);
-    network?.hosts.close();
+    network?.close();
   });
 
   /** Connects each client to each backend over IPv4 and IPv6, and returns the pairs that failed. */

@@ -6,7 +6,20 @@ import { parsePrefix } from "../../lib/address.ts";
 import { createOverlayReconciler } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
-import { addAddresses, ClosedNetwork, expectBlocked, expectReached } from "../support/closed-network.ts";
+import {
+  addAddresses,
+  addBridgeContainer,
+  addMachine,
+  addOverlayHosts,
+  connectOverlay,
+  ensureContainer,
+  expectBlocked,
+  expectReached,
+  getCluster,
+  getHosts,
+  restrictRoutes,
+} from "../support/closed-network.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
 import { setBridgedFirewall } from "../support/vip-network.ts";
@@ -17,20 +30,21 @@ const NODE2 = { addresses: ["10.0.0.2", "fd00::2"] };
 const DNS = { addresses: ["198.51.100.1", "fd01:d::c633:6401"] };
 
 describe("closed and internal overlays", () => {
-  let network: ClosedNetwork;
+  let network: NamespaceLab;
   let machine: Container;
   let bridged: Container;
-  const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
-  const host = (number: number) => network.hosts.node(number);
+  const on = (node: number, overlay: string, index?: number) => ensureContainer(network, node, overlay, index);
+  const host = (number: number) => getHosts(network).node(number);
 
   before(function () {
     needsRoot.call(this);
-    network = new ClosedNetwork();
-    machine = network.addMachine();
-    bridged = network.addBridgeContainer();
+    network = new NamespaceLab();
+    addOverlayHosts(network);
+    machine = addMachine(network);
+    bridged = addBridgeContainer(network);
     host(1).kernel.apply(addAddresses("lo", ["198.51.100.1/32", "fd01:d::c633:6401/128"]));
   });
-  after(() => network?.hosts.close());
+  after(() => network?.close());
 
   it("connect their own containers, the outside and host processes", () =>
     expectReached({
@@ -77,8 +91,8 @@ describe("closed and internal overlays", () => {
   });
 
   it("let other nodes reach a container that has no route back, or several interfaces", async () => {
-    network.restrictRoutes(on(1, "inner", 4), ["10.67.0.0/16", "fd01:4::/64"]);
-    const both = network.connect(on(1, "front", 5), 1, "back", 5);
+    restrictRoutes(on(1, "inner", 4), ["10.67.0.0/16", "fd01:4::/64"]);
+    const both = connectOverlay(network, on(1, "front", 5), 1, "back", 5);
     await expectReached({
       "a node to an internal container": [host(2), on(1, "inner", 4)],
       "a node to the second interface": [host(2), both],
@@ -120,7 +134,7 @@ describe("closed and internal overlays", () => {
     const path = { "open to closed": [on(1, "dcos"), on(1, "front")] } as const;
     kernel.nftables.run(["flush ruleset"]);
     await expectReached(path);
-    network.hosts.reconcile(1);
+    getHosts(network).reconcile(1);
     await expectBlocked(path);
     const successor = createOverlayReconciler({
       kernel,
@@ -128,10 +142,10 @@ describe("closed and internal overlays", () => {
       metrics: newOverlayMetrics(),
       cni: undefined,
     });
-    successor.reconcile(network.cluster, "n1", false);
+    successor.reconcile(getCluster(network), "n1", false);
     await expectBlocked(path);
     await expectReached({ "across nodes": [on(1, "front"), on(2, "front")] });
-    expect(isEmpty(successor.reconcile(network.cluster, "n1").plan)).to.equal(true);
+    expect(isEmpty(successor.reconcile(getCluster(network), "n1").plan)).to.equal(true);
     expect(successor.hasDrift()).to.equal(false);
   });
 });

@@ -4,13 +4,24 @@ import { DIRECTIONS, type Endpoint, type Policy, type Workload } from "../../pol
 import type { DenialCount } from "../../policy/table/denial-sets.ts";
 import { PROTOCOL_NUMBER } from "../../policy/table/keys.ts";
 import { byLevel } from "../support/level.ts";
+import type { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
 import { GENERATED_PORTS, PolicyGenerator } from "../support/policy-generator.ts";
-import { PolicyNetwork, type TestTask } from "../support/policy-network.ts";
+import {
+  applyPolicies,
+  clearDenials,
+  createTask,
+  getNodeId,
+  openPolicyNetwork,
+  readDenials,
+  type TestTask,
+} from "../support/policy-network.ts";
 import type { Attempt } from "../support/policy-traffic.ts";
+import { getTraffic } from "../support/policy-traffic.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
+import { addServingMachine, getNode, waitForContainers } from "../support/tenant-network.ts";
 
 const ROUNDS = byLevel(12, 300);
 const BLOCKS = [
@@ -33,13 +44,13 @@ interface Path {
 }
 
 describe("policy in the kernel and in the evaluator", () => {
-  let network: PolicyNetwork;
+  let network: NamespaceLab;
   let tasks: TestTask[];
   let others: End[];
 
   before(async function () {
     needsRoot.call(this);
-    network = new PolicyNetwork();
+    network = openPolicyNetwork();
     const places = [
       [1, "open", 1],
       [1, "open", 2],
@@ -47,17 +58,17 @@ describe("policy in the kernel and in the evaluator", () => {
       [2, "open", 1],
       [2, "other", 1],
     ] as const;
-    tasks = places.map(([node, overlay, index]) => network.task(node, overlay, index, {}));
-    const machine = network.addMachine();
+    tasks = places.map(([node, overlay, index]) => createTask(network, node, overlay, index, {}));
+    const machine = addServingMachine(network);
     others = [
       ...[1, 2].map((number): End => {
-        const node = network.nodeId(number);
-        return { ...network.node(number), endpoint: (address) => ({ kind: "node", node, address }) };
+        const node = getNodeId(network, number);
+        return { ...getNode(network, number), endpoint: (address) => ({ kind: "node", node, address }) };
       }),
       { ...machine, endpoint: (address) => ({ kind: "external", address }) },
     ];
-    for (const host of [...tasks, ...others]) await network.traffic.serve(host, GENERATED_PORTS);
-    await network.waitFor([...tasks, machine]);
+    for (const host of [...tasks, ...others]) await getTraffic(network).serve(host, GENERATED_PORTS);
+    await waitForContainers(network, [...tasks, machine]);
   });
   after(() => network?.close());
 
@@ -98,14 +109,14 @@ describe("policy in the kernel and in the evaluator", () => {
       for (const at of [generator.pick([0, 1]), generator.pick([2, 3])]) policies[at] = generator.policy(`p${at}`);
       const changed = generator.pick([...workloads.keys()]);
       workloads[changed] = { ...(workloads[changed] as Workload), ...generator.identity() };
-      await network.apply([...policies], [...workloads]);
+      await applyPolicies(network, [...policies], [...workloads]);
 
       const judged = paths.flatMap((path) => judge(policies, path));
       const context = `round ${round}: ${JSON.stringify({ policies, workloads })}`;
       const attempts = judged.map(({ attempt }) => attempt);
-      for (const number of [1, 2]) network.clearDenials(number);
-      await network.traffic.expect(attempts, context);
-      const counted = new Set([1, 2].flatMap((number) => network.denials(number)).map(formatDenial));
+      for (const number of [1, 2]) clearDenials(network, number);
+      await getTraffic(network).expect(attempts, context);
+      const counted = new Set([1, 2].flatMap((number) => readDenials(network, number)).map(formatDenial));
       const uncounted = judged.flatMap(({ denials }) => denials).filter((denial) => !counted.has(denial));
       expect(uncounted, context).to.deep.equal([]);
       for (const { verdict } of judged) for (const each of DIRECTIONS) outcomes.add(`${each} ${verdict[each].outcome}`);

@@ -12,11 +12,30 @@ import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { pinIdentities } from "../../policy/table/pin-identities.ts";
 import type { Site } from "../../policy/table/site.ts";
 import { addAddresses } from "../support/closed-network.ts";
+import type { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
-import { DNS_ADDRESSES, PolicyNetwork, type TestTask } from "../support/policy-network.ts";
-import { type Attempt, attemptsTo, type Conversation, type Outcome } from "../support/policy-traffic.ts";
-import { TENANT_PORT } from "../support/tenant-network.ts";
+import {
+  changeTopology,
+  createTask,
+  DNS_ADDRESSES,
+  disableTableProtection,
+  enforceDocuments,
+  getPolicyTable,
+  openPolicyNetwork,
+  readDenials,
+  restartPolicyTable,
+  type TestTask,
+} from "../support/policy-network.ts";
+import { type Attempt, attemptsTo, type Conversation, getTraffic, type Outcome } from "../support/policy-traffic.ts";
+import {
+  addServingBridgeContainer,
+  ensureTenant,
+  getNode,
+  publishPort,
+  TENANT_PORT,
+  waitForContainers,
+} from "../support/tenant-network.ts";
 import { service } from "../support/vip-services.ts";
 import { retrySync, until } from "../support/wait.ts";
 
@@ -26,7 +45,7 @@ const FROM_WEB = { tasks: { name: "db" }, ingress: [{ from: [{ name: "web" }] }]
 const CLOSE_DB = { tasks: { name: "db" }, ingress: [] };
 
 describe("the policy table", () => {
-  let network: PolicyNetwork;
+  let network: NamespaceLab;
   /** `db` runs on node 1. The other lists have a task on the same bridge and a task on node 2. */
   let db: TestTask;
   let webs: [TestTask, TestTask];
@@ -37,25 +56,25 @@ describe("the policy table", () => {
 
   async function setUp(this: Mocha.Context): Promise<void> {
     needsRoot.call(this);
-    network = new PolicyNetwork({ open: {}, other: {}, front: { closed: true } });
+    network = openPolicyNetwork({ open: {}, other: {}, front: { closed: true } });
     const ports = [{ protocol: "tcp", container: TENANT_PORT, host: HOST_PORT, name: "sql" }] as const;
-    db = network.task(1, "open", 1, { name: "db", ports });
-    webs = [network.task(1, "open", 2, { name: "web" }), network.task(2, "open", 2, { name: "web" })];
-    blogs = [network.task(1, "open", 3, { name: "blog" }), network.task(2, "open", 3, { name: "blog" })];
+    db = createTask(network, 1, "open", 1, { name: "db", ports });
+    webs = [createTask(network, 1, "open", 2, { name: "web" }), createTask(network, 2, "open", 2, { name: "web" })];
+    blogs = [createTask(network, 1, "open", 3, { name: "blog" }), createTask(network, 2, "open", 3, { name: "blog" })];
     all = [db, ...webs, ...blogs];
-    for (const task of all) await network.traffic.serve(task, [80]);
-    network.publish(1, db, HOST_PORT);
-    bridged = network.addBridgeContainer(2);
-    const { kernel } = network.node(1);
+    for (const task of all) await getTraffic(network).serve(task, [80]);
+    publishPort(network, 1, db, HOST_PORT);
+    bridged = addServingBridgeContainer(network, 2);
+    const { kernel } = getNode(network, 1);
     const bridgePorts = kernel.links().filter(({ bridgePort }) => bridgePort !== undefined);
     kernel.apply(bridgePorts.map(({ name }) => ({ do: "port.set", dev: name, set: { hairpin: true } })));
-    await network.waitFor(all);
+    await waitForContainers(network, all);
   }
-  const check = (...attempts: Attempt[][]) => network.traffic.expect(attempts.flat());
+  const check = (...attempts: Attempt[][]) => getTraffic(network).expect(attempts.flat());
   const tcp = (name: string, from: Container, to: { addresses: readonly string[] }, port: number, outcome: Outcome) =>
     attemptsTo(name, from, to, port, outcome, ["tcp"]);
   const nft = (node: number, ...args: string[]) => {
-    const result = network.node(node).kernel.enter(() => Bun.spawnSync(["nft", ...args]));
+    const result = getNode(network, node).kernel.enter(() => Bun.spawnSync(["nft", ...args]));
     expect(result.exitCode, result.stderr.toString()).to.equal(0);
     return result.stdout.toString();
   };
@@ -70,20 +89,20 @@ describe("the policy table", () => {
     after(() => network?.close());
 
     it("allows the own node in, and only DNS and neighbor discovery out", async () => {
-      const node = network.node(1);
+      const node = getNode(network, 1);
       node.kernel.apply(
         addAddresses(
           "lo",
           DNS_ADDRESSES.map((ip) => `${ip}/${ip.includes(":") ? 128 : 32}`),
         ),
       );
-      await network.traffic.serve({ ...node, addresses: [...DNS_ADDRESSES, ...node.addresses] }, [53]);
-      await network.enforce([{ tasks: { name: "db" }, ingress: [], egress: [] }], all);
+      await getTraffic(network).serve({ ...node, addresses: [...DNS_ADDRESSES, ...node.addresses] }, [53]);
+      await enforceDocuments(network, [{ tasks: { name: "db" }, ingress: [], egress: [] }], all);
       for (const { kernel } of [db, node])
         kernel.enter(() => Bun.spawnSync(["ip", "-6", "neighbor", "flush", "nud", "reachable"]));
       await check(
         attemptsTo("own node", node, db, 80, "passes"),
-        attemptsTo("other node", network.node(2), db, 80, "refused"),
+        attemptsTo("other node", getNode(network, 2), db, 80, "refused"),
         attemptsTo("DNS", db, { addresses: DNS_ADDRESSES }, 53, "passes"),
         attemptsTo("port 53 of the node", db, node, 53, "refused"),
         tcp("another port of the DNS addresses", db, { addresses: DNS_ADDRESSES }, TENANT_PORT, "refused"),
@@ -91,13 +110,13 @@ describe("the policy table", () => {
     });
 
     it("lets executors register at the Mesos agent's port, and stay connected only if it is open", async () => {
-      const [own, other] = [network.node(1), network.node(2)];
+      const [own, other] = [getNode(network, 1), getNode(network, 2)];
       const [agent, otherAddress] = [{ addresses: ["10.0.0.1"] }, { addresses: ["fd00::1"] }];
-      await network.traffic.serve(own, [5051]);
+      await getTraffic(network).serve(own, [5051]);
       const configure = (mesos_agent: string, mesos_agent_access: string) => {
         const mesosAgent = findMesosAgentPort({ mesos_agent, mesos_agent_access });
-        network.changeTopology(1, ({ site }) => ({ site: { ...site, mesosAgent } }));
-        return network.enforce([{ tasks: { name: "db" }, egress: [] }], [db], [1]);
+        changeTopology(network, 1, ({ site }) => ({ site: { ...site, mesosAgent } }));
+        return enforceDocuments(network, [{ tasks: { name: "db" }, egress: [] }], [db], [1]);
       };
       try {
         await configure(`http://node:${TENANT_PORT}`, "closed");
@@ -126,10 +145,10 @@ describe("the policy table", () => {
     it("matches ICMP only with a rule without ports, and counts it with port 0", async () => {
       const [address = ""] = db.addresses;
       const rules = [{ from: [{ name: "web" }] }, { from: [{ name: "blog" }], ports: ["tcp", "udp"] }];
-      await network.enforce([{ tasks: { name: "db" }, ingress: rules }], all);
+      await enforceDocuments(network, [{ tasks: { name: "db" }, ingress: rules }], all);
       expect(db.addresses.map((each) => webs[1].ping(each))).to.deep.equal([true, true]);
       expect(blogs[0].ping(address, undefined, 0.1)).to.equal(false);
-      const counted = network.denials(1).find(({ protocol }) => protocol === 1);
+      const counted = readDenials(network, 1).find(({ protocol }) => protocol === 1);
       const key = { client: blogs[0].addresses[0], server: address, protocol: 1, port: 0 };
       expect(counted).to.deep.equal({ outcome: "refused", direction: "ingress", ...key, packets: 1 });
     });
@@ -142,52 +161,52 @@ describe("the policy table", () => {
         expect(found.map((each) => each?.tentative)).to.deep.equal([false, false]);
         return `${found[0] && formatIp(found[0].address.ip)}%eth0`;
       });
-      await network.enforce([{ tasks: { name: "absent" }, ingress: [], egress: [] }], all);
+      await enforceDocuments(network, [{ tasks: { name: "absent" }, ingress: [], egress: [] }], all);
       expect(blogs[0].ping(linkLocal)).to.equal(true);
       for (const document of [CLOSE_DB, { tasks: { name: "blog" }, egress: [] }]) {
-        await network.enforce([document], all);
+        await enforceDocuments(network, [document], all);
         expect(blogs[0].ping(linkLocal, undefined, 0.1)).to.equal(false);
       }
     });
 
     it("closes a container without an identity only where a policy could select it", async () => {
-      const [unknown, elsewhere] = [network.container(1, "open", 9), network.container(1, "other", 9)];
-      await network.enforce([], all);
-      await network.waitFor([unknown, elsewhere]);
-      await network.enforce([{ tasks: { name: "x", network: "open" }, ingress: [], egress: [] }], all);
+      const [unknown, elsewhere] = [ensureTenant(network, 1, "open", 9), ensureTenant(network, 1, "other", 9)];
+      await enforceDocuments(network, [], all);
+      await waitForContainers(network, [unknown, elsewhere]);
+      await enforceDocuments(network, [{ tasks: { name: "x", network: "open" }, ingress: [], egress: [] }], all);
       await check(
         ...webs.map((web) => tcp("to unknown", web, unknown, TENANT_PORT, "dropped")),
-        ...[...webs, network.node(1)].map((to) => tcp("from unknown", unknown, to, TENANT_PORT, "dropped")),
-        tcp("health check", network.node(1), unknown, TENANT_PORT, "passes"),
+        ...[...webs, getNode(network, 1)].map((to) => tcp("from unknown", unknown, to, TENANT_PORT, "dropped")),
+        tcp("health check", getNode(network, 1), unknown, TENANT_PORT, "passes"),
         tcp("to another network", webs[1], elsewhere, TENANT_PORT, "passes"),
         tcp("from another network", elsewhere, webs[1], TENANT_PORT, "passes"),
       );
-      await network.enforce([{ mode: "audit", tasks: {}, ingress: [], egress: [] }], all);
+      await enforceDocuments(network, [{ mode: "audit", tasks: {}, ingress: [], egress: [] }], all);
       await check(tcp("under an audit", unknown, db, TENANT_PORT, "passes"));
     });
 
     it("lets a client connect whose identity arrives after its first packet", async () => {
       const others = all.filter((task) => task !== webs[1]);
-      await network.enforce([FROM_WEB], all, [2]);
-      await network.enforce([FROM_WEB], others, [1]);
+      await enforceDocuments(network, [FROM_WEB], all, [2]);
+      await enforceDocuments(network, [FROM_WEB], others, [1]);
       const connecting = check(tcp("early client", webs[1], db, 80, "passes"));
-      const isDropped = (address: string) => network.denials(1).some(({ client }) => client === address);
+      const isDropped = (address: string) => readDenials(network, 1).some(({ client }) => client === address);
       await until(() => webs[1].addresses.every(isDropped), "the first packets");
-      const [{ change } = { change: undefined }] = await network.enforce([FROM_WEB], all, [1]);
+      const [{ change } = { change: undefined }] = await enforceDocuments(network, [FROM_WEB], all, [1]);
       await connecting;
       expect(change?.addedChains).to.deep.equal([]);
     });
 
     it("judges the real client of a virtual IP and of a host port", async () => {
-      const closedWeb = network.task(2, "front", 1, { name: "web" });
-      const closedBlog = network.task(2, "front", 2, { name: "blog" });
+      const closedWeb = createTask(network, 2, "front", 1, { name: "web" });
+      const closedBlog = createTask(network, 2, "front", 2, { name: "blog" });
       const tasks = [...all, closedWeb, closedBlog];
-      await network.enforce([], tasks);
-      await network.waitFor([closedWeb, closedBlog]);
-      const planes = [1, 2].map((number) => openNftablesDataplane(network.node(number).kernel, systemClock));
+      await enforceDocuments(network, [], tasks);
+      await waitForContainers(network, [closedWeb, closedBlog]);
+      const planes = [1, 2].map((number) => openNftablesDataplane(getNode(network, number).kernel, systemClock));
       const services = VIP.addresses.map((vip, at) => service(`tcp [${vip}]:80`, db.addresses.slice(at, at + 1)));
       // The test cluster has no tunnel route to the IPv6 addresses of its nodes.
-      const node = { addresses: network.node(1).addresses.slice(0, 1) };
+      const node = { addresses: getNode(network, 1).addresses.slice(0, 1) };
       const paths = (from: Container, outcome: Outcome) => [
         ...tcp("virtual IP", from, VIP, 80, outcome),
         ...tcp("host port", from, node, HOST_PORT, outcome),
@@ -198,13 +217,13 @@ describe("the policy table", () => {
           plane.apply(planServices(plane.read(), services));
         }
         const ingress = [{ from: [{ name: "web" }, "nodes"], ports: ["tcp/sql"] }];
-        await network.enforce([{ tasks: { name: "db" }, ingress }], tasks);
+        await enforceDocuments(network, [{ tasks: { name: "db" }, ingress }], tasks);
         await check(
-          ...[...webs, closedWeb, db, network.node(2)].map((from) => paths(from, "passes")),
+          ...[...webs, closedWeb, db, getNode(network, 2)].map((from) => paths(from, "passes")),
           ...[...blogs, closedBlog].map((from) => paths(from, "refused")),
         );
         const toDb = { tasks: { name: "web" }, egress: [{ to: [{ name: "db" }], ports: [`tcp/${TENANT_PORT}`] }] };
-        await network.enforce([toDb, { tasks: { name: "blog" }, egress: [{ to: ["nodes"] }] }], tasks);
+        await enforceDocuments(network, [toDb, { tasks: { name: "blog" }, egress: [{ to: ["nodes"] }] }], tasks);
         await check(
           ...webs.flatMap((from) => [paths(from, "passes"), tcp("the node", from, node, TENANT_PORT, "refused")]),
           ...blogs.flatMap((from) => [paths(from, "refused"), tcp("the node", from, node, TENANT_PORT, "passes")]),
@@ -218,15 +237,15 @@ describe("the policy table", () => {
     });
 
     it("does not mistake a masqueraded container of a local network for its node", async () => {
-      const node = { addresses: network.node(1).addresses.slice(0, 1) };
+      const node = { addresses: getNode(network, 1).addresses.slice(0, 1) };
       const paths = (outcome: Outcome) => [
         ...tcp("direct", bridged, db, TENANT_PORT, outcome),
         ...tcp("host port", bridged, node, HOST_PORT, outcome),
       ];
       const fromNodes = { tasks: { name: "db" }, ingress: [{ from: ["nodes"] }] };
-      await network.enforce([fromNodes], all);
-      await check(paths("dropped"), tcp("the node", network.node(2), db, TENANT_PORT, "passes"));
-      await network.enforce([fromNodes, { tasks: { name: "db" }, ingress: [{ ports: ["tcp/sql"] }] }], all);
+      await enforceDocuments(network, [fromNodes], all);
+      await check(paths("dropped"), tcp("the node", getNode(network, 2), db, TENANT_PORT, "passes"));
+      await enforceDocuments(network, [fromNodes, { tasks: { name: "db" }, ingress: [{ ports: ["tcp/sql"] }] }], all);
       await check(paths("passes"), attemptsTo("another port", bridged, db, 80, "dropped"));
     });
 
@@ -247,26 +266,26 @@ describe("the policy table", () => {
           const documents = [narrow, broad].filter((document) => document !== undefined);
           const enforced = documents.filter(({ mode }) => mode === "enforce").map(({ ingress }) => ingress);
           const isAllowed = enforced.length === 0 || enforced.includes(rules.allows);
-          await network.enforce(documents, all);
+          await enforceDocuments(network, documents, all);
           const expected = isAllowed ? "passes" : "dropped";
           const attempt = { from: bridged, address, protocol: "udp", port: 80, expected } as const;
-          await network.traffic.expect([attempt], JSON.stringify(documents));
+          await getTraffic(network).expect([attempt], JSON.stringify(documents));
         }
       }
     });
 
     it("still refuses when a denial set is full", async () => {
-      await network.enforce([CLOSE_DB], all);
+      await enforceDocuments(network, [CLOSE_DB], all);
       const socket = await blogs[0].kernel.enter(() => Bun.udpSocket({ hostname: "0.0.0.0" }));
       for (let port = 1000; port < 1100 + DENIAL_SET_SIZE; port++) socket.send("x", port, db.addresses[0] ?? "");
       socket.close();
-      const counted = network
-        .denials(1)
-        .filter(({ direction, server }) => direction === "ingress" && !server.includes(":"));
+      const counted = readDenials(network, 1).filter(
+        ({ direction, server }) => direction === "ingress" && !server.includes(":"),
+      );
       expect(counted.length).to.be.within(DENIAL_SET_SIZE - 10, DENIAL_SET_SIZE + 10);
-      const late = network.task(2, "open", 20, { name: "late" });
-      await network.enforce([CLOSE_DB], [...all, late]);
-      await network.waitFor([late]);
+      const late = createTask(network, 2, "open", 20, { name: "late" });
+      await enforceDocuments(network, [CLOSE_DB], [...all, late]);
+      await waitForContainers(network, [late]);
       await check(attemptsTo("a client that is not counted", late, db, 80, "refused"));
     });
   });
@@ -283,7 +302,7 @@ describe("the policy table", () => {
       );
       const open = async (from: Container, address: string, { protocol, sender }: (typeof kinds)[number]) => {
         const name = `${protocol} from ${from.addresses[0]} to ${address}, ${sender} first`;
-        const conversation: Conversation = await network.traffic.converse(protocol, from, {
+        const conversation: Conversation = await getTraffic(network).converse(protocol, from, {
           kernel,
           address,
           port: port++,
@@ -315,21 +334,21 @@ describe("the policy table", () => {
 
     it("ends revoked connections whichever end sends next, and keeps the others", async () => {
       const toAll = { tasks: { name: "db" }, egress: [{}] };
-      await network.enforce([toAll], all);
+      await enforceDocuments(network, [toAll], all);
       const [kept, revoked] = [await converseAll(webs, db), await converseAll(blogs, db)];
-      const outgoing = [...(await converseAll([db], webs[1])), ...(await converseAll([db], network.node(1)))];
-      await network.enforce([toAll, FROM_WEB], all);
+      const outgoing = [...(await converseAll([db], webs[1])), ...(await converseAll([db], getNode(network, 1)))];
+      await enforceDocuments(network, [toAll, FROM_WEB], all);
       await Promise.all([expectEnded(revoked), expectAlive([...kept, ...outgoing])]);
-      await network.enforce([{ ...toAll, egress: [] }, FROM_WEB], all);
+      await enforceDocuments(network, [{ ...toAll, egress: [] }, FROM_WEB], all);
       await Promise.all([expectEnded(outgoing), expectAlive(kept)]);
       const relabeled = webs.map((web) => ({ ...web, workload: { ...web.workload, name: "blog" } }));
-      await network.enforce([FROM_WEB], [db, ...relabeled]);
+      await enforceDocuments(network, [FROM_WEB], [db, ...relabeled]);
       await expectEnded(kept);
     });
 
     it("resets both ends of a revoked connection to a host port", async () => {
-      await network.enforce([FROM_WEB], all);
-      const [address = "", via = ""] = [db.addresses[0], network.node(1).addresses[0]];
+      await enforceDocuments(network, [FROM_WEB], all);
+      const [address = "", via = ""] = [db.addresses[0], getNode(network, 1).addresses[0]];
       const connections: Open = [];
       for (const from of webs) {
         for (const sender of ["client", "server"] as const) {
@@ -339,30 +358,30 @@ describe("the policy table", () => {
             `chain ${name} { type nat hook ${name} priority ${priority}; ${rule}; };`;
           const masquerade = chain("postrouting", 99, "ct status dnat iif 0 masquerade");
           nft(1, `table inet p${target.port} { ${chain("prerouting", -100, redirect)} ${masquerade} }`);
-          const conversation = await network.traffic.converse("tcp", from, target, { ...target, address: via });
+          const conversation = await getTraffic(network).converse("tcp", from, target, { ...target, address: via });
           connections.push({ name: `${from.addresses[0]}, ${sender} first`, protocol: "tcp", sender, conversation });
         }
       }
-      await network.enforce([CLOSE_DB], all);
+      await enforceDocuments(network, [CLOSE_DB], all);
       await expectEnded(connections);
     });
 
     it("judges connections that are older than the first policy in the right direction", async () => {
       const [kept, revoked] = [await converseAll(webs, db), await converseAll(blogs, db)];
-      const adopted = await runSliced(adoptBridgedConnections(network.node(1).kernel, ["m-open"]), systemClock);
+      const adopted = await runSliced(adoptBridgedConnections(getNode(network, 1).kernel, ["m-open"]), systemClock);
       expect(adopted).to.equal((kept.length + revoked.length) / 2);
-      await network.enforce([FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
+      await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
       await Promise.all([expectAlive(kept), expectEnded(revoked)]);
     });
 
     it("follows a change of the overlays and the data plane without a rebuild", async () => {
-      await network.enforce([FROM_WEB], all);
+      await enforceDocuments(network, [FROM_WEB], all);
       const kept = await converseAll(webs, db);
       const original = listTable();
       const added = { name: "new", bridges: ["m-new"], ranges: [parsePrefix("10.99.0.0/16")] };
       const applyTo = async (change: (site: Site) => Partial<Site>) => {
-        network.changeTopology(1, ({ site }) => ({ site: { ...site, ...change(site) } }));
-        expect((await network.enforce([FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(false);
+        changeTopology(network, 1, ({ site }) => ({ site: { ...site, ...change(site) } }));
+        expect((await enforceDocuments(network, [FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(false);
         await check(attemptsTo("blog", blogs[1], db, 80, "refused"));
         return listTable();
       };
@@ -376,48 +395,48 @@ describe("the policy table", () => {
     // The packet loss that these cases prevent is a race, so they check its preconditions.
     it("keeps its maps and chains through a restart", async () => {
       const listHandles = () => nft(1, "--handle", "list", "table", "inet", POLICY_TABLE).match(/^\t(map|chain) .*/gm);
-      await network.enforce([FROM_WEB], all);
+      await enforceDocuments(network, [FROM_WEB], all);
       const before = listHandles();
       expect(before?.join()).to.match(/map local_ingress4 \{ # handle \d+/);
-      network.restart(1);
-      expect((await network.enforce([FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(true);
+      restartPolicyTable(network, 1);
+      expect((await enforceDocuments(network, [FROM_WEB], all, [1]))[0]?.isRebuilt).to.equal(true);
       expect(listHandles()).to.deep.equal(before);
     });
 
     it("keeps its verdicts without its maps after a rollback has pinned the identities", async () => {
-      await network.enforce([FROM_WEB, { tasks: { name: "db" }, egress: [] }], all);
+      await enforceDocuments(network, [FROM_WEB, { tasks: { name: "db" }, egress: [] }], all);
       const kept = await converseAll(webs, db);
-      const { nftables } = network.node(1).kernel;
+      const { nftables } = getNode(network, 1).kernel;
       pinIdentities(nftables);
       const maps = ["ingress4", "ingress6", "egress4", "egress6"];
       nftables.run(maps.map((name) => `flush map inet ${POLICY_TABLE} local_${name}`));
       await expectAlive(kept);
       await check(attemptsTo("blog", blogs[1], db, 80, "refused"), attemptsTo("db", db, blogs[1], 80, "refused"));
-      network.restart(1);
+      restartPolicyTable(network, 1);
     });
 
     it("has no rules left when its maps are deleted", async () => {
-      await network.enforce([FROM_WEB], all);
+      await enforceDocuments(network, [FROM_WEB], all);
       const ruleCounts: (number | undefined)[] = [];
-      const { nftables } = network.node(1).kernel;
+      const { nftables } = getNode(network, 1).kernel;
       const unsubscribe = onForwardingChange(() =>
         ruleCounts.push(nftables.outline("inet", POLICY_TABLE)?.chains.flatMap(({ rules }) => rules).length),
       );
-      network.table(1).remove();
+      getPolicyTable(network, 1).remove();
       unsubscribe();
       expect(ruleCounts).to.deep.equal([0, undefined]);
     });
 
     it("keeps connections and counts through a restart, and repairs foreign changes", async () => {
-      await network.enforce([FROM_WEB], all);
+      await enforceDocuments(network, [FROM_WEB], all);
       const kept = await converseAll(webs, db);
       await check(attemptsTo("blog", blogs[1], db, 80, "refused"));
-      const [listing, counts] = [listTable(), network.denials(1).length];
-      network.restart(1);
-      await network.enforce([FROM_WEB], all);
-      expect([listTable(), network.denials(1).length]).to.deep.equal([listing, counts]);
-      network.isProtected = false;
-      await network.enforce([FROM_WEB], all);
+      const [listing, counts] = [listTable(), readDenials(network, 1).length];
+      restartPolicyTable(network, 1);
+      await enforceDocuments(network, [FROM_WEB], all);
+      expect([listTable(), readDenials(network, 1).length]).to.deep.equal([listing, counts]);
+      disableTableProtection(network);
+      await enforceDocuments(network, [FROM_WEB], all);
       const table = `inet ${POLICY_TABLE}`;
       for (const damage of [
         `flush map ${table} local_ingress4`,
@@ -428,10 +447,10 @@ describe("the policy table", () => {
         `flush table ${table}; delete set ${table} refused_egress4; add set ${table} refused_egress4 { type mark; }`,
         `delete table ${table}`,
       ]) {
-        expect(network.table(1).hasDrift()).to.equal(false);
+        expect(getPolicyTable(network, 1).hasDrift()).to.equal(false);
         nft(1, damage);
-        expect(network.table(1).hasDrift(), damage).to.equal(true);
-        await network.enforce([FROM_WEB], all);
+        expect(getPolicyTable(network, 1).hasDrift(), damage).to.equal(true);
+        await enforceDocuments(network, [FROM_WEB], all);
         expect(listTable(), damage).to.deep.equal(listing);
         await check(attemptsTo(damage, blogs[1], db, 80, "refused"));
       }

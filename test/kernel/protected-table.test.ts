@@ -1,15 +1,12 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import { createProtectedTable } from "../../kernel/nft/protected-table.ts";
 import { openFake } from "../fake-kernel/kernel.ts";
 import { hasProtectedTables } from "../support/kernel-release.ts";
-import { type Namespace, Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
+import type { Namespace } from "../support/namespaces.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 
 const contents = (chain: string) => [`add chain inet t ${chain}`, `add rule inet t ${chain} drop`];
@@ -30,15 +27,12 @@ describe("a protected table", () => {
 
   beforeEach(function () {
     needsRoot.call(this);
-    const [machine, directory] = [openLinux(), mkdtempSync(join(tmpdir(), "protected-"))];
-    const namespaces = new Namespaces(machine, directory);
+    const namespaces = new NamespaceLab();
     host = namespaces.open("host");
     agent = host.kernel.within(host.netns);
     close = () => {
       agent.close();
       namespaces.close();
-      machine.close();
-      rmSync(directory, { recursive: true });
     };
     const table = open();
     table.replace(contents("first"));

@@ -1,15 +1,12 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { expect } from "chai";
 import type { Link } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { setClsactFilter } from "../../kernel/range-filter/clsact.ts";
 import { findFilteredLinks } from "../../kernel/range-filter/range-filter.ts";
 import { setTcxFilter } from "../../kernel/range-filter/tcx.ts";
 import { hasTcx } from "../../kernel/tcx.ts";
 import { parsePrefix } from "../../lib/address.ts";
-import { type Namespace, Namespaces } from "../support/namespaces.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
+import type { Namespace } from "../support/namespaces.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
 
 /** Pairs of an address inside and an address just outside a range. */
@@ -25,8 +22,7 @@ for (const [title, setFilter] of [
   ["tcx", setTcxFilter],
 ] as const) {
   describe(`the range filter with ${title}`, () => {
-    let directory: string;
-    let namespaces: Namespaces;
+    let namespaces: NamespaceLab;
     let [near, far] = [] as unknown as [Namespace, Namespace];
     let link: Link;
     const run = ({ path }: Namespace, script: string) => Bun.$`nsenter --net=${path} sh -ec ${script}`.text();
@@ -48,8 +44,7 @@ for (const [title, setFilter] of [
 
     before(async function () {
       needsRoot.call(this);
-      directory = mkdtempSync(join(tmpdir(), "range-filter-"));
-      namespaces = new Namespaces(openLinux(), directory);
+      namespaces = new NamespaceLab();
       [near, far] = [namespaces.open("near"), namespaces.open("far")];
       // Without neighbor discovery, only the pings cross the link.
       const mac = "address 02:00:00:00:00:01";
@@ -67,10 +62,7 @@ for (const [title, setFilter] of [
       link = near.kernel.link("eth0") as Link;
       if (title === "tcx" && !hasTcx(near.kernel, link)) skipBecause(this, "tcx needs Linux 6.6");
     });
-    after(() => {
-      namespaces?.close();
-      if (directory !== undefined) rmSync(directory, { recursive: true });
-    });
+    after(() => namespaces?.close());
 
     it("drops exactly the ranges in both directions, and replaces an earlier filter", async () => {
       setFilter(near.kernel, link, [...RANGES, ...RANGES, parsePrefix("10.1.128.0/24")]);

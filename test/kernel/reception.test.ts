@@ -3,15 +3,16 @@ import { diagnose } from "../../agent/health/diagnose.ts";
 import { ReceptionCheck } from "../../diagnosis/agent/reception.ts";
 import type { Observations } from "../../diagnosis/observations.ts";
 import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../support/diagnosis-examples.ts";
-import { EvidenceNetwork } from "../support/evidence-network.ts";
+import { addEvidenceHosts } from "../support/evidence-network.ts";
 import { RULES } from "../support/features.ts";
+import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { listCommands } from "../support/remedies.ts";
 import { until } from "../support/wait.ts";
 import { ATTACH_XDP } from "../support/xdp.ts";
 
 describe("a host that cannot receive packets", () => {
-  let network: EvidenceNetwork;
+  let network: NamespaceLab;
   let check: ReceptionCheck;
   const { cluster, missing = [] } = (EXAMPLES["uplink-xdp"]?.[0] ?? {}) as Observations;
   const cutOff = { cluster, missing: missing.map((node) => ({ ...node, since: SEEN_AT + 6000 })) };
@@ -27,9 +28,10 @@ describe("a host that cannot receive packets", () => {
 
   before(needsRoot);
   beforeEach(() => {
-    network = new EvidenceNetwork();
+    network = new NamespaceLab();
+    addEvidenceHosts(network);
     network.run("n2", "ip address add fd77::2/64 dev eth0 nodad");
-    check = new ReceptionCheck(network.places.n2.kernel);
+    check = new ReceptionCheck(network.get("n2").kernel);
     expect(find()).to.deep.equal([]);
   });
   afterEach(() => network?.close());
@@ -82,7 +84,7 @@ describe("a host that cannot receive packets", () => {
     expect(summarize(cutOff)).to.deep.equal(["uplink-xdp failing"]);
     const [finding] = find(cutOff);
     expect(finding?.cause).to.match(/XDP program drop_all \(ID \d+\)/);
-    check = new ReceptionCheck(network.places.n2.kernel);
+    check = new ReceptionCheck(network.get("n2").kernel);
     expect(summarize(cutOff), "after a restart").to.deep.equal(summarize(later));
     await repair(finding?.remedy);
   });

@@ -4,8 +4,8 @@ import { join } from "node:path";
 import { expect } from "chai";
 import type { CleanupStep } from "../../agent/cleanup/resource.ts";
 import { type BpfSandbox, openBpfSandbox } from "../support/bpf-sandbox.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { eventually, type Finished, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { eventually, type Finished } from "../support/lab.ts";
 import { itAtFullLevel } from "../support/level.ts";
 import { imageScript } from "../support/peer-image.ts";
 import { describePeer } from "../support/peer-needs.ts";
@@ -15,12 +15,11 @@ const IMAGE = "busybox:test";
 const NEEDS = { programs: ["dockerd", "docker", "containerd", "runc", "busybox", "ip", "nft"] };
 
 describePeer("host cleanup", NEEDS, () => {
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   const directory = mkdtempSync(join(tmpdir(), "cleanup-"));
   let sandbox: BpfSandbox;
 
   before(async () => {
-    await sweepLabs();
     sandbox = openBpfSandbox();
     await lab.up("--nodes", "1", "--docker");
     const tar = join(directory, "rootfs.tar");
@@ -28,8 +27,7 @@ describePeer("host cleanup", NEEDS, () => {
     await lab.onHost(1, "docker", "import", tar, IMAGE);
   });
 
-  after(async () => {
-    await lab.labs.clear();
+  after(() => {
     sandbox.close();
     rmSync(directory, { recursive: true });
   });

@@ -1,6 +1,5 @@
 import { expect } from "chai";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import { eventually } from "../support/lab.ts";
 import { describePeer, namedProgram, REFERENCE } from "../support/peer-needs.ts";
 import { HANG_MS, PROBE_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -14,7 +13,7 @@ const APART = `table ip apart {
 
 describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables"], unavailable }, function () {
   this.timeout(TEST_LIMIT_MS);
-  const lab = new ClusterLab();
+  const lab = useClusterLab();
   /** Addresses of flannel's containers, by host. */
   const flannelAddresses = new Map<number, string>();
   const script = (host: number, text: string) => lab.onHost(host, "bash", "-ec", `cd ${lab.path(host, "")}; ${text}`);
@@ -54,8 +53,6 @@ describePeer("flannel on the same hosts", { programs: ["etcd", "curl", "iptables
       await lab.labs.ok("lab", "run", "--node", "1", "--name", name, "--overlay", name, "--", "sleep", "1h");
     }
   });
-  printsLogsOfFailures(() => lab.labs.logs());
-  after(() => lab.labs.clear());
 
   it("exchanges traffic with dcos-net containers unless a rule isolates them", async () => {
     for (const host of [1, 2]) await lab.onHost(host, "nft", APART);

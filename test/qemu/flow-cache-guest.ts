@@ -8,9 +8,9 @@ import { runGuestSuites } from "./guest-mocha.ts";
 
 runGuestSuites(() => {
   describe("the flow cache", () => {
-    const getLab = useFlowCacheLab();
-    describeCachedPackets(getLab);
-    describeCachedFiltering(getLab);
-    describeCacheLifecycle(getLab);
+    const lab = useFlowCacheLab();
+    describeCachedPackets(lab);
+    describeCachedFiltering(lab);
+    describeCacheLifecycle(lab);
   });
 });

@@ -64,7 +64,7 @@ export async function recordState(recording: Recording): Promise<void> {
       for (const name of ["state", "leases", "tasks"]) recording.copy(lab.path(node, name), `n${node}/${name}`);
     }
   } finally {
-    await lab.labs.clear();
+    await lab.close();
   }
 }
 

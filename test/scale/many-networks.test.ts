@@ -1,22 +1,16 @@
 import { expect } from "chai";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
-import { ClusterLab } from "../support/cluster-lab.ts";
-import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, sweepLabs } from "../support/lab.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab, eventually } from "../support/lab.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 for (const count of [200]) {
   describeLab(`a cluster with ${count} networks`, function () {
     this.timeout(TEST_LIMIT_MS);
-    const lab = new ClusterLab();
+    const lab = useClusterLab();
     const hosts = [1, 2];
 
-    before(async () => {
-      await sweepLabs();
-      await lab.up("--nodes", "2");
-    });
-    printsLogsOfFailures(() => lab.labs.logs());
-    after(() => lab.labs.clear());
+    before(() => lab.up("--nodes", "2"));
 
     async function expectHealthy(): Promise<void> {
       for (const host of hosts) {

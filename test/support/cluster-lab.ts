@@ -1,9 +1,15 @@
-import { readFileSync, rmSync, writeFileSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
+import type { Finding } from "../../agent/health/finding.ts";
+import { type AgentStatus, statusPath } from "../../agent/status/status-file.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openLinux } from "../../kernel/linux.ts";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
 import { type Agreement, agreementOf } from "./agreement.ts";
-import { eventually, Labs } from "./lab.ts";
+import { printsLogsOfFailures } from "./failure-logs.ts";
+import { eventually, type Finished, Labs, sweepLabs } from "./lab.ts";
+import { type Namespace, Namespaces } from "./namespaces.ts";
 import { isProcessAlive } from "./process-state.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "./wait.ts";
 
@@ -16,15 +22,109 @@ interface Explained {
   readonly overlays: readonly { readonly here: readonly string[] }[];
 }
 
-/** A gossip cluster lab, with helpers to control its agents. */
+type Settings = Readonly<Record<string, string | number>>;
+type Action = () => unknown;
+
+/** The fixture for hosts with real agents. Features are functions that take the lab. */
 export class ClusterLab {
   readonly labs = new Labs();
-  /** The owner of every address range observed so far. */
   /** The owner of each address range. `node` is absent after the host has lost its node ID. */
   readonly #owners = new Map<string, { readonly host: number; node?: string }>();
+  readonly #kernels = new Map<string, Kernel>();
+  readonly #deferred: Action[] = [];
+  readonly #closers: Action[] = [() => this.labs.clear()];
+  #machine: Kernel | undefined;
 
   async up(...options: string[]): Promise<void> {
     await this.labs.ok("lab", "up", ...options);
+  }
+
+  /** Starts the hosts and waits until they have converged. `settings` extend the lab's default agent settings. */
+  async upAndAgree(count: number, settings?: Settings): Promise<void> {
+    await this.up("--nodes", String(count));
+    if (settings !== undefined) for (const host of this.hosts) await this.restart(host, settings);
+    await this.agree();
+  }
+
+  /** Registers an action for {@link undo}, which runs after each test. The actions run in reverse order. */
+  defer(action: Action): void {
+    this.#deferred.push(action);
+  }
+
+  /** Closes a resource at the end of the test. */
+  keep<T extends { close(): void }>(resource: T): T {
+    this.defer(() => resource.close());
+    return resource;
+  }
+
+  undo(): Promise<void> {
+    return unwind(this.#deferred);
+  }
+
+  /** Registers an action for {@link close}. The actions run in reverse order, before the hosts stop. */
+  onClose(action: Action): void {
+    this.#closers.push(action);
+  }
+
+  close(): Promise<void> {
+    return unwind(this.#closers);
+  }
+
+  /** The host numbers, which start at 1. */
+  get hosts(): number[] {
+    return readdirSync(join(this.labs.root, "lab"))
+      .filter((name) => /^n\d+$/.test(name))
+      .map((name) => Number(name.slice(1)))
+      .sort((a, b) => a - b);
+  }
+
+  /** The kernel interfaces of all hosts. */
+  get kernels(): Kernel[] {
+    return this.hosts.map((number) => this.host(number));
+  }
+
+  host(number: number): Kernel {
+    return this.kernelAt(this.path(number, "netns"));
+  }
+
+  /** The namespace with the bridge that joins the hosts. Its port `nN` leads to host N. */
+  get underlay(): Kernel {
+    return this.kernelAt(join(this.labs.root, "lab", "underlay"));
+  }
+
+  /** Like {@link openKernel}, but opens each path only once. */
+  kernelAt(path: string): Kernel {
+    const kernel = this.#kernels.get(path) ?? this.openKernel(path);
+    this.#kernels.set(path, kernel);
+    return kernel;
+  }
+
+  /** Opens the kernel interface of a network namespace until the lab closes. */
+  openKernel(path: string): Kernel {
+    const machine = this.#openMachine();
+    const netns = machine.openNetns(path);
+    if (netns === undefined) throw new Error(`there is no network namespace at ${path}`);
+    const kernel = machine.within(netns);
+    this.onClose(() => {
+      kernel.close();
+      netns.close();
+    });
+    return kernel;
+  }
+
+  /** Creates an empty network namespace. */
+  createNamespace(name: string): Namespace {
+    const namespaces = new Namespaces(this.#openMachine(), this.labs.root);
+    this.onClose(() => namespaces.close());
+    return namespaces.open(name);
+  }
+
+  #openMachine(): Kernel {
+    if (this.#machine === undefined) {
+      this.#machine = openLinux();
+      this.onClose(() => this.#machine?.close());
+    }
+    return this.#machine;
   }
 
   /** Returns the status even if the lab is unhealthy. */
@@ -38,6 +138,14 @@ export class ClusterLab {
     return found;
   }
 
+  agentStatus(number: number): AgentStatus {
+    return JSON.parse(readFileSync(statusPath(this.path(number, "run")), "utf8")) as AgentStatus;
+  }
+
+  findings(number: number): readonly Finding[] {
+    return this.agentStatus(number).findings ?? [];
+  }
+
   path(number: number, name: string): string {
     return join(this.labs.root, "lab", `n${number}`, name);
   }
@@ -47,6 +155,20 @@ export class ClusterLab {
     const path = this.path(number, `tasks/${name}.json`);
     if (overrides === undefined) rmSync(path, { force: true });
     else writeFileSync(path, JSON.stringify({ framework: "lab", tasks: [{ id: name, name, ...overrides }] }));
+  }
+
+  /** Replaces one task file on a host. */
+  setTasks(node: number, framework: string, tasks: readonly object[]): void {
+    writeFileSync(this.path(node, `tasks/${framework}.json`), JSON.stringify({ framework, tasks }));
+  }
+
+  async api<T>(node: number, path: string, body?: object): Promise<T> {
+    const post = body === undefined ? [] : ["--json", JSON.stringify(body)];
+    const command = ["curl", "--silent", "--fail-with-body", ...post, `http://127.0.0.1:62080${path}`];
+    const child = this.host(node).enter(() => Bun.spawn(command));
+    const text = await child.stdout.text();
+    expect(await child.exited, text).to.equal(0);
+    return JSON.parse(text) as T;
   }
 
   log(number: number): string {
@@ -63,9 +185,30 @@ export class ClusterLab {
   }
 
   /** Like {@link command}, but also returns the result of a failed command. */
-  tryCommand(number: number, ...args: string[]): ReturnType<Labs["run"]> {
+  tryCommand(number: number, ...args: string[]): Promise<Finished> {
     const command = ["dcos-net", "--config", this.path(number, "config.json"), ...args];
     return this.labs.exec({ node: String(number) }, ...command);
+  }
+
+  /** Like {@link command}, for a command line without quoted words. */
+  run(number: number, line: string): Promise<string> {
+    return this.command(number, ...line.split(" "));
+  }
+
+  /** Like {@link run}, but also returns the result of a failed command. */
+  tryRun(number: number, line: string): Promise<Finished> {
+    return this.tryCommand(number, ...line.split(" "));
+  }
+
+  /** Runs a command line that must fail, and returns its error output. */
+  async refused(number: number, line: string): Promise<string> {
+    const { status, stdout, stderr } = await this.tryRun(number, line);
+    expect(status, stdout).not.to.equal(0);
+    return stderr;
+  }
+
+  shell(number: number, script: string): Promise<string> {
+    return this.onHost(number, "bash", "-ec", script);
   }
 
   inContainer(name: string, ...command: string[]): Promise<string> {
@@ -130,6 +273,19 @@ export class ClusterLab {
     await eventually(HANG_MS, pid, (now) => now !== before);
   }
 
+  /** Restarts a host's agent, optionally with additional settings. */
+  async restart(number: number, settings?: Settings, signal: NodeJS.Signals = "SIGTERM"): Promise<void> {
+    await this.signal(number, signal);
+    if (settings !== undefined) this.configure(number, { ...this.config(number), ...settings });
+    await this.start(number);
+  }
+
+  /** Changes settings of a running agent. The agent applies them in the background. */
+  async reload(node: number, settings: Settings): Promise<void> {
+    this.configure(node, { ...this.config(node), ...settings });
+    await this.signal(node, "SIGHUP");
+  }
+
   /** Starts a host's agent with a wall clock that {@link moveClock} controls. */
   startWithClock(number: number): Promise<void> {
     this.moveClock(number, "+0");
@@ -163,7 +319,7 @@ export class ClusterLab {
   }
 
   /** Changes an agent's settings. They take effect at the next start. */
-  configure(number: number, config: Readonly<Record<string, string>>): void {
+  configure(number: number, config: Settings): void {
     writeFileSync(this.path(number, "config.json"), JSON.stringify(config));
   }
 
@@ -186,7 +342,7 @@ export class ClusterLab {
   }
 
   /** Waits until the agents are healthy and have converged on the given member counts. */
-  async agree(numbers: readonly number[], alive: number, unreachable = 0): Promise<void> {
+  async agree(numbers: readonly number[] = this.hosts, alive = numbers.length, unreachable = 0): Promise<void> {
     const names = numbers.map((number) => `n${number}`);
     const request = async (): Promise<Agreement> =>
       agreementOf((await this.status()).nodes.filter(({ name }) => names.includes(name)));
@@ -225,6 +381,26 @@ export class ClusterLab {
     const { stdout } = await eventually(HANG_MS, request, ({ status }) => status === 0);
     return JSON.parse(stdout) as Explained;
   }
+}
+
+/**
+ * Returns a lab for the current suite, without starting its hosts. Registers hooks that print the agent logs after a
+ * failure, revert each test's deferred changes and close the lab. They run before any hooks that the suite adds later.
+ */
+export function useClusterLab(): ClusterLab {
+  const lab = new ClusterLab();
+  before("remove abandoned labs", sweepLabs);
+  printsLogsOfFailures(() => lab.labs.logs());
+  afterEach("revert the changes", () => lab.undo());
+  after("stop the lab", () => lab.close());
+  return lab;
+}
+
+/** Removes and runs all actions in reverse order, and then throws the first error, if any. */
+async function unwind(actions: Action[]): Promise<void> {
+  const errors: unknown[] = [];
+  for (const action of actions.splice(0).reverse()) await Promise.try(action).catch((error) => errors.push(error));
+  if (errors.length > 0) throw errors[0];
 }
 
 /** The ZooKeeper of a lab with `--zk`. */

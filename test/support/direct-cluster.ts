@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { formatIp } from "../../lib/address.ts";
 import type { DirectReport } from "../../overlay/direct/report.ts";
 import { DIRECT_TABLE } from "../../overlay/key.ts";
-import { EncryptionCluster } from "./encryption-cluster.ts";
+import type { ClusterLab } from "./cluster-lab.ts";
 import type { VipContainer } from "./vip-lab.ts";
 import { REPLY_SECONDS, retry } from "./wait.ts";
 import { MARKED_PING_BYTES } from "./wire-tunnels.ts";
@@ -18,72 +18,79 @@ const COUNT_ARRIVALS = [
   ),
 ].join("; ");
 
-/** A lab with helpers that compare the reported state of direct routing with the packets on the underlay. */
-export class DirectCluster extends EncryptionCluster {
-  async turn(host: number, value: "on" | "off"): Promise<void> {
-    this.cluster.configure(host, { ...this.cluster.config(host), direct_routing: value });
-    await this.cluster.signal(host, "SIGHUP");
-  }
+export async function setDirectRouting(lab: ClusterLab, host: number, value: "on" | "off"): Promise<void> {
+  await lab.reload(host, { direct_routing: value });
+}
 
-  async report(host: number): Promise<DirectReport | undefined> {
-    return (await this.status(host)).directRouting;
-  }
+export async function readDirectReport(lab: ClusterLab, host: number): Promise<DirectReport | undefined> {
+  return lab.agentStatus(host).directRouting;
+}
 
-  /** Waits until the host reports the peer as direct for all ranges, or with the reason. */
-  expectPeer(host: number, peer: number, reason?: string): Promise<void> {
-    return retry(async () => {
-      const groups = (await this.report(host))?.groups.filter(({ nodes }) => nodes.includes(`n${peer}`)) ?? [];
-      const reasons = groups.map((group) => group.reason);
-      if (reason === undefined) expect(reasons).to.deep.equal([undefined]);
-      else expect(reasons.join()).to.include(reason);
-    });
-  }
+/** Waits until the host reports the peer as direct for all ranges, or with the reason. */
+export function expectDirectPeer(lab: ClusterLab, host: number, peer: number, reason?: string): Promise<void> {
+  return retry(async () => {
+    const groups = (await readDirectReport(lab, host))?.groups.filter(({ nodes }) => nodes.includes(`n${peer}`)) ?? [];
+    const reasons = groups.map((group) => group.reason);
+    if (reason === undefined) expect(reasons).to.deep.equal([undefined]);
+    else expect(reasons.join()).to.include(reason);
+  });
+}
 
-  async expectDirect(a: number, b: number): Promise<void> {
-    await retry(async () => {
-      await this.expectPeer(a, b);
-      await this.expectPeer(b, a);
-    });
-  }
+export async function expectDirect(lab: ClusterLab, a: number, b: number): Promise<void> {
+  await retry(async () => {
+    await expectDirectPeer(lab, a, b);
+    await expectDirectPeer(lab, b, a);
+  });
+}
 
-  /** Pings, and returns the links on which the request and the reply arrived. */
-  async findLinks(from: Pick<VipContainer, "name" | "node">, node: number, address: string): Promise<string[]> {
-    const hosts = [node, from.node];
-    for (const host of hosts) await this.shell(host, "nft", COUNT_ARRIVALS);
-    await this.cluster.inContainer(from.name, "ping", "-c1", `-W${REPLY_SECONDS}`, `-s${MARKED_PING_BYTES}`, address);
-    const listings = await Promise.all(hosts.map((host) => this.shell(host, "nft", "list table inet arrivals")));
-    return listings.map((text) => Array.from(text.matchAll(/"(\S+)".*packets [1-9]/g), ([, link]) => link).join());
-  }
+/** Pings, and returns the links on which the request and the reply arrived. */
+export async function findLinks(
+  lab: ClusterLab,
+  from: Pick<VipContainer, "name" | "node">,
+  node: number,
+  address: string,
+): Promise<string[]> {
+  const hosts = [node, from.node];
+  for (const host of hosts) await runInHostNetns(lab, host, "nft", COUNT_ARRIVALS);
+  await lab.inContainer(from.name, "ping", "-c1", `-W${REPLY_SECONDS}`, `-s${MARKED_PING_BYTES}`, address);
+  const listings = await Promise.all(hosts.map((host) => runInHostNetns(lab, host, "nft", "list table inet arrivals")));
+  return listings.map((text) => Array.from(text.matchAll(/"(\S+)".*packets [1-9]/g), ([, link]) => link).join());
+}
 
-  /** Retries, because a starved agent returns to the tunnel for a while. */
-  expectLinks(from: VipContainer, to: VipContainer, link: string, families = [4, 6]): Promise<void> {
-    return retry(async () => {
-      for (const address of families.map((family) => (family === 4 ? to.address : findIpv6(to))))
-        expect(await this.findLinks(from, to.node, address), address).to.deep.equal([link, link]);
-    });
-  }
+/** Retries, because a starved agent returns to the tunnel for a while. */
+export function expectLinks(
+  lab: ClusterLab,
+  from: VipContainer,
+  to: VipContainer,
+  link: string,
+  families = [4, 6],
+): Promise<void> {
+  return retry(async () => {
+    for (const address of families.map((family) => (family === 4 ? to.address : findIpv6(to))))
+      expect(await findLinks(lab, from, to.node, address), address).to.deep.equal([link, link]);
+  });
+}
 
-  /** Lists the rules, routes and links of direct routing. */
-  async listObjects(host: number): Promise<string[]> {
-    const script = "ip rule; ip -6 rule; ip route show table all; ip -brief link";
-    const lines = (await this.shell(host, "sh", "-c", script)).split("\n");
-    return lines.filter((line) => new RegExp(`(table|lookup) ${DIRECT_TABLE}|dcos-net-probe`).test(line));
-  }
+/** Lists the rules, routes and links of direct routing. */
+export async function listDirectObjects(lab: ClusterLab, host: number): Promise<string[]> {
+  const script = "ip rule; ip -6 rule; ip route show table all; ip -brief link";
+  const lines = (await runInHostNetns(lab, host, "sh", "-c", script)).split("\n");
+  return lines.filter((line) => new RegExp(`(table|lookup) ${DIRECT_TABLE}|dcos-net-probe`).test(line));
+}
 
-  /** Replaces the rules with which the underlay's switch drops frames. */
-  async filterUnderlay(...matches: string[]): Promise<void> {
-    const commands = [
-      "add table bridge switch; delete table bridge switch; add table bridge switch",
-      "add chain bridge switch checks { type filter hook forward priority 0; }",
-      ...matches.map((match) => `add rule bridge switch checks ${match} drop`),
-    ];
-    await Bun.$`nsenter --net=${this.cluster.labs.root}/lab/underlay nft ${commands.join("; ")}`;
-  }
+/** Replaces the rules with which the underlay's switch drops frames. */
+export async function filterUnderlay(lab: ClusterLab, ...matches: string[]): Promise<void> {
+  const commands = [
+    "add table bridge switch; delete table bridge switch; add table bridge switch",
+    "add chain bridge switch checks { type filter hook forward priority 0; }",
+    ...matches.map((match) => `add rule bridge switch checks ${match} drop`),
+  ];
+  await Bun.$`nsenter --net=${lab.labs.root}/lab/underlay nft ${commands.join("; ")}`;
+}
 
-  /** Runs a program on a host, without the cost of starting the executable. */
-  async shell(host: number, ...command: string[]): Promise<string> {
-    return Bun.$`nsenter --net=${this.cluster.path(host, "netns")} ${command}`.text();
-  }
+/** Runs a program on a host, without the cost of starting the executable. */
+export async function runInHostNetns(lab: ClusterLab, host: number, ...command: string[]): Promise<string> {
+  return Bun.$`nsenter --net=${lab.path(host, "netns")} ${command}`.text();
 }
 
 export function findIpv6({ kernel }: Pick<VipContainer, "kernel">): string {

@@ -4,11 +4,11 @@ import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { createFlowKernel } from "../../overlay/flow-cache/kernel/linux.ts";
 import type { FlowCacheReport } from "../../overlay/flow-cache/report.ts";
-import { printsLogsOfFailures } from "./failure-logs.ts";
+import { type ClusterLab, useClusterLab } from "./cluster-lab.ts";
 import { isKernelAtLeast } from "./kernel-release.ts";
-import { sweepLabs } from "./lab.ts";
+import { LabState } from "./lab-state.ts";
 import { runIn, setRealFrames } from "./namespace-shell.ts";
-import { type LabContainer, PolicyLab } from "./policy-lab.ts";
+import { attachContainer, type LabContainer } from "./policy-lab.ts";
 import { type FlowPath, RawFlow, REQUEST } from "./raw-flow.ts";
 import type { Family, Protocol, RawSocket } from "./raw-socket.ts";
 import { PROBE_MS, retry, until } from "./wait.ts";
@@ -46,199 +46,187 @@ interface RuleOptions {
   readonly type?: string;
 }
 
-/** Two hosts with real agents, a client container on the first and a server container on the second. */
-export class FlowCacheLab extends PolicyLab {
-  client!: LabContainer;
-  server!: LabContainer;
-  readonly #undo: (() => unknown)[] = [];
-  readonly #ports = new WeakMap<RawFlow, number>();
-  #port = 10_000;
+const endpoints = LabState.setBy<Record<"client" | "server", LabContainer>>("startFlowCacheCluster");
+const freePorts = new LabState(() => ({ next: 10_000 }));
+const serverPorts = new WeakMap<RawFlow, number>();
 
-  get hosts(): Kernel[] {
-    return NODES.map((node) => this.host(node));
-  }
+export const getClient = (lab: ClusterLab): LabContainer => endpoints.get(lab).client;
+export const getServer = (lab: ClusterLab): LabContainer => endpoints.get(lab).server;
 
-  async open(): Promise<void> {
-    const overlays = ["dcos=9.0.0.0/8,fd01:b::/64", "shut=10.91.0.0/16,fd00:91::/64,isolated"];
-    await this.up("--nodes", "2", ...overlays.flatMap((overlay) => ["--overlay", overlay]));
-    const portMappings = [{ hostPort: PUBLISHED_PORT, containerPort: PUBLISHED_PORT, protocol: "tcp" }];
-    this.client = await this.attach(1);
-    this.server = await this.attach(2, [], { capabilities: { portMappings } });
-    const vips = [`${VIPS[4]}:${VIP_PORT}`, `[${VIPS[6]}]:${VIP_PORT}`];
-    const ports = ["tcp", "udp"].map((protocol) => ({ container: VIP_PORT, protocol, vips }));
-    this.setTasks(1, "shop", [{ name: "client", addresses: this.client.addresses }]);
-    this.setTasks(2, "shop", [{ name: "server", addresses: this.server.addresses, ports }]);
-    for (const family of FAMILIES) await this.waitForPath(this.vipPath(family));
-  }
+/** Starts two hosts, a client container on the first and a server container on the second. */
+export async function startFlowCacheCluster(lab: ClusterLab): Promise<void> {
+  const overlays = ["dcos=9.0.0.0/8,fd01:b::/64", "shut=10.91.0.0/16,fd00:91::/64,isolated"];
+  await startCachingHosts(lab, "--nodes", "2", ...overlays.flatMap((overlay) => ["--overlay", overlay]));
+  const portMappings = [{ hostPort: PUBLISHED_PORT, containerPort: PUBLISHED_PORT, protocol: "tcp" }];
+  const client = await attachContainer(lab, 1);
+  const server = await attachContainer(lab, 2, [], { capabilities: { portMappings } });
+  endpoints.set(lab, { client, server });
+  const vips = [`${VIPS[4]}:${VIP_PORT}`, `[${VIPS[6]}]:${VIP_PORT}`];
+  const ports = ["tcp", "udp"].map((protocol) => ({ container: VIP_PORT, protocol, vips }));
+  lab.setTasks(1, "shop", [{ name: "client", addresses: client.addresses }]);
+  lab.setTasks(2, "shop", [{ name: "server", addresses: server.addresses, ports }]);
+  for (const family of FAMILIES) await waitForPath(vipPath(lab, family));
+}
 
-  override async up(...options: string[]): Promise<void> {
-    await super.up(...options);
-    if (isKernelAtLeast(6, 6)) return;
-    for (const node of NODES) {
-      await retry(async () =>
-        expect(await this.tryCommand(node, "status").then(({ stdout }) => stdout)).to.include(
-          "set flow_cache_qdisc to on",
-        ),
-      );
-      expect(await runIn(this.host(node), "tc qdisc show")).to.not.include("clsact");
-      await this.reload(node, { flow_cache_qdisc: "on" });
-    }
-  }
-
-  /** Returns a path between two containers, with a port that no other test uses. */
-  newPath(family: Family, client = this.client, server = this.server): FlowPath {
-    return { client: client.kernel, server: server.kernel, address: selectAddress(server, family), port: this.#port++ };
-  }
-
-  vipPath(family: Family, client = this.client): FlowPath {
-    return { client: client.kernel, server: this.server.kernel, address: VIPS[family], port: VIP_PORT };
-  }
-
-  waitForPath(path: FlowPath): Promise<void> {
-    return retry(() => RawFlow.open("tcp", path, PROBE_MS).close());
-  }
-
-  /** Opens a flow that ends with the test. */
-  connect(protocol: Protocol, path: FlowPath): RawFlow {
-    const flow = this.keep(RawFlow.open(protocol, path));
-    this.#ports.set(flow, path.port);
-    return flow;
-  }
-
-  /** Opens a flow, and waits until the flow caches of both hosts carry it. */
-  async cache(protocol: Protocol, path: FlowPath): Promise<RawFlow> {
-    if (protocol === "udp") await this.prepareForDatagrams(path);
-    return this.connect(protocol, path).waitUntilCached(this.hosts);
-  }
-
-  /**
-   * Before Linux 6.6, the programs need a qdisc, and a link drops its output while a qdisc is added. There, a TCP
-   * connection causes the attachment. On later kernels, the tests require that it loses no datagram.
-   */
-  async prepareForDatagrams(path: FlowPath): Promise<void> {
-    if (!isKernelAtLeast(6, 6)) (await this.cache("tcp", path)).finish();
-  }
-
-  /** Sends traffic until a host routes every packet of a flow. */
-  waitUntilUncached(flow: RawFlow, node: number): Promise<void> {
-    const isRouted = () => flow.measureRoutedShares([this.host(node)]).every((share) => share >= 1);
-    return until(isRouted, `n${node} to route every packet`);
-  }
-
-  /** Attaches a container that ends with the test. */
-  async attachBriefly(...args: Parameters<PolicyLab["attach"]>): Promise<LabContainer> {
-    const container = await this.attach(...args);
-    this.defer(container.detach);
-    return container;
-  }
-
-  keep<T extends RawFlow | RawSocket>(resource: T): T {
-    this.defer(() => resource.close());
-    return resource;
-  }
-
-  /** Registers an action for the end of the test. The actions run in reverse order. */
-  defer(action: () => unknown): void {
-    this.#undo.push(action);
-  }
-
-  async undo(): Promise<void> {
-    const errors: unknown[] = [];
-    for (const action of this.#undo.splice(0).reverse()) await Promise.try(action).catch((error) => errors.push(error));
-    if (errors.length > 0) throw errors[0];
-  }
-
-  async change(kernel: Kernel, script: string, undoScript: string): Promise<void> {
-    await runIn(kernel, script);
-    this.defer(() => runIn(kernel, undoScript));
-  }
-
-  /** Adds an operator's own nftables rules. */
-  async addRules(rules: string, options: RuleOptions = {}): Promise<void> {
-    const { hosts = this.hosts, family = "inet", hook = "forward", type = "filter" } = options;
-    const table = `table ${family} operator`;
-    const chain = `chain ${hook} { type ${type} hook ${hook} priority 0; ${rules}; }`;
-    for (const host of hosts) await this.change(host, `nft '${table} { ${chain}; }'`, `nft delete ${table}`);
-  }
-
-  /** `name` lacks the prefix `nf_conntrack_`. */
-  setConntrack(name: string, value: number): void {
-    const path = `net/netfilter/nf_conntrack_${name}`;
-    for (const host of this.hosts) {
-      const previous = host.sysctl(path) ?? "";
-      host.setSysctl(path, String(value));
-      this.defer(() => host.setSysctl(path, previous));
-    }
-  }
-
-  async useRealFrames(): Promise<void> {
-    for (const node of NODES) {
-      await setRealFrames(this.underlay, `n${node}`, this.host(node), true);
-      this.defer(() => setRealFrames(this.underlay, `n${node}`, this.host(node), false));
-    }
-  }
-
-  /** Makes the hosts and both containers verify all checksums in software. */
-  async verifyChecksums(): Promise<void> {
-    for (const kernel of [...this.hosts, this.client.kernel, this.server.kernel])
-      await this.change(kernel, "ethtool -K eth0 rx off", "ethtool -K eth0 rx on");
-  }
-
-  /** Returns the name of the host's end of a container's veth pair. */
-  findVeth({ kernel, node }: LabContainer): string {
-    return this.host(node).linkAt(kernel.link("eth0")?.peer ?? 0)?.name ?? "no link";
-  }
-
-  /** Returns a flow's entry on a host. */
-  async findTracked(flow: RawFlow, node: number): Promise<Tracked | undefined> {
-    const { family, protocol, clientPort } = flow;
-    const list = `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} -o id`;
-    // The server's host sees the backend's port, which the tests keep equal to the virtual IP's.
-    const line = await runIn(this.host(node), `${list} --dport ${this.#ports.get(flow)}`);
-    const [, seconds, state, backend = "", id] = /^\w+ +\d+ (\d+) ([A-Z_]+ )?.* src=(\S+) .* id=(\d+)/.exec(line) ?? [];
-    return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
-  }
-
-  /** Waits until both hosts would keep an idle connection for days instead of minutes. */
-  async expectEstablishedTimeout(flow: RawFlow): Promise<void> {
-    for (const node of NODES)
-      await retry(async () => expect((await this.findTracked(flow, node))?.seconds, `n${node}`).to.be.above(86_400));
-  }
-
-  /** Returns the flow cache's part of an agent's status. */
-  readReport(node: number): FlowCacheReport | undefined {
-    return readStatus(linuxFiles, this.path(node, "run"))?.flowCache;
-  }
-
-  async waitForState(state: FlowCacheReport["state"], nodes: readonly number[] = NODES): Promise<void> {
-    for (const node of nodes) await retry(() => expect(this.readReport(node), `n${node}`).to.include({ state }));
-  }
-
-  /** Returns the links of a host that have programs of the flow cache, or a qdisc for them. */
-  async listHooks(node: number): Promise<string[]> {
-    const host = this.host(node);
-    const withQdisc = [...(await runIn(host, "tc qdisc show")).matchAll(/clsact .*dev (\S+)/g)].map(
-      ([, name = ""]) => name,
+/** Starts the hosts. Before Linux 6.6, also allows the qdisc that the flow cache needs. */
+export async function startCachingHosts(lab: ClusterLab, ...options: string[]): Promise<void> {
+  await lab.up(...options);
+  if (isKernelAtLeast(6, 6)) return;
+  for (const node of NODES) {
+    await retry(async () =>
+      expect(await lab.tryCommand(node, "status").then(({ stdout }) => stdout)).to.include(
+        "set flow_cache_qdisc to on",
+      ),
     );
-    const withPrograms = createFlowKernel(host)
-      .findLinks()
-      .map((index) => host.linkAt(index)?.name ?? "");
-    return [...new Set([...withQdisc, ...withPrograms])];
+    expect(await runIn(lab.host(node), "tc qdisc show")).to.not.include("clsact");
+    await lab.reload(node, { flow_cache_qdisc: "on" });
   }
 }
 
+/** Returns a path between two containers, with a port that no other test uses. */
+export function newPath(lab: ClusterLab, family: Family, client = getClient(lab), server = getServer(lab)): FlowPath {
+  return {
+    client: client.kernel,
+    server: server.kernel,
+    address: selectAddress(server, family),
+    port: freePorts.get(lab).next++,
+  };
+}
+
+export function vipPath(lab: ClusterLab, family: Family, client = getClient(lab)): FlowPath {
+  return { client: client.kernel, server: getServer(lab).kernel, address: VIPS[family], port: VIP_PORT };
+}
+
+export function waitForPath(path: FlowPath): Promise<void> {
+  return retry(() => RawFlow.open("tcp", path, PROBE_MS).close());
+}
+
+/** Opens a flow that ends with the test. */
+export function openFlow(lab: ClusterLab, protocol: Protocol, path: FlowPath): RawFlow {
+  const flow = lab.keep(RawFlow.open(protocol, path));
+  serverPorts.set(flow, path.port);
+  return flow;
+}
+
+/** Opens a flow, and waits until the flow caches of both hosts carry it. */
+export async function openCachedFlow(lab: ClusterLab, protocol: Protocol, path: FlowPath): Promise<RawFlow> {
+  if (protocol === "udp") await prepareForDatagrams(lab, path);
+  return openFlow(lab, protocol, path).waitUntilCached(lab.kernels);
+}
+
+/**
+ * Before Linux 6.6, the programs need a qdisc, and a link drops its output while a qdisc is added. There, a TCP
+ * connection causes the attachment. On later kernels, the tests require that it loses no datagram.
+ */
+export async function prepareForDatagrams(lab: ClusterLab, path: FlowPath): Promise<void> {
+  if (!isKernelAtLeast(6, 6)) (await openCachedFlow(lab, "tcp", path)).finish();
+}
+
+/** Sends traffic until a host routes every packet of a flow. */
+export function waitUntilUncached(lab: ClusterLab, flow: RawFlow, node: number): Promise<void> {
+  const isRouted = () => flow.measureRoutedShares([lab.host(node)]).every((share) => share >= 1);
+  return until(isRouted, `n${node} to route every packet`);
+}
+
+/** Attaches a container that ends with the test. */
+export async function attachBriefly(...[lab, ...args]: Parameters<typeof attachContainer>): Promise<LabContainer> {
+  const container = await attachContainer(lab, ...args);
+  lab.defer(container.detach);
+  return container;
+}
+
+export async function changeBriefly(
+  lab: ClusterLab,
+  kernel: Kernel,
+  script: string,
+  undoScript: string,
+): Promise<void> {
+  await runIn(kernel, script);
+  lab.defer(() => runIn(kernel, undoScript));
+}
+
+/** Adds an operator's own nftables rules. */
+export async function addRules(lab: ClusterLab, rules: string, options: RuleOptions = {}): Promise<void> {
+  const { hosts = lab.kernels, family = "inet", hook = "forward", type = "filter" } = options;
+  const table = `table ${family} operator`;
+  const chain = `chain ${hook} { type ${type} hook ${hook} priority 0; ${rules}; }`;
+  for (const host of hosts) await changeBriefly(lab, host, `nft '${table} { ${chain}; }'`, `nft delete ${table}`);
+}
+
+/** `name` lacks the prefix `nf_conntrack_`. */
+export function setConntrack(lab: ClusterLab, name: string, value: number): void {
+  const path = `net/netfilter/nf_conntrack_${name}`;
+  for (const host of lab.kernels) {
+    const previous = host.sysctl(path) ?? "";
+    host.setSysctl(path, String(value));
+    lab.defer(() => host.setSysctl(path, previous));
+  }
+}
+
+export async function useRealFrames(lab: ClusterLab): Promise<void> {
+  for (const node of NODES) {
+    await setRealFrames(lab.underlay, `n${node}`, lab.host(node), true);
+    lab.defer(() => setRealFrames(lab.underlay, `n${node}`, lab.host(node), false));
+  }
+}
+
+/** Makes the hosts and both containers verify all checksums in software. */
+export async function verifyChecksums(lab: ClusterLab): Promise<void> {
+  for (const kernel of [...lab.kernels, getClient(lab).kernel, getServer(lab).kernel])
+    await changeBriefly(lab, kernel, "ethtool -K eth0 rx off", "ethtool -K eth0 rx on");
+}
+
+/** Returns the name of the host's end of a container's veth pair. */
+export function findVeth(lab: ClusterLab, { kernel, node }: LabContainer): string {
+  return lab.host(node).linkAt(kernel.link("eth0")?.peer ?? 0)?.name ?? "no link";
+}
+
+/** Returns a flow's entry on a host. */
+export async function findTracked(lab: ClusterLab, flow: RawFlow, node: number): Promise<Tracked | undefined> {
+  const { family, protocol, clientPort } = flow;
+  const list = `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} -o id`;
+  // The server's host sees the backend's port, which the tests keep equal to the virtual IP's.
+  const line = await runIn(lab.host(node), `${list} --dport ${serverPorts.get(flow)}`);
+  const [, seconds, state, backend = "", id] = /^\w+ +\d+ (\d+) ([A-Z_]+ )?.* src=(\S+) .* id=(\d+)/.exec(line) ?? [];
+  return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
+}
+
+/** Waits until both hosts would keep an idle connection for days instead of minutes. */
+export async function expectEstablishedTimeout(lab: ClusterLab, flow: RawFlow): Promise<void> {
+  for (const node of NODES)
+    await retry(async () => expect((await findTracked(lab, flow, node))?.seconds, `n${node}`).to.be.above(86_400));
+}
+
+/** Returns the flow cache's part of an agent's status. */
+export function readCacheReport(lab: ClusterLab, node: number): FlowCacheReport | undefined {
+  return readStatus(linuxFiles, lab.path(node, "run"))?.flowCache;
+}
+
+export async function waitForCacheState(
+  lab: ClusterLab,
+  state: FlowCacheReport["state"],
+  nodes: readonly number[] = NODES,
+): Promise<void> {
+  for (const node of nodes) await retry(() => expect(readCacheReport(lab, node), `n${node}`).to.include({ state }));
+}
+
+/** Returns the links of a host that have programs of the flow cache, or a qdisc for them. */
+export async function listHooks(lab: ClusterLab, node: number): Promise<string[]> {
+  const host = lab.host(node);
+  const withQdisc = [...(await runIn(host, "tc qdisc show")).matchAll(/clsact .*dev (\S+)/g)].map(
+    ([, name = ""]) => name,
+  );
+  const withPrograms = createFlowKernel(host)
+    .findLinks()
+    .map((index) => host.linkAt(index)?.name ?? "");
+  return [...new Set([...withQdisc, ...withPrograms])];
+}
+
 /** Starts one lab for the current suite, and reverts each test's changes. */
-export function useFlowCacheLab(): () => FlowCacheLab {
-  let lab: FlowCacheLab;
-  before("start the lab", async () => {
-    await sweepLabs();
-    lab = new FlowCacheLab();
-    await lab.open();
-  });
-  printsLogsOfFailures(() => lab.labs.logs());
-  afterEach("revert the changes", () => lab.undo());
-  after("stop the lab", () => lab.close());
-  return () => lab;
+export function useFlowCacheLab(): ClusterLab {
+  const lab = useClusterLab();
+  before("start the lab", () => startFlowCacheCluster(lab));
+  return lab;
 }
 
 export function selectAddress({ addresses }: LabContainer, family: Family): string {

@@ -1,22 +1,38 @@
 import { expect } from "chai";
-import { DROP_INVALID, drain, FAMILIES, type FlowCacheLab, keepBusy, settle } from "./flow-cache-lab.ts";
+import type { ClusterLab } from "./cluster-lab.ts";
+import {
+  addRules,
+  attachBriefly,
+  DROP_INVALID,
+  drain,
+  expectEstablishedTimeout,
+  FAMILIES,
+  getClient,
+  keepBusy,
+  listHooks,
+  newPath,
+  openCachedFlow,
+  openFlow,
+  prepareForDatagrams,
+  settle,
+  useRealFrames,
+  verifyChecksums,
+  vipPath,
+  waitForCacheState,
+  waitUntilUncached,
+} from "./flow-cache-lab.ts";
 import { restAtFullLevel } from "./level.ts";
 import { MIB, RawFlow, REQUEST } from "./raw-flow.ts";
 import { RawSocket } from "./raw-socket.ts";
 import { retry } from "./wait.ts";
 
 /** Checks that cached connections survive changes of the agent and of containers. */
-export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
+export function describeCacheLifecycle(lab: ClusterLab): void {
   describe("the lifecycle", () => {
-    let lab: FlowCacheLab;
-    before(() => {
-      lab = getLab();
-    });
-
     /** Opens connections that break if connection tracking rejects or forgets them. */
     async function openFragileFlows(): Promise<RawFlow[]> {
       const flows: RawFlow[] = [];
-      for (const family of FAMILIES) flows.push(await lab.cache("tcp", lab.vipPath(family)));
+      for (const family of FAMILIES) flows.push(await openCachedFlow(lab, "tcp", vipPath(lab, family)));
       return useFlows(flows);
     }
 
@@ -26,12 +42,12 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
     }
 
     async function expectUncached(flows: RawFlow[]): Promise<void> {
-      for (const flow of flows) await lab.waitUntilUncached(flow, 1);
+      for (const flow of flows) await waitUntilUncached(lab, flow, 1);
       useFlows(flows);
     }
 
     async function expectCached(flows: RawFlow[]): Promise<void> {
-      for (const flow of flows) await flow.waitUntilCached(lab.hosts);
+      for (const flow of flows) await flow.waitUntilCached(lab.kernels);
       useFlows(flows);
     }
 
@@ -39,7 +55,7 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
     async function switchOff(node: number): Promise<void> {
       lab.defer(() => lab.reload(node, { flow_cache: "auto" }));
       await lab.reload(node, { flow_cache: "off" });
-      await lab.waitForState("off", [node]);
+      await waitForCacheState(lab, "off", [node]);
     }
 
     /** Ends the first agent. Returns a function that starts it again, at the latest after the test. */
@@ -54,41 +70,41 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
       return start;
     }
 
-    beforeEach(() => lab.addRules(DROP_INVALID));
+    beforeEach(() => addRules(lab, DROP_INVALID));
 
     it("keeps connections when the cache is switched off and on", async () => {
       const [idle, busy] = [await openFragileFlows(), await openFragileFlows()];
       await keepBusy(busy, () => switchOff(1));
-      await retry(async () => expect(await lab.listHooks(1)).to.deep.equal([]));
+      await retry(async () => expect(await listHooks(lab, 1)).to.deep.equal([]));
       for (const flow of busy) settle(flow);
       await expectUncached(busy);
-      for (const flow of [...idle, ...busy]) await lab.expectEstablishedTimeout(flow);
+      for (const flow of [...idle, ...busy]) await expectEstablishedTimeout(lab, flow);
       await lab.reload(1, { flow_cache: "auto" });
       await expectCached([...idle, ...busy]);
     });
 
     it("exchanges packets with a peer whose cache is off", async () => {
       await switchOff(2);
-      await lab.useRealFrames();
-      await lab.verifyChecksums();
-      for (const path of FAMILIES.flatMap((family) => [lab.newPath(family), lab.vipPath(family)])) {
-        const flow = await lab.connect("tcp", path).waitUntilCached([lab.host(1)]);
+      await useRealFrames(lab);
+      await verifyChecksums(lab);
+      for (const path of FAMILIES.flatMap((family) => [newPath(lab, family), vipPath(lab, family)])) {
+        const flow = await openFlow(lab, "tcp", path).waitUntilCached([lab.host(1)]);
         expect(flow.measureRoutedShares([lab.host(2)])[0]).to.be.at.least(1);
         for (const from of ["client", "server"] as const) flow.transfer(2 * MIB, from);
-        await lab.connect("udp", path).waitUntilCached([lab.host(1)]);
+        await openFlow(lab, "udp", path).waitUntilCached([lab.host(1)]);
       }
     });
 
     it("delivers a flow to the container that reuses the address of a removed one", async () => {
-      const removed = await lab.attachBriefly(2);
-      const paths = FAMILIES.map((family) => lab.newPath(family, lab.client, removed));
+      const removed = await attachBriefly(lab, 2);
+      const paths = FAMILIES.map((family) => newPath(lab, family, getClient(lab), removed));
       const flows = [];
-      for (const path of paths) flows.push({ path, flow: await lab.cache("udp", path) });
+      for (const path of paths) flows.push({ path, flow: await openCachedFlow(lab, "udp", path) });
       await keepBusy(
         flows.map(({ flow }) => flow),
         removed.detach,
       );
-      const successor = await lab.attachBriefly(2, removed.addresses);
+      const successor = await attachBriefly(lab, 2, removed.addresses);
       for (const { path, flow } of flows) {
         const server = lab.keep(RawSocket.serve(successor.kernel, "udp", flow.family, path.port));
         await retry(() => {
@@ -100,8 +116,8 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
         server.connect(server.receiveMessage().sender);
         const resumed = new RawFlow("udp", flow.family, flow.client, server);
         settle(resumed);
-        await lab.prepareForDatagrams(lab.newPath(flow.family, lab.client, successor));
-        await resumed.waitUntilCached(lab.hosts);
+        await prepareForDatagrams(lab, newPath(lab, flow.family, getClient(lab), successor));
+        await resumed.waitUntilCached(lab.kernels);
       }
     });
 
@@ -110,7 +126,7 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
       const start = await endAgent("SIGKILL");
       useFlows(busy);
       await start();
-      for (const flow of idle) await lab.expectEstablishedTimeout(flow);
+      for (const flow of idle) await expectEstablishedTimeout(lab, flow);
       await expectCached([...busy, ...idle]);
     });
 
@@ -121,7 +137,7 @@ export function describeCacheLifecycle(getLab: () => FlowCacheLab): void {
       const start = await endAgent("SIGTERM");
       for (const flow of flows) expect(flow.measureRoutedShares([lab.host(1)])[0]).to.be.at.least(1);
       useFlows(flows);
-      for (const flow of flows) await lab.expectEstablishedTimeout(flow);
+      for (const flow of flows) await expectEstablishedTimeout(lab, flow);
       await start();
       await expectCached(flows);
     });

@@ -1,5 +1,26 @@
 import { expect } from "chai";
-import { drain, FAMILIES, type FlowCacheLab, LEASE_END_MS, PUBLISHED_PORT, selectAddress } from "./flow-cache-lab.ts";
+import type { ClusterLab } from "./cluster-lab.ts";
+import {
+  addRules,
+  attachBriefly,
+  changeBriefly,
+  drain,
+  FAMILIES,
+  findVeth,
+  getClient,
+  getServer,
+  LEASE_END_MS,
+  newPath,
+  openCachedFlow,
+  openFlow,
+  PUBLISHED_PORT,
+  selectAddress,
+  useRealFrames,
+  verifyChecksums,
+  vipPath,
+  waitForCacheState,
+  waitUntilUncached,
+} from "./flow-cache-lab.ts";
 import { runIn } from "./namespace-shell.ts";
 import type { LabContainer } from "./policy-lab.ts";
 import { countRouted, MIB, PATTERN, type RawFlow, REQUEST, RESPONSE, readCounter } from "./raw-flow.ts";
@@ -51,27 +72,22 @@ function countCaptured(capture: RawSocket, { clientPort }: RawFlow): readonly [n
 }
 
 /** Checks that a cached flow's packets arrive as they do through the kernel. */
-export function describeCachedPackets(getLab: () => FlowCacheLab): void {
-  let lab: FlowCacheLab;
-  before(() => {
-    lab = getLab();
-  });
-
+export function describeCachedPackets(lab: ClusterLab): void {
   for (const family of FAMILIES) {
     describe(`packets over IPv${family}`, () => {
       it("bypass the IP stack of both hosts", async () => {
-        for (const protocol of ["udp", "tcp"] as const) await lab.cache(protocol, lab.newPath(family));
-        await lab.waitForState("active");
+        for (const protocol of ["udp", "tcp"] as const) await openCachedFlow(lab, protocol, newPath(lab, family));
+        await waitForCacheState(lab, "active");
       });
 
       it("bypass it in a stream that GRO joins", async () => {
-        await lab.useRealFrames();
-        const flow = await lab.cache("tcp", lab.newPath(family));
+        await useRealFrames(lab);
+        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
         const readReceived = ({ kernel }: LabContainer) =>
           readCounter(kernel, family === 4 ? "IpInReceives" : "Ip6InReceives");
         const count = () => [
-          readReceived(lab.client) + readReceived(lab.server),
-          ...lab.hosts.map((host) => countRouted(host, family)),
+          readReceived(getClient(lab)) + readReceived(getServer(lab)),
+          ...lab.kernels.map((host) => countRouted(host, family)),
         ];
         await retry(() => {
           const before = count();
@@ -82,10 +98,10 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
       });
 
       it("are translated for virtual IPs, also after a lease ends", async () => {
-        await lab.useRealFrames();
+        await useRealFrames(lab);
         const [stream, datagrams] = [
-          await lab.cache("tcp", lab.vipPath(family)),
-          await lab.cache("udp", lab.vipPath(family)),
+          await openCachedFlow(lab, "tcp", vipPath(lab, family)),
+          await openCachedFlow(lab, "udp", vipPath(lab, family)),
         ];
         stream.transfer(5 * MIB, "client");
         await Bun.sleep(LEASE_END_MS);
@@ -94,40 +110,41 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
       });
 
       it("reach a published port from another host, its container and the server itself", async () => {
-        await lab.useRealFrames();
+        await useRealFrames(lab);
         // Connections that are never cached still cross the links on which the cache now runs.
-        const cached = await lab.cache("tcp", lab.newPath(family));
+        const cached = await openCachedFlow(lab, "tcp", newPath(lab, family));
         const address = family === 4 ? "10.77.0.2" : "fd77::2";
-        for (const client of [lab.client.kernel, lab.host(1), lab.server.kernel]) {
-          const flow = lab.connect("tcp", { client, server: lab.server.kernel, address, port: PUBLISHED_PORT });
+        for (const client of [getClient(lab).kernel, lab.host(1), getServer(lab).kernel]) {
+          const flow = openFlow(lab, "tcp", { client, server: getServer(lab).kernel, address, port: PUBLISHED_PORT });
           flow.exchange(200);
           // Only IPv4 traffic from a container to another node's address uses the tunnel.
-          if (family === 4 && client === lab.client.kernel) await flow.waitUntilCached(lab.hosts);
+          if (family === 4 && client === getClient(lab).kernel) await flow.waitUntilCached(lab.kernels);
           transferBothWays(flow, 2 * MIB);
-          await cached.waitUntilCached(lab.hosts);
+          await cached.waitUntilCached(lab.kernels);
         }
       });
 
       it("appear in captures on the uplink, on the veth and in the container", async () => {
-        const flow = await lab.cache("udp", lab.newPath(family));
+        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
         const captures = [
           RawSocket.capture(lab.host(2), "eth0"),
-          RawSocket.capture(lab.host(2), lab.findVeth(lab.server)),
-          RawSocket.capture(lab.server.kernel, "eth0"),
+          RawSocket.capture(lab.host(2), findVeth(lab, getServer(lab))),
+          RawSocket.capture(getServer(lab).kernel, "eth0"),
         ].map((capture) => lab.keep(capture));
         flow.exchange(20);
         for (const capture of captures) expect(countCaptured(capture, flow)).to.deep.equal([20, 20]);
       });
 
       it("lose two hops, and expire on either host", async () => {
-        const flow = await lab.cache("udp", lab.newPath(family));
+        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
         expect(observeHeader(flow, RECEIVE_TTL)()).to.equal(62);
-        const countErrors = () => readCounter(lab.client.kernel, family === 4 ? "IcmpInTimeExcds" : "Icmp6InTimeExcds");
+        const countErrors = () =>
+          readCounter(getClient(lab).kernel, family === 4 ? "IcmpInTimeExcds" : "Icmp6InTimeExcds");
         for (const hops of [1, 2]) {
           const before = countErrors();
           // The hosts limit the rate of ICMP errors.
           await until(async () => {
-            await flow.waitUntilCached(lab.hosts);
+            await flow.waitUntilCached(lab.kernels);
             flow.client.set(TTL[family], hops);
             flow.client.send(REQUEST);
             flow.client.set(TTL[family], 64);
@@ -138,7 +155,7 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
       });
 
       it("keep the sender's DSCP and ECN bits when they change", async () => {
-        const flow = await lab.cache("udp", lab.newPath(family));
+        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
         const observe = observeHeader(flow, RECEIVE_TRAFFIC_CLASS);
         for (const value of [0x28, 0x2a, 0x03, 0]) {
           flow.client.set(TRAFFIC_CLASS[family], value);
@@ -147,54 +164,56 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
       });
 
       it("all get the DSCP that a new rule sets", async () => {
-        const flow = await lab.cache("udp", lab.newPath(family));
+        const flow = await openCachedFlow(lab, "udp", newPath(lab, family));
         const action = `${flow.clientPort} ${family === 4 ? "ip" : "ip6"} dscp set ef`;
-        await lab.addRules(`udp sport ${action}; udp dport ${action}`, { hosts: [lab.host(1)] });
-        await lab.waitUntilUncached(flow, 1);
+        await addRules(lab, `udp sport ${action}; udp dport ${action}`, { hosts: [lab.host(1)] });
+        await waitUntilUncached(lab, flow, 1);
         const observe = observeHeader(flow, RECEIVE_TRAFFIC_CLASS);
         expect([...new Set(Array.from({ length: 200 }, observe))]).to.deep.equal([0xb8]);
       });
 
       it("cause an ICMP error if they exceed the MTU of a route", async () => {
-        const path = lab.newPath(family);
+        const path = newPath(lab, family);
         const route = `${path.address} dev m-dcos`;
-        await lab.change(lab.host(2), `ip route add ${route} mtu lock 1280`, `ip route del ${route}`);
-        lab.defer(() => runIn(lab.client.kernel, `ip -${family} route flush cache`));
+        await changeBriefly(lab, lab.host(2), `ip route add ${route} mtu lock 1280`, `ip route del ${route}`);
+        lab.defer(() => runIn(getClient(lab).kernel, `ip -${family} route flush cache`));
         await retry(async () => {
-          const flow = await lab.cache("udp", path);
+          const flow = await openCachedFlow(lab, "udp", path);
           flow.client.send(PATTERN.subarray(0, 1300));
-          const routeText = await runIn(lab.client.kernel, `ip route get ${path.address}`).finally(() => flow.close());
+          const routeText = await runIn(getClient(lab).kernel, `ip route get ${path.address}`).finally(() =>
+            flow.close(),
+          );
           expect(routeText).to.include("mtu 1280");
         });
       });
 
       it("arrive whole if they are fragmented", async () => {
-        const { client, server } = await lab.cache("udp", lab.newPath(family));
+        const { client, server } = await openCachedFlow(lab, "udp", newPath(lab, family));
         const datagram = PATTERN.subarray(0, 4000);
         client.send(datagram);
         expect(BUFFER.subarray(0, server.receive(BUFFER)).equals(datagram)).to.equal(true);
       });
 
       it("have correct checksums, also through virtual IPs", async () => {
-        await lab.useRealFrames();
-        await lab.verifyChecksums();
-        const kernels = [lab.client.kernel, lab.server.kernel, ...lab.hosts];
+        await useRealFrames(lab);
+        await verifyChecksums(lab);
+        const kernels = [getClient(lab).kernel, getServer(lab).kernel, ...lab.kernels];
         const countErrors = () => kernels.map((kernel) => CHECKSUM_ERRORS.map((name) => readCounter(kernel, name)));
         const before = countErrors();
-        for (const path of [lab.newPath(family), lab.vipPath(family)]) {
-          transferBothWays(await lab.cache("tcp", path), 5 * MIB);
-          (await lab.cache("udp", path)).exchange(200);
+        for (const path of [newPath(lab, family), vipPath(lab, family)]) {
+          transferBothWays(await openCachedFlow(lab, "tcp", path), 5 * MIB);
+          (await openCachedFlow(lab, "udp", path)).exchange(200);
         }
         expect(countErrors()).to.deep.equal(before);
       });
 
       it("obey a bandwidth limit that is added later", async () => {
-        await lab.useRealFrames();
-        const flow = await lab.cache("tcp", lab.newPath(family));
-        const root = `dev ${lab.findVeth(lab.server)} root`;
+        await useRealFrames(lab);
+        const flow = await openCachedFlow(lab, "tcp", newPath(lab, family));
+        const root = `dev ${findVeth(lab, getServer(lab))} root`;
         const limit = `tbf rate ${LIMIT_BITS_PER_SECOND} burst 32k latency 25ms`;
-        await lab.change(lab.host(2), `tc qdisc add ${root} ${limit}`, `tc qdisc del ${root}`);
-        await flow.waitUntilCached(lab.hosts);
+        await changeBriefly(lab, lab.host(2), `tc qdisc add ${root} ${limit}`, `tc qdisc del ${root}`);
+        await flow.waitUntilCached(lab.kernels);
         expectLimited(flow, "client");
       });
     });
@@ -204,14 +223,14 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
     it("obey the bandwidth limits of the CNI call", async () => {
       const [rate, burst] = [LIMIT_BITS_PER_SECOND, 8 * 32_768];
       const bandwidth = { ingressRate: rate, ingressBurst: burst, egressRate: rate, egressBurst: burst };
-      const server = await lab.attachBriefly(2, [], { capabilities: { bandwidth } });
-      const flow = await lab.cache("tcp", lab.newPath(4, lab.client, server));
+      const server = await attachBriefly(lab, 2, [], { capabilities: { bandwidth } });
+      const flow = await openCachedFlow(lab, "tcp", newPath(lab, 4, getClient(lab), server));
       for (const from of ["client", "server"] as const) expectLimited(flow, from);
     });
 
     it("stay in order when a lease ends within a burst", async () => {
-      await lab.useRealFrames();
-      const { client, server } = await lab.cache("udp", lab.newPath(4));
+      await useRealFrames(lab);
+      const { client, server } = await openCachedFlow(lab, "udp", newPath(lab, 4));
       const numbers = Array.from({ length: 40 }, (_, index) => index);
       const burst = Buffer.concat(numbers.map((number) => Buffer.alloc(100, number)));
       client.set(UDP_SEGMENT, 100);
@@ -224,8 +243,8 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
     });
 
     it("can be segmented again by a container that forwards them", async () => {
-      await lab.useRealFrames();
-      const router = await lab.attachBriefly(2);
+      await useRealFrames(lab);
+      const router = await attachBriefly(lab, 2);
       const inner = lab.createNamespace("inner");
       router.kernel.setSysctl("net/ipv4/ip_forward", "1");
       await runIn(
@@ -237,27 +256,27 @@ export function describeCachedPackets(getLab: () => FlowCacheLab): void {
         inner.kernel,
         "ip link set eth0 up; ip address add 10.5.0.2/24 dev eth0; ip route add default via 10.5.0.1",
       );
-      const path = { ...lab.newPath(4), server: inner.kernel, address: selectAddress(router, 4) };
+      const path = { ...newPath(lab, 4), server: inner.kernel, address: selectAddress(router, 4) };
       const options = { hosts: [router.kernel], family: "ip", hook: "prerouting", type: "nat" };
-      await lab.addRules(`tcp dport ${path.port} dnat to 10.5.0.2`, options);
-      (await lab.cache("tcp", path)).transfer(10 * MIB);
+      await addRules(lab, `tcp dport ${path.port} dnat to 10.5.0.2`, options);
+      (await openCachedFlow(lab, "tcp", path)).transfer(10 * MIB);
       const [{ stats64 }] = JSON.parse(await runIn(router.kernel, "ip -json -stats link show inner"));
       expect(stats64.tx.dropped).to.be.below(10);
     });
 
     it("pass an underlay that accepts only the hosts' own source addresses", async () => {
       const rules = "ip saddr != 10.77.0.0/24 drop; ip6 saddr fd01:b::/64 drop";
-      await lab.addRules(rules, { hosts: [lab.underlay], family: "bridge" });
-      for (const family of FAMILIES) transferBothWays(await lab.cache("tcp", lab.newPath(family)), MIB);
+      await addRules(lab, rules, { hosts: [lab.underlay], family: "bridge" });
+      for (const family of FAMILIES) transferBothWays(await openCachedFlow(lab, "tcp", newPath(lab, family)), MIB);
     });
 
     it("adapt when the path between the hosts becomes narrower", async () => {
-      await lab.change(lab.host(1), "ethtool -K eth0 tx off", "ethtool -K eth0 tx on");
-      const flow = await lab.cache("tcp", lab.newPath(4));
+      await changeBriefly(lab, lab.host(1), "ethtool -K eth0 tx off", "ethtool -K eth0 tx on");
+      const flow = await openCachedFlow(lab, "tcp", newPath(lab, 4));
       flow.transfer(5 * MIB);
-      for (const kernel of [lab.client.kernel, lab.host(1)]) lab.defer(() => runIn(kernel, "ip route flush cache"));
-      await lab.change(lab.host(1), "ip route add 10.77.0.2 dev eth0 mtu 1300", "ip route del 10.77.0.2");
-      await lab.change(lab.underlay, "ip link set n2 mtu 1300", "ip link set n2 mtu 1500");
+      for (const kernel of [getClient(lab).kernel, lab.host(1)]) lab.defer(() => runIn(kernel, "ip route flush cache"));
+      await changeBriefly(lab, lab.host(1), "ip route add 10.77.0.2 dev eth0 mtu 1300", "ip route del 10.77.0.2");
+      await changeBriefly(lab, lab.underlay, "ip link set n2 mtu 1300", "ip link set n2 mtu 1500");
       flow.transfer(MIB);
     });
   });

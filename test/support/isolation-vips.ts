@@ -7,9 +7,28 @@ import { parseIp } from "../../lib/address.ts";
 import { readBlockedServices } from "../../overlay/blocked-services.ts";
 import type { IsolationOptions } from "../../overlay/isolated.ts";
 import { isEmpty } from "../../overlay/plan.ts";
+import { getHosts } from "./closed-network.ts";
+import { NamespaceLab } from "./namespace-lab.ts";
 import { createNamespacePeers } from "./namespace-peers.ts";
 import type { Container } from "./overlay-network.ts";
-import { type Destination, type Outcome, type Probe, TENANT_PORT, TENANTS, TenantNetwork } from "./tenant-network.ts";
+import {
+  addServingBridgeContainer,
+  addServingMachine,
+  addTenantHosts,
+  announceTask,
+  type Destination,
+  ensureTenant,
+  expectOutcomes,
+  getIsolationServices,
+  getNode,
+  type Outcome,
+  type Probe,
+  publishPort,
+  restrictOverlays,
+  TENANT_PORT,
+  TENANTS,
+  waitForContainers,
+} from "./tenant-network.ts";
 import { setBridgedFirewall } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
 
@@ -26,7 +45,7 @@ export interface IsolationHarness {
 
 /** Declares the tests of virtual IPs and isolated overlays, which all data planes must pass. */
 export function isolationVipSuite(harness: IsolationHarness): void {
-  let network: TenantNetwork;
+  let network: NamespaceLab;
   let opened: ReturnType<IsolationHarness["open"]> | undefined;
   let plane: Dataplane;
   let isComplete = true;
@@ -34,10 +53,10 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   let local: Container;
   let stranger: Container;
   const { peerIn, connectInCgroup, stopPeers } = createNamespacePeers(() => opened?.cgroup);
-  const on = (node: number, overlay: string, index?: number) => network.container(node, overlay, index);
+  const on = (node: number, overlay: string, index?: number) => ensureTenant(network, node, overlay, index);
   const isSocket = harness.kind === "socket";
 
-  const check = (probes: Record<string, Probe>) => network.expect(probes, isSocket ? connectInCgroup : undefined);
+  const check = (probes: Record<string, Probe>) => expectOutcomes(probes, isSocket ? connectInCgroup : undefined);
   const build = (port: number, backends: readonly Destination[], backendPort = TENANT_PORT): Service[] =>
     VIP.addresses.map((vip, at) => {
       const list = backends.map(({ addresses }) => ({
@@ -50,10 +69,10 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   const serve = (...services: Service[][]) =>
     expect(plane.apply(planServices(plane.read(), services.flat())).filter(Boolean)).to.deep.equal([]);
   const share = (container: Container, shared: boolean) =>
-    network.setTask(container, { balance: { shared: String(shared) } });
+    announceTask(network, container, { balance: { shared: String(shared) } });
   const fromEveryNetwork = (port: number, foreign: Outcome, hasStranger = true): Record<string, Probe> => ({
     "own overlay": [on(1, "red"), VIP, "passes", port],
-    "host process": [network.node(1), VIP, "passes", port],
+    "host process": [getNode(network, 1), VIP, "passes", port],
     "other isolated overlay": [on(1, "blue"), VIP, foreign, port],
     "open overlay": [on(1, "open"), VIP, foreign, port],
     "local network": [local, VIP, foreign, port],
@@ -63,16 +82,18 @@ export function isolationVipSuite(harness: IsolationHarness): void {
 
   before(async function () {
     harness.check?.(this);
-    network = new TenantNetwork(
+    network = new NamespaceLab();
+    addTenantHosts(
+      network,
       TENANTS,
       () => isComplete,
       () => options,
     );
-    [local, stranger] = [network.addBridgeContainer(), network.addMachine()];
+    [local, stranger] = [addServingBridgeContainer(network), addServingMachine(network)];
     const servers = [1, 2].flatMap((node) => [on(node, "red", 2), on(node, "red", 3), on(node, "open", 2)]);
-    await network.waitFor([...servers, on(1, "red"), on(1, "blue"), on(1, "open"), on(2, "blue")]);
-    opened = harness.open(network.node(1).kernel);
-    plane = network.services(1).follow(opened.plane);
+    await waitForContainers(network, [...servers, on(1, "red"), on(1, "blue"), on(1, "open"), on(2, "blue")]);
+    opened = harness.open(getNode(network, 1).kernel);
+    plane = getIsolationServices(network, 1).follow(opened.plane);
     plane.prepare();
   });
   after(async () => {
@@ -91,14 +112,14 @@ export function isolationVipSuite(harness: IsolationHarness): void {
     const where = `node ${node}${isBridgeFiltered ? ", with bridge netfilter" : ""}`;
 
     it(`admit other networks only while the service is shared (${where})`, async () => {
-      setBridgedFirewall(network.node(1).kernel, isBridgeFiltered);
+      setBridgedFirewall(getNode(network, 1).kernel, isBridgeFiltered);
       const backend = on(node, "red", 2);
       serve(build(1, [backend]));
       await check(fromEveryNetwork(1, "refused"));
       share(backend, true);
       // A backend on another node would reply to the stranger directly, without the translation.
       await check(fromEveryNetwork(1, "passes", node === 1));
-      await network.expect({
+      await expectOutcomes({
         "directly from an open overlay": [on(1, "open"), backend, isSocket ? "passes" : "refused"],
         "directly from a stranger": [stranger, backend, "refused"],
         "directly to a neighbor": [on(1, "open"), on(node, "red", 3), "refused"],
@@ -108,15 +129,15 @@ export function isolationVipSuite(harness: IsolationHarness): void {
     });
 
     it(`lead out of an isolated overlay (${where})`, async () => {
-      serve(build(2, [on(node, "open", 2)]), build(3, [network.node(node)]));
+      serve(build(2, [on(node, "open", 2)]), build(3, [getNode(network, node)]));
       await check({
         "open overlay": [on(1, "red"), VIP, "passes", 2],
         "host service": [on(1, "red"), VIP, "passes", 3],
       });
       const direct = (expected: Outcome) =>
-        network.expect({
+        expectOutcomes({
           "directly to the open overlay": [on(1, "red"), on(node, "open", 2), expected],
-          "directly to the host service": [on(1, "red"), network.node(node), expected],
+          "directly to the host service": [on(1, "red"), getNode(network, node), expected],
           "directly to another container": [on(1, "red"), on(1, "open"), "refused"],
         });
       await direct(isSocket ? "passes" : "refused");
@@ -128,10 +149,10 @@ export function isolationVipSuite(harness: IsolationHarness): void {
   it("follow the settings that a host inherits from 0.1.0", async () => {
     options = { rejectsWithIcmp: true, needsDnat: true, recordsBlocked: true };
     const backend = on(2, "red", 2);
-    const recorded = () => readBlockedServices(network.node(1).kernel.nftables).map(({ ip }) => ip);
+    const recorded = () => readBlockedServices(getNode(network, 1).kernel.nftables).map(({ ip }) => ip);
     try {
-      network.hosts.reconcile(1);
-      serve(build(1, [backend]), build(2, [on(2, "open", 2)]), build(3, [network.node(1)]));
+      getHosts(network).reconcile(1);
+      serve(build(1, [backend]), build(2, [on(2, "open", 2)]), build(3, [getNode(network, 1)]));
       // The client in the cgroup reports an ICMP error as a refusal.
       const blocked = isSocket ? "refused" : "prohibited";
       const outward = harness.kind === "nftables" ? "passes" : blocked;
@@ -141,22 +162,22 @@ export function isolationVipSuite(harness: IsolationHarness): void {
         "directly, which 0.1.0 refused too": [on(1, "open"), backend, blocked],
       });
       expect(recorded()).to.deep.equal([]);
-      await network.expect({ "from a local network": [local, backend, "prohibited"] });
+      await expectOutcomes({ "from a local network": [local, backend, "prohibited"] });
       expect(recorded()).to.deep.equal(backend.addresses.map(parseIp));
       await check({ "through the virtual IP": [on(1, "open"), VIP, blocked, 1] });
-      expect(isEmpty(network.hosts.reconcile(1).plan), "records are not drift").to.equal(true);
+      expect(isEmpty(getHosts(network).reconcile(1).plan), "records are not drift").to.equal(true);
     } finally {
       options = {};
-      network.hosts.reconcile(1);
+      getHosts(network).reconcile(1);
     }
   });
 
   it("treat a backend with a host port as shared", async () => {
     for (const node of [1, 2]) {
-      network.publish(node, on(node, "red", 3), HOST_PORT);
-      network.setTask(on(node, "red", 3), { host: HOST_PORT });
+      publishPort(network, node, on(node, "red", 3), HOST_PORT);
+      announceTask(network, on(node, "red", 3), { host: HOST_PORT });
     }
-    serve(build(4, [on(1, "red", 3)]), build(5, [network.node(2)], HOST_PORT));
+    serve(build(4, [on(1, "red", 3)]), build(5, [getNode(network, 2)], HOST_PORT));
     await check(fromEveryNetwork(4, "passes"));
     await check(fromEveryNetwork(5, "passes"));
   });
@@ -178,24 +199,24 @@ export function isolationVipSuite(harness: IsolationHarness): void {
     const [own, foreign] = [await open("red"), await open("blue")];
     // The label changes while the agents are down, and they trust the table until their view is complete.
     isComplete = false;
-    for (const node of [1, 2]) network.hosts.restart(node);
+    for (const node of [1, 2]) getHosts(network).restart(node);
     share(backend, false);
-    network.restrict(TENANTS);
+    restrictOverlays(network, TENANTS);
     expect(await foreign.exchange("restarted")).to.equal("restarted");
-    plane = network.services(1).follow(opened?.plane ?? plane);
+    plane = getIsolationServices(network, 1).follow(opened?.plane ?? plane);
     plane.read();
     expect(await foreign.exchange("followed")).to.equal("followed");
     isComplete = true;
-    network.services(1).settle();
+    getIsolationServices(network, 1).settle();
     expect(await foreign.exchange("revoked")).to.equal("closed");
     expect(await own.exchange("kept")).to.equal("kept");
-    expect(isEmpty(network.hosts.reconcile(1).plan)).to.equal(true);
+    expect(isEmpty(getHosts(network).reconcile(1).plan)).to.equal(true);
   });
 
   if (!isSocket) {
     it("still lead into and out of closed and internal networks", async () => {
-      network.restrict({ open: {}, red: { closed: true }, blue: { closed: true, internal: true } });
-      serve(build(8, [on(1, "red", 2)]), build(9, [on(2, "open", 2)]), build(10, [network.node(1)]));
+      restrictOverlays(network, { open: {}, red: { closed: true }, blue: { closed: true, internal: true } });
+      serve(build(8, [on(1, "red", 2)]), build(9, [on(2, "open", 2)]), build(10, [getNode(network, 1)]));
       await check(fromEveryNetwork(8, "passes"));
       await check({
         "closed to open": [on(1, "red"), VIP, "passes", 9],

@@ -8,7 +8,7 @@ import { openLinux } from "../../kernel/linux.ts";
 import { type ExecTarget, planExec } from "../../lab/exec.ts";
 import { openLab } from "../../lab/lab.ts";
 import { collectLabStatus, type LabStatus } from "../../lab/status.ts";
-import { HANG_MS } from "./wait.ts";
+import { HANG_MS, pollUntil } from "./wait.ts";
 
 /** The executable under test: `DCOS_NET_EXECUTABLE`, or the build output. */
 export const EXECUTABLE =
@@ -18,12 +18,8 @@ const PREFIX = "dcos-net-labs-";
 const DEFAULT_LAB = "lab";
 /** Keeps the caller's home directory, terminal and language from affecting commands. */
 const NEUTRAL_ENVIRONMENT = { HOME: "/", TERM: "dumb", LANG: "C.UTF-8" };
+/** Most attempts start programs, so labs poll less often than other tests. */
 const POLL_MS = 50;
-/**
- * Pause between attempts, as a multiple of an attempt's duration. Most attempts start programs, so the pause leaves CPU
- * time for the awaited process.
- */
-const POLL_SHARE = 2;
 
 /** The result of a command. */
 export interface Finished {
@@ -139,36 +135,18 @@ async function takeDownAll(root: string): Promise<void> {
 /** Polls until the result satisfies the predicate. After `limitMs`, throws with the last result. */
 export async function eventually<T>(
   limitMs: number,
-  poll: () => Promise<T>,
+  poll: () => T | Promise<T>,
   isExpected: (answer: T) => boolean,
 ): Promise<T> {
-  const start = performance.now();
-  for (;;) {
-    const requestedAt = performance.now();
-    const answer = await poll();
-    if (isExpected(answer)) return answer;
-    if (performance.now() - start > limitMs) {
-      throw new Error(`timed out after ${limitMs} ms; last value: ${JSON.stringify(answer, null, 1)}`);
-    }
-    await pause(requestedAt);
-  }
+  const { value, isAccepted } = await pollUntil(poll, isExpected, { limitMs, minPauseMs: POLL_MS });
+  if (isAccepted) return value;
+  throw new Error(`timed out after ${limitMs} ms; last value: ${JSON.stringify(value, null, 1)}`);
 }
 
 /** Polls until the result equals `wanted`. After `limitMs`, fails with a diff. */
 export async function eventuallyEquals(limitMs: number, poll: () => Promise<string>, wanted: string): Promise<void> {
-  const start = performance.now();
-  let requestedAt = start;
-  let answer = await poll();
-  while (answer !== wanted && performance.now() - start < limitMs) {
-    await pause(requestedAt);
-    requestedAt = performance.now();
-    answer = await poll();
-  }
-  expect(answer).to.equal(wanted);
-}
-
-function pause(requestedAt: number): Promise<void> {
-  return Bun.sleep(Math.max(POLL_MS, POLL_SHARE * (performance.now() - requestedAt)));
+  const { value } = await pollUntil(poll, (answer) => answer === wanted, { limitMs, minPauseMs: POLL_MS });
+  expect(value).to.equal(wanted);
 }
 
 /** Mount points of this machine whose path contains `part`. */

@@ -1,15 +1,11 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { formatIp, type Ip, offsetIp, parsePrefix } from "../../lib/address.ts";
 import { createOverlayReconciler, type OverlayOptions, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import type { DesiredState } from "../../overlay/table.ts";
-import { Namespaces } from "./namespaces.ts";
+import { NamespaceLab } from "./namespace-lab.ts";
 import { HANG_MS, REPLY_SECONDS } from "./wait.ts";
 
 /** A namespace in the test network, with connectivity probes. */
@@ -50,20 +46,17 @@ export interface OverlayNetwork {
 /** Returns additional options for a new reconciler of a node. */
 export type NodeOptions = (number: number, kernel: Kernel) => Partial<OverlayOptions>;
 
-export function openOverlayNetwork(cluster: Cluster, optionsOf: NodeOptions = () => ({})): OverlayNetwork {
-  const directory = mkdtempSync(join(tmpdir(), "overlay-network-"));
-  const machine = openLinux();
-  const namespaces = new Namespaces(machine, directory);
+export function openOverlayNetwork(
+  cluster: Cluster,
+  optionsOf: NodeOptions = () => ({}),
+  lab = new NamespaceLab(),
+): OverlayNetwork {
   const createLocation = (name: string): TestNamespace => {
-    const { kernel, netns } = namespaces.open(name);
+    const { kernel, netns } = lab.open(name);
     kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
     return { ...placeOf(kernel), netns };
   };
-  const close = () => {
-    namespaces.close();
-    machine.close();
-    rmSync(directory, { recursive: true });
-  };
+  const close = () => lab.close();
   try {
     const fabric = createLocation("fabric");
     const nodes = buildNodes(cluster, fabric, createLocation, optionsOf);

@@ -5,9 +5,11 @@ import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";
 import { DENIAL_SETS, type DenialCount, defineDenialSets, readDenialSet } from "../../policy/table/denial-sets.ts";
 import type { Restrictions } from "./closed-network.ts";
+import { getCluster } from "./closed-network.ts";
+import { LabState } from "./lab-state.ts";
+import { NamespaceLab } from "./namespace-lab.ts";
 import type { Container } from "./overlay-network.ts";
-import { PolicyTraffic } from "./policy-traffic.ts";
-import { TenantNetwork } from "./tenant-network.ts";
+import { addTenantHosts, ensureTenant, getNode } from "./tenant-network.ts";
 import { setBridgedFirewall } from "./vip-network.ts";
 
 export const DNS_ADDRESSES = ["198.51.100.1", "fd01:d::c633:6401"];
@@ -18,93 +20,115 @@ export interface TestTask extends Container {
   readonly workload: Workload;
 }
 
-/** Two nodes on the real kernel, each with a policy table but without an agent. */
-export class PolicyNetwork extends TenantNetwork {
-  /** Tests that damage the table turn this off. */
-  isProtected = true;
-  readonly traffic = new PolicyTraffic();
-  readonly #tables = new Map<number, { readonly table: PolicyTable; readonly topology: Topology }>();
+const policyState = new LabState((lab) => {
+  const tables = new Map<number, { readonly table: PolicyTable; readonly topology: Topology }>();
+  lab.onClose(() => {
+    for (const { table } of tables.values()) table.close();
+  });
+  return { tables, isProtected: true };
+});
 
-  constructor(restrictions: Restrictions = { open: {}, other: {} }) {
-    super(restrictions);
-    for (const number of NODES) this.restart(number);
-  }
+/** Returns a new lab with two tenant hosts, each with a policy table. */
+export function openPolicyNetwork(restrictions: Restrictions = { open: {}, other: {} }): NamespaceLab {
+  const lab = new NamespaceLab();
+  addTenantHosts(lab, restrictions);
+  for (const number of NODES) restartPolicyTable(lab, number);
+  return lab;
+}
 
-  nodeId(number: number): string {
-    return this.cluster.nodes[number - 1]?.name ?? "";
-  }
+/** Allows a test to damage the tables after the next {@link applyPolicies}. */
+export function disableTableProtection(lab: NamespaceLab): void {
+  policyState.get(lab).isProtected = false;
+}
 
-  task(node: number, network: string, index: number, identity: Partial<Workload>): TestTask {
-    const container = this.container(node, network, index);
-    const { addresses } = container;
-    const base = { id: `${addresses[0]}`, node: this.nodeId(node), network, addresses, groups: [], labels: {} };
-    return { ...container, workload: { ...base, ports: [], ...identity } };
-  }
+export function getNodeId(lab: NamespaceLab, number: number): string {
+  return getCluster(lab).nodes[number - 1]?.name ?? "";
+}
 
-  table(number: number): PolicyTable {
-    return this.#at(number).table;
-  }
+export function createTask(
+  lab: NamespaceLab,
+  node: number,
+  network: string,
+  index: number,
+  identity: Partial<Workload>,
+): TestTask {
+  const container = ensureTenant(lab, node, network, index);
+  const { addresses } = container;
+  const base = { id: `${addresses[0]}`, node: getNodeId(lab, node), network, addresses, groups: [], labels: {} };
+  return { ...container, workload: { ...base, ports: [], ...identity } };
+}
 
-  /** Discards a node's knowledge of its table, as a restart of the agent does. */
-  restart(number: number): void {
-    this.#tables.get(number)?.table.close();
-    const table = new PolicyTable({
-      nftables: this.node(number).kernel.nftables,
-      clock: systemClock,
-      isProtectionEnabled: () => this.isProtected,
-    });
-    const config = { dns_addresses: DNS_ADDRESSES.join(" ") };
-    const hasIpvs = detectIpvs(this.node(number).kernel);
-    this.#tables.set(number, {
-      table,
-      topology: describeTopology(this.cluster, this.nodeId(number), config, undefined, hasIpvs),
-    });
-  }
+export function getPolicyTable(lab: NamespaceLab, number: number): PolicyTable {
+  return getNodeState(lab, number).table;
+}
 
-  /** Replaces parts of a node's topology for the next {@link apply}. */
-  changeTopology(number: number, change: (topology: Topology) => Partial<Topology>): void {
-    const { table, topology } = this.#at(number);
-    this.#tables.set(number, { table, topology: { ...topology, ...change(topology) } });
-  }
+/** Discards a node's knowledge of its table, as a restart of the agent does. */
+export function restartPolicyTable(lab: NamespaceLab, number: number): void {
+  policyState.get(lab).tables.get(number)?.table.close();
+  const table = new PolicyTable({
+    nftables: getNode(lab, number).kernel.nftables,
+    clock: systemClock,
+    isProtectionEnabled: () => policyState.get(lab).isProtected,
+  });
+  const config = { dns_addresses: DNS_ADDRESSES.join(" ") };
+  const hasIpvs = detectIpvs(getNode(lab, number).kernel);
+  policyState.get(lab).tables.set(number, {
+    table,
+    topology: describeTopology(getCluster(lab), getNodeId(lab, number), config, undefined, hasIpvs),
+  });
+}
 
-  async apply(policies: readonly Policy[], workloads: readonly Workload[], numbers = NODES): Promise<AppliedChange[]> {
-    const changes: AppliedChange[] = [];
-    for (const number of numbers) {
-      const { table, topology } = this.#at(number);
-      changes.push(await table.apply(topology.site, { policies, workloads, nodes: topology.nodes }));
-      setBridgedFirewall(this.node(number).kernel, true);
-    }
-    return changes;
-  }
+/** Replaces parts of a node's topology for the next {@link applyPolicies}. */
+export function changeTopology(
+  lab: NamespaceLab,
+  number: number,
+  change: (topology: Topology) => Partial<Topology>,
+): void {
+  const { table, topology } = getNodeState(lab, number);
+  policyState.get(lab).tables.set(number, { table, topology: { ...topology, ...change(topology) } });
+}
 
-  /** Applies documents, which need no name. */
-  enforce(documents: readonly object[], tasks: readonly TestTask[], numbers = NODES): Promise<AppliedChange[]> {
-    const policies = documents.map((document, index) => parsePolicy({ name: `p${index}`, ...document }));
-    const workloads = tasks.map(({ workload }) => workload);
-    return this.apply(policies, workloads, numbers);
+export async function applyPolicies(
+  lab: NamespaceLab,
+  policies: readonly Policy[],
+  workloads: readonly Workload[],
+  numbers = NODES,
+): Promise<AppliedChange[]> {
+  const changes: AppliedChange[] = [];
+  for (const number of numbers) {
+    const { table, topology } = getNodeState(lab, number);
+    changes.push(await table.apply(topology.site, { policies, workloads, nodes: topology.nodes }));
+    setBridgedFirewall(getNode(lab, number).kernel, true);
   }
+  return changes;
+}
 
-  denials(number: number): DenialCount[] {
-    return DENIAL_SETS.flatMap((set) => readDenialSet(this.node(number).kernel.nftables, set));
-  }
+/** Applies documents, which need no name. */
+export function enforceDocuments(
+  lab: NamespaceLab,
+  documents: readonly object[],
+  tasks: readonly TestTask[],
+  numbers = NODES,
+): Promise<AppliedChange[]> {
+  const policies = documents.map((document, index) => parsePolicy({ name: `p${index}`, ...document }));
+  const workloads = tasks.map(({ workload }) => workload);
+  return applyPolicies(lab, policies, workloads, numbers);
+}
 
-  clearDenials(number: number): void {
-    const commands = DENIAL_SETS.map(
-      ({ outcome, direction, family }) =>
-        `flush set inet dcos_policy ${defineDenialSets(outcome, direction)[family].name}`,
-    );
-    this.node(number).kernel.nftables.run(commands);
-  }
+export function readDenials(lab: NamespaceLab, number: number): DenialCount[] {
+  return DENIAL_SETS.flatMap((set) => readDenialSet(getNode(lab, number).kernel.nftables, set));
+}
 
-  override close(): void {
-    this.traffic.close();
-    for (const { table } of this.#tables.values()) table.close();
-    super.close();
-  }
+export function clearDenials(lab: NamespaceLab, number: number): void {
+  const commands = DENIAL_SETS.map(
+    ({ outcome, direction, family }) =>
+      `flush set inet dcos_policy ${defineDenialSets(outcome, direction)[family].name}`,
+  );
+  getNode(lab, number).kernel.nftables.run(commands);
+}
 
-  #at(number: number) {
-    const found = this.#tables.get(number);
-    if (found === undefined) throw new Error(`the test network has no node ${number}`);
-    return found;
-  }
+function getNodeState(lab: NamespaceLab, number: number) {
+  const found = policyState.get(lab).tables.get(number);
+  if (found === undefined) throw new Error(`the test network has no node ${number}`);
+  return found;
 }

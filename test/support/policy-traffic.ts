@@ -3,6 +3,9 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { probe } from "../../kernel/probe.ts";
 import { parseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import type { ClusterLab } from "./cluster-lab.ts";
+import { LabState } from "./lab-state.ts";
+import type { NamespaceLab } from "./namespace-lab.ts";
 import { PROBE_MS, REPLY_MS, until } from "./wait.ts";
 
 /** A container, node or machine. */
@@ -42,6 +45,17 @@ const CONCURRENT_ATTEMPTS = 96;
 const SILENCE_MS = 100;
 
 type UdpSocket = Bun.udp.Socket<"buffer">;
+
+const labTraffic = new LabState((lab) => {
+  const traffic = new PolicyTraffic();
+  lab.onClose(() => traffic.close());
+  return traffic;
+});
+
+/** Returns the lab's servers and clients, which close with the lab. */
+export function getTraffic(lab: ClusterLab | NamespaceLab): PolicyTraffic {
+  return labTraffic.get(lab);
+}
 
 /** Runs echo servers in network namespaces, and sends real TCP and UDP traffic between them. */
 export class PolicyTraffic {

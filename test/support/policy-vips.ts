@@ -2,10 +2,26 @@ import { expect } from "chai";
 import { planServices } from "../../l4lb/plan.ts";
 import { parseIp } from "../../lib/address.ts";
 import type { IsolationHarness } from "./isolation-vips.ts";
+import type { NamespaceLab } from "./namespace-lab.ts";
 import { createNamespacePeers } from "./namespace-peers.ts";
 import type { Container, TestNamespace } from "./overlay-network.ts";
-import { PolicyNetwork, type TestTask } from "./policy-network.ts";
-import { type Outcome, type Probe, TENANT_PORT } from "./tenant-network.ts";
+import {
+  createTask,
+  enforceDocuments,
+  openPolicyNetwork,
+  restartPolicyTable,
+  type TestTask,
+} from "./policy-network.ts";
+import {
+  addServingBridgeContainer,
+  expectOutcomes,
+  getNode,
+  type Outcome,
+  type Probe,
+  publishPort,
+  TENANT_PORT,
+  waitForContainers,
+} from "./tenant-network.ts";
 import { service } from "./vip-services.ts";
 
 const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
@@ -18,7 +34,7 @@ const HOST_SERVICE_PORT = 4;
 
 /** Declares the tests of virtual IPs and network policy, which all data planes must pass. */
 export function policyVipSuite(harness: IsolationHarness): void {
-  let network: PolicyNetwork;
+  let network: NamespaceLab;
   let opened: ReturnType<IsolationHarness["open"]> | undefined;
   let web: TestTask;
   let blog: TestTask;
@@ -27,7 +43,7 @@ export function policyVipSuite(harness: IsolationHarness): void {
   const { peerIn, connectInCgroup, stopPeers } = createNamespacePeers(() => opened?.cgroup);
   const isSocket = harness.kind === "socket";
 
-  const check = (probes: Record<string, Probe>) => network.expect(probes, isSocket ? connectInCgroup : undefined);
+  const check = (probes: Record<string, Probe>) => expectOutcomes(probes, isSocket ? connectInCgroup : undefined);
   const toEveryBackend = (name: string, from: TestNamespace, outcome: Outcome): Record<string, Probe> =>
     Object.fromEntries(
       Object.entries(PORTS).map(([backend, port]) => [
@@ -38,17 +54,20 @@ export function policyVipSuite(harness: IsolationHarness): void {
 
   before(async function () {
     harness.check?.(this);
-    network = new PolicyNetwork();
+    network = openPolicyNetwork();
     const ports = [{ protocol: "tcp", container: TENANT_PORT, host: HOST_PORT, name: "sql" }] as const;
     const [near, far] = [
-      network.task(1, "open", 1, { name: "db", ports }),
-      network.task(2, "open", 1, { name: "db", ports }),
+      createTask(network, 1, "open", 1, { name: "db", ports }),
+      createTask(network, 2, "open", 1, { name: "db", ports }),
     ];
-    [web, blog] = [network.task(1, "open", 2, { name: "web" }), network.task(1, "open", 3, { name: "blog" })];
+    [web, blog] = [
+      createTask(network, 1, "open", 2, { name: "web" }),
+      createTask(network, 1, "open", 3, { name: "blog" }),
+    ];
     tasks = [near, far, web, blog];
-    local = network.addBridgeContainer();
-    network.publish(2, far, HOST_PORT);
-    await network.waitFor(tasks);
+    local = addServingBridgeContainer(network);
+    publishPort(network, 2, far, HOST_PORT);
+    await waitForContainers(network, tasks);
     const build = (port: number, { addresses }: Container, backendPort = TENANT_PORT) =>
       VIP.addresses.map((vip, at) => {
         const backends = [{ ip: parseIp(addresses[at] ?? ""), port: backendPort, weight: 1 }];
@@ -57,12 +76,12 @@ export function policyVipSuite(harness: IsolationHarness): void {
     const services = [
       ...build(PORTS["same bridge"], near),
       ...build(PORTS["other node"], far),
-      ...build(PORTS["host port of the other node"], network.node(2), HOST_PORT),
-      ...build(HOST_SERVICE_PORT, network.node(1)),
+      ...build(PORTS["host port of the other node"], getNode(network, 2), HOST_PORT),
+      ...build(HOST_SERVICE_PORT, getNode(network, 1)),
     ];
-    opened = harness.open(network.node(1).kernel);
+    opened = harness.open(getNode(network, 1).kernel);
     opened.plane.prepare();
-    network.restart(1);
+    restartPolicyTable(network, 1);
     expect(opened.plane.apply(planServices(opened.plane.read(), services)).filter(Boolean)).to.deep.equal([]);
   });
   after(async () => {
@@ -74,23 +93,24 @@ export function policyVipSuite(harness: IsolationHarness): void {
   });
 
   it("apply the backend's ingress rules to the real client", async () => {
-    await network.enforce(
+    await enforceDocuments(
+      network,
       [{ tasks: { name: "db" }, ingress: [{ from: [{ name: "web" }], ports: ["tcp/sql"] }] }],
       tasks,
     );
     await check({
       ...toEveryBackend("allowed", web, "passes"),
       ...toEveryBackend("not allowed", blog, "refused"),
-      "the backend's own node": [network.node(1), VIP, "passes", PORTS["same bridge"]],
-      "another node": [network.node(1), VIP, "refused", PORTS["other node"]],
+      "the backend's own node": [getNode(network, 1), VIP, "passes", PORTS["same bridge"]],
+      "another node": [getNode(network, 1), VIP, "refused", PORTS["other node"]],
     });
   });
 
   it("do not let a container pass as its node", async () => {
-    await network.enforce([{ tasks: { name: "db" }, ingress: [{ from: ["nodes"] }] }], tasks);
+    await enforceDocuments(network, [{ tasks: { name: "db" }, ingress: [{ from: ["nodes"] }] }], tasks);
     await check({
       ...toEveryBackend("container", blog, "refused"),
-      ...toEveryBackend("node", network.node(1), "passes"),
+      ...toEveryBackend("node", getNode(network, 1), "passes"),
     });
     // The socket data plane makes a direct connection, which test/kernel/policy.test.ts covers.
     if (isSocket) return;
@@ -103,7 +123,7 @@ export function policyVipSuite(harness: IsolationHarness): void {
   it("apply the client's egress rules to the backend", async () => {
     const toDb = { tasks: { name: "web" }, egress: [{ to: [{ name: "db" }], ports: [`tcp/${TENANT_PORT}`] }] };
     const toVip = { tasks: { name: "blog" }, egress: [{ to: ["nodes", { addresses: VIP.addresses }] }] };
-    await network.enforce([toDb, toVip], tasks);
+    await enforceDocuments(network, [toDb, toVip], tasks);
     await check({
       ...toEveryBackend("allowed", web, "passes"),
       ...toEveryBackend("not allowed", blog, "refused"),
@@ -117,11 +137,11 @@ export function policyVipSuite(harness: IsolationHarness): void {
       { tasks: { name: "db" }, ingress: [] },
       { tasks: { name: "web" }, egress: [] },
     ]) {
-      await network.enforce([{ tasks: { name: "blog" }, egress: [] }], tasks);
+      await enforceDocuments(network, [{ tasks: { name: "blog" }, egress: [] }], tasks);
       const open = async (port: number) => (await peerIn(web)).open("tcp", { address: "11.0.0.1", port });
       const connections = await Promise.all(Object.values(PORTS).map(open));
       for (const connection of connections) expect(await connection.exchange("allowed")).to.equal("allowed");
-      await network.enforce([closing], tasks);
+      await enforceDocuments(network, [closing], tasks);
       for (const connection of connections) expect(await connection.exchange("revoked")).to.equal("closed");
     }
   });

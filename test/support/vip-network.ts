@@ -1,10 +1,6 @@
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
-import { Namespaces } from "./namespaces.ts";
+import { NamespaceLab } from "./namespace-lab.ts";
 import { retrySync } from "./wait.ts";
 
 /** A node with two containers on its bridge, and a remote machine with the other backends. The node has no default
@@ -47,14 +43,8 @@ export const BACKEND_PORT = 8080;
 
 /** Creates the network without external programs, so that it works wherever Bun runs as root. */
 export function openVipNetwork(): VipNetwork {
-  const directory = mkdtempSync(join(tmpdir(), "dcos-net-vip-"));
-  const machine = openLinux();
-  const namespaces = new Namespaces(machine, directory);
-  const close = (): void => {
-    namespaces.close();
-    machine.close();
-    rmSync(directory, { recursive: true });
-  };
+  const namespaces = new NamespaceLab();
+  const close = () => namespaces.close();
   const space = (name: string): { readonly kernel: Kernel; readonly netns: Netns } => {
     const { kernel, netns } = namespaces.open(name);
     // Duplicate address detection would delay link-local addresses, and therefore all IPv6 traffic, by a second.
@@ -71,7 +61,7 @@ export function openVipNetwork(): VipNetwork {
     attach(far.kernel, behind, ["10.88.0.1", "fd88::1"]);
     const kernels = { node: node.kernel, client: client.kernel, job: job.kernel, far: far.kernel };
     retrySync(() => ready(Object.values(kernels)));
-    return { ...kernels, clientPath: `${directory}/client`, close };
+    return { ...kernels, clientPath: namespaces.get("client").path, close };
   } catch (error) {
     close();
     throw error;

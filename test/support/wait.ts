@@ -16,20 +16,29 @@ const MIN_POLL_MS = 5;
 /** Pause between attempts, as a multiple of an attempt's duration. It leaves CPU time for the awaited process. */
 const POLL_BACKOFF = 2;
 
+/** Repeats `attempt` until its result is accepted or `limitMs` has passed, and returns the last result. */
+export async function pollUntil<T>(
+  attempt: () => T | Promise<T>,
+  accepts: (value: T) => boolean,
+  { limitMs = HANG_MS, minPauseMs = MIN_POLL_MS } = {},
+): Promise<{ readonly value: T; readonly isAccepted: boolean }> {
+  const deadline = performance.now() + limitMs;
+  for (;;) {
+    const startedAt = performance.now();
+    const value = await attempt();
+    const isAccepted = accepts(value);
+    if (isAccepted || performance.now() > deadline) return { value, isAccepted };
+    await Bun.sleep(Math.max(minPauseMs, pauseMs(startedAt)));
+  }
+}
+
 /** Polls until `condition` holds. `detail` names the condition, or returns diagnostics for the timeout error. */
 export async function until(
   condition: () => boolean | Promise<boolean>,
   detail: string | (() => unknown),
 ): Promise<void> {
-  const deadline = performance.now() + HANG_MS;
-  for (;;) {
-    const startedAt = performance.now();
-    if (await condition()) return;
-    if (performance.now() > deadline) {
-      throw new Error(`timed out after ${HANG_MS} ms: ${typeof detail === "string" ? detail : await detail()}`);
-    }
-    await Bun.sleep(pauseMs(startedAt));
-  }
+  if ((await pollUntil(condition, Boolean)).isAccepted) return;
+  throw new Error(`timed out after ${HANG_MS} ms: ${typeof detail === "string" ? detail : await detail()}`);
 }
 
 /** Repeats `attempt` until it stops throwing and returns its result. On timeout, throws its last error. */

@@ -1,15 +1,11 @@
 import { deepStrictEqual, ok, rejects } from "node:assert/strict";
-import { mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { join } from "node:path";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { openLinux } from "../../kernel/linux.ts";
 import type { Wireguard, WireguardKey } from "../../kernel/wireguard.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { WireguardDevice } from "../../overlay/encryption/agent/wireguard/device.ts";
-import { Namespaces } from "./namespaces.ts";
+import { NamespaceLab } from "./namespace-lab.ts";
 import { retry } from "./wait.ts";
 
 // The contract of kernel/wireguard.ts. It uses no test framework, so that a small bundle can run it in QEMU.
@@ -125,9 +121,8 @@ export const WIREGUARD_CASES: Readonly<Record<string, (addNode: () => Promise<Te
 
 /** Runs a case in new network namespaces, and returns the implementation that it used. */
 export async function runWireguardCase(title: string): Promise<string | undefined> {
-  const directory = mkdtempSync(join(tmpdir(), "wireguard-"));
-  const namespaces = new Namespaces(openLinux(), directory);
-  const nodes = new Map<TestNode, ReturnType<Namespaces["open"]>>();
+  const namespaces = new NamespaceLab();
+  const nodes = new Map<TestNode, ReturnType<NamespaceLab["open"]>>();
   const addNode = async (): Promise<TestNode> => {
     const namespace = namespaces.open(`node${nodes.size}`);
     const { kernel } = namespace;
@@ -152,7 +147,6 @@ export async function runWireguardCase(title: string): Promise<string | undefine
   } finally {
     for (const { device } of nodes.keys()) await device.remove();
     namespaces.close();
-    rmSync(directory, { recursive: true });
   }
 }
 
