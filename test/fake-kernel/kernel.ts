@@ -359,6 +359,9 @@ function handle(stack: FakeStack, path: string): Netns {
   let open = true;
   stack.users++;
   return {
+    [Symbol.dispose]() {
+      this.close();
+    },
     path,
     id: stack.id,
     close() {
