@@ -5,8 +5,8 @@ import { FEATURES } from "../bin/features.ts";
 import { systemClock } from "../lib/clock.ts";
 import { createJsonLog } from "../lib/log.ts";
 import { ANYONE } from "../test/support/api-state.ts";
-import { openBrowser } from "../test/support/browser.ts";
-import { PageCluster } from "../test/support/page-cluster.ts";
+import { openBrowser } from "../test/support/web/browser.ts";
+import { PageCluster } from "../test/support/web/page-cluster.ts";
 
 // Takes web UI screenshots of a simulated cluster with a few failures:
 //

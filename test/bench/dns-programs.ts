@@ -1,6 +1,6 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { unboundConfiguration } from "../support/unbound.ts";
+import { unboundConfiguration } from "../support/dns/unbound.ts";
 import { BENCH_ZONE, benchAddress, benchName } from "./dns-names.ts";
 import { COREDNS } from "./go-programs.ts";
 

@@ -1,8 +1,8 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
 import type { BareHost } from "../support/bare-hosts.ts";
+import { IMAGE, OWN_LINKS } from "../support/cnm-driver/docker-node.ts";
 import { type DockerEngine, NEWER_DOCKER, newerDockerMissing } from "../support/docker-engines.ts";
-import { IMAGE, OWN_LINKS } from "../support/docker-node.ts";
 import { ROOTFS_TAR, writeImage } from "../support/peer-image.ts";
 import { HANG_MS, retry } from "../support/wait.ts";
 
@@ -24,7 +24,11 @@ export function findMissingPrerequisite(engine: DockerEngine): string | undefine
 /** Starts the hosts' upstream resolver. Without it, the agents report that external names do not resolve. */
 export async function startLanResolver(host: BareHost): Promise<void> {
   await host.must(`ip address add ${LAN_RESOLVER}/24 dev eth0`);
-  await host.machine.start([process.execPath, join(import.meta.dir, "../support/docker-dns.ts"), LAN_RESOLVER]);
+  await host.machine.start([
+    process.execPath,
+    join(import.meta.dir, "../support/cnm-driver/docker-dns.ts"),
+    LAN_RESOLVER,
+  ]);
 }
 
 /**

@@ -1,5 +1,5 @@
+import { DockerNode, IMAGE } from "../support/cnm-driver/docker-node.ts";
 import { type DockerEngine, NEWER_DOCKER, DOCKER as ON_PATH } from "../support/docker-engines.ts";
-import { DockerNode, IMAGE } from "../support/docker-node.ts";
 import { findMissingPrerequisite } from "./docker-host.ts";
 import { type Benchmark, type Compared, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";

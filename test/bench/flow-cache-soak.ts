@@ -1,5 +1,6 @@
 import { messageOf } from "../../lib/error.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
+import { runIn } from "../support/namespace-shell.ts";
 import {
   addRules,
   DROP_INVALID,
@@ -11,8 +12,7 @@ import {
   setConntrack,
   startFlowCacheCluster,
   vipPath,
-} from "../support/flow-cache-lab.ts";
-import { runIn } from "../support/namespace-shell.ts";
+} from "../support/overlay/flow-cache/flow-cache-lab.ts";
 import { seededRandom } from "../support/random.ts";
 import { type End, type FlowPath, MIB, RawFlow } from "../support/raw-flow.ts";
 import { SEED } from "../support/seed.ts";

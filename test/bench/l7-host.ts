@@ -1,6 +1,6 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
-import { L7Balancer } from "../support/l7-balancer.ts";
-import { byFacts, Deploys, type DeployTarget } from "../support/l7-deploys.ts";
+import { L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import { byFacts, Deploys, type DeployTarget } from "../support/l7lb/l7-deploys.ts";
 import { hostSpec, serve } from "./host.ts";
 import { MarathonLb } from "./l7-marathon-lb.ts";
 import { measureThroughput, type Throughput } from "./l7-throughput.ts";

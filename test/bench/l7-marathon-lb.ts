@@ -1,6 +1,6 @@
 import { chmodSync, mkdirSync, writeFileSync } from "node:fs";
 import type { TaskState } from "../../facts/task.ts";
-import type { DeployTarget } from "../support/l7-deploys.ts";
+import type { DeployTarget } from "../support/l7lb/l7-deploys.ts";
 import { runTool } from "./host.ts";
 
 const RUN_DIRECTORY = "/run/marathon-lb";

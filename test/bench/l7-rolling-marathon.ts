@@ -1,6 +1,6 @@
 import { containerStatus, type Json } from "../fake-mesos/json.ts";
 import { FakeMesos } from "../fake-mesos/mesos.ts";
-import { MarathonServer } from "../support/l7-marathon-server.ts";
+import { MarathonServer } from "../support/l7lb/l7-marathon-server.ts";
 import { ADDRESS } from "./single-agent.ts";
 
 const FIRST_TASK_PORT = 20_000;

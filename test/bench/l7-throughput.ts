@@ -1,8 +1,8 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
-import { L7Balancer } from "../support/l7-balancer.ts";
-import { byFacts } from "../support/l7-deploys.ts";
+import { L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import { byFacts } from "../support/l7lb/l7-deploys.ts";
 import { readCpuNs } from "./cpu-time.ts";
 import { runTool } from "./host.ts";
 import { measureAlternately } from "./paired.ts";

@@ -4,7 +4,7 @@ import { systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { ANYONE } from "../support/api-state.ts";
-import { PageCluster, type PageClusterSize } from "../support/page-cluster.ts";
+import { PageCluster, type PageClusterSize } from "../support/web/page-cluster.ts";
 import { linesOf } from "./lines.ts";
 
 // The host process for page.ts. Serves a large synthetic cluster through the real API and changes 100 tasks per second.

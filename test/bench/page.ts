@@ -1,7 +1,7 @@
 import { join } from "node:path";
 import type { Page } from "playwright-core";
 import { RUNTIME_SETTINGS } from "../../bin/runtime-settings.ts";
-import { browserPath, openBrowser } from "../support/browser.ts";
+import { browserPath, openBrowser } from "../support/web/browser.ts";
 import { linesOf } from "./lines.ts";
 import { type Benchmark, type Measurement, type Sample, summarize } from "./measurement.ts";
 import type { Reply } from "./page-host.ts";

@@ -9,7 +9,7 @@ import { paired } from "./paired.ts";
 
 const CLUSTER_NETWORK = "shop";
 const BRIDGE_NETWORK = "plain";
-/** The address that test/support/docker-dns.ts returns for every name. */
+/** The address that test/support/cnm-driver/docker-dns.ts returns for every name. */
 const EXTERNAL_ADDRESS = "203.0.113.7";
 const LOOKUPS_PER_RUN = 200;
 const NEW_NAMES = 100;

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import {
   OUTSIDE,
   repeatScript,
@@ -9,9 +10,8 @@ import {
   startServers,
   stopLoops,
   sumMetric,
-} from "../support/canary-clients.ts";
-import { expectVerified, readCheck } from "../support/canary-lab.ts";
-import { useClusterLab } from "../support/cluster-lab.ts";
+} from "../support/diagnosis/canary-clients.ts";
+import { expectVerified, readCheck } from "../support/diagnosis/canary-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";

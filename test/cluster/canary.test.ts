@@ -1,8 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { isIP } from "node:net";
 import { expect } from "chai";
-import { CLUSTER_CHECKS, expectSkipped, expectVerified, readCheck } from "../support/canary-lab.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { CLUSTER_CHECKS, expectSkipped, expectVerified, readCheck } from "../support/diagnosis/canary-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";

@@ -1,6 +1,7 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
+import { useClusterLab } from "../support/cluster-lab.ts";
 import {
   OUTSIDE,
   repeatScript,
@@ -8,9 +9,8 @@ import {
   startClientCluster,
   startServers,
   stopLoops,
-} from "../support/canary-clients.ts";
-import { expectVerified } from "../support/canary-lab.ts";
-import { useClusterLab } from "../support/cluster-lab.ts";
+} from "../support/diagnosis/canary-clients.ts";
+import { expectVerified } from "../support/diagnosis/canary-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { listCommands } from "../support/remedies.ts";

@@ -1,9 +1,14 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
 import { useClusterLab } from "../support/cluster-lab.ts";
-import { expectDirect, expectDirectPeer, expectLinks, setDirectRouting } from "../support/direct-cluster.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
+import {
+  expectDirect,
+  expectDirectPeer,
+  expectLinks,
+  setDirectRouting,
+} from "../support/overlay/direct/direct-cluster.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { startBackend } from "../support/vip-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";

@@ -3,6 +3,9 @@ import { expect } from "chai";
 import type { DirectRoute } from "../../overlay/direct/cli/route.ts";
 import type { Trace } from "../../overlay/trace.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { canPing } from "../support/encryption-cluster.ts";
+import { describeLab } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import {
   expectDirect,
   expectDirectPeer,
@@ -14,10 +17,7 @@ import {
   readDirectReport,
   runInHostNetns,
   setDirectRouting,
-} from "../support/direct-cluster.ts";
-import { canPing } from "../support/encryption-cluster.ts";
-import { describeLab } from "../support/lab.ts";
-import { restAtFullLevel } from "../support/level.ts";
+} from "../support/overlay/direct/direct-cluster.ts";
 import type { VipContainer } from "../support/vip-lab.ts";
 import { declareTask, findVipAddress, readServices, startBackend } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";

@@ -6,7 +6,7 @@ import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
-const STATE_SERVER = fileURLToPath(new URL("../support/mesos-state-server.ts", import.meta.url));
+const STATE_SERVER = fileURLToPath(new URL("../support/dns/mesos-state-server.ts", import.meta.url));
 /** Mesos masters run on the first two hosts. */
 const MASTERS = ["10.77.0.1", "10.77.0.2"] as const;
 const PORT = "5050";

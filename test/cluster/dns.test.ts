@@ -7,8 +7,8 @@ import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const DIRECTORY = "thisdcos.directory";
-const LOAD = fileURLToPath(new URL("../support/dns-load.ts", import.meta.url));
-const TCP_LOAD = fileURLToPath(new URL("../support/dns-load-tcp.ts", import.meta.url));
+const LOAD = fileURLToPath(new URL("../support/dns/dns-load.ts", import.meta.url));
+const TCP_LOAD = fileURLToPath(new URL("../support/dns/dns-load-tcp.ts", import.meta.url));
 
 describeLab("DNS names in a three-host cluster", function () {
   this.timeout(TEST_LIMIT_MS);

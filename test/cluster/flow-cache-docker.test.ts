@@ -1,5 +1,8 @@
 import { expect } from "chai";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { runDockerContainer } from "../support/lab-docker.ts";
+import { atFullLevel } from "../support/level.ts";
+import { runIn } from "../support/namespace-shell.ts";
 import {
   addRules,
   DROP_INVALID,
@@ -9,10 +12,7 @@ import {
   useRealFrames,
   waitForCacheState,
   waitForPath,
-} from "../support/flow-cache-lab.ts";
-import { runDockerContainer } from "../support/lab-docker.ts";
-import { atFullLevel } from "../support/level.ts";
-import { runIn } from "../support/namespace-shell.ts";
+} from "../support/overlay/flow-cache/flow-cache-lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { MIB } from "../support/raw-flow.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";

@@ -1,6 +1,8 @@
 import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { TrafficReport } from "../../diagnosis/traffic/report.ts";
+import { describeLab } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import {
   attachBriefly,
   drain,
@@ -20,12 +22,10 @@ import {
   vipPath,
   waitForCacheState,
   waitForPath,
-} from "../support/flow-cache-lab.ts";
-import { describeCacheLifecycle } from "../support/flow-cache-lifecycle.ts";
-import { describeCachedFiltering } from "../support/flow-cache-netfilter.ts";
-import { describeCachedPackets } from "../support/flow-cache-packets.ts";
-import { describeLab } from "../support/lab.ts";
-import { restAtFullLevel } from "../support/level.ts";
+} from "../support/overlay/flow-cache/flow-cache-lab.ts";
+import { describeCacheLifecycle } from "../support/overlay/flow-cache/flow-cache-lifecycle.ts";
+import { describeCachedFiltering } from "../support/overlay/flow-cache/flow-cache-netfilter.ts";
+import { describeCachedPackets } from "../support/overlay/flow-cache/flow-cache-packets.ts";
 import type { LabContainer } from "../support/policy-lab.ts";
 import { enforcePolicies } from "../support/policy-lab.ts";
 import { type FlowPath, MIB, type RawFlow, REQUEST } from "../support/raw-flow.ts";

@@ -4,9 +4,9 @@ import type { Finding } from "../../agent/health/finding.ts";
 import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
 import type { NodeResult } from "../../l7lb/api/pool-status.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { buildDefinition } from "../support/l7lb/pool-api.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { atFullLevel, restAtFullLevel } from "../support/level.ts";
-import { buildDefinition } from "../support/pool-api.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { REFRESH_FAILURE_FILE } from "../../dcos/host/refresh-failure.ts";
-import { DcosCluster, type Host } from "../support/dcos-host.ts";
+import { DcosCluster, type Host } from "../support/dcos/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
 import { atFullLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";

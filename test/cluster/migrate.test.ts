@@ -2,7 +2,14 @@ import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { PUBLISHER_UNIT } from "../../dcos/host/publisher.ts";
 import type { MigrationPlan } from "../../dcos/migrate/plan.ts";
-import { containerOf, DcosCluster, HOST_PORT, type Host, moduleConfig, withDnsProbe } from "../support/dcos-host.ts";
+import {
+  containerOf,
+  DcosCluster,
+  HOST_PORT,
+  type Host,
+  moduleConfig,
+  withDnsProbe,
+} from "../support/dcos/dcos-host.ts";
 import { eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";

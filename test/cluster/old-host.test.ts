@@ -5,7 +5,7 @@ import { expect } from "chai";
 import type { CheckResult } from "../../agent/cli/preflight-check.ts";
 import type { MigrationPlan } from "../../dcos/migrate/plan.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
-import { MASTER_FILES, withDaemonKeys } from "../support/dcos-files.ts";
+import { MASTER_FILES, withDaemonKeys } from "../support/dcos/dcos-files.ts";
 import { eventually, type Finished } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";

@@ -4,11 +4,11 @@ import { FEATURES } from "../../bin/features.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { createJsonLog } from "../../lib/log.ts";
 import { ANYONE } from "../support/api-state.ts";
-import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { PageCluster } from "../support/page-cluster.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
+import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
+import { PageCluster } from "../support/web/page-cluster.ts";
 
 /** A browser script that records each row count, and the number of `Intl` formatters that exist at the first render. */
 const OBSERVE = `

@@ -2,13 +2,13 @@ import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import type { Locator, Page } from "playwright-core";
-import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { TestAuthority } from "../support/certificates.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
 
 // One test for each task that an operator does in the web UI, against real faults in one shared lab. The browser shows
 // n1. Faults that take time to detect are injected at the start, so that their detection times overlap.

@@ -2,15 +2,15 @@ import { readFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { expect } from "chai";
 import type { BrowserContext, Page } from "playwright-core";
-import { AdminRouter } from "../support/admin-router.ts";
 import { BROKEN_TASKS, type BrokenTask, TRIAL } from "../support/broken-tasks.ts";
-import { browserPath, openBrowser, type TestBrowser } from "../support/browser.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { byLevel, restAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { OpenApi } from "../support/open-api.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { AdminRouter } from "../support/web/admin-router.ts";
+import { browserPath, openBrowser, type TestBrowser } from "../support/web/browser.ts";
 
 const AXE = readFileSync(createRequire(import.meta.url).resolve("axe-core/axe.min.js"), "utf8");
 /** The URL fragment of every view. */

@@ -6,7 +6,7 @@ import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { IS_FULL, itAtFullLevel, restAtFullLevel } from "../support/level.ts";
-import { loadPolicyCases } from "../support/policy-cases.ts";
+import { loadPolicyCases } from "../support/policy/policy-cases.ts";
 import {
   attachContainer,
   enforcePolicies,

@@ -4,7 +4,12 @@ import type { PolicyListBody } from "../../policy/api/policies.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { applyPolicyFile, expectConnection, startWebTask, waitForOutput } from "../support/policy-command-lab.ts";
+import {
+  applyPolicyFile,
+  expectConnection,
+  startWebTask,
+  waitForOutput,
+} from "../support/policy/policy-command-lab.ts";
 import { RELEASES_BEFORE_0_3, releasedExecutable, requireRelease } from "../support/released.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 

@@ -4,7 +4,12 @@ import type { CheckBody } from "../../policy/api/policy-check.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { applyPolicyFile, expectConnection, startWebTask, waitForOutput } from "../support/policy-command-lab.ts";
+import {
+  applyPolicyFile,
+  expectConnection,
+  startWebTask,
+  waitForOutput,
+} from "../support/policy/policy-command-lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const POLICIES = `name: closed

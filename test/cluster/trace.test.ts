@@ -4,10 +4,10 @@ import { expect } from "chai";
 import type { TraceOutput } from "../../diagnosis/trace/hop.ts";
 import { MIN_ATTEMPTS } from "../../diagnosis/trace/repeat.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { TRACE_FAULTS } from "../support/diagnosis/trace-faults.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { byLevel, casesByLevel, IS_FULL, restAtFullLevel } from "../support/level.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
-import { TRACE_FAULTS } from "../support/trace-faults.ts";
 import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const VIP_NAME = "web.lab.l4lb.thisdcos.directory";

@@ -5,11 +5,11 @@ import { hasKernelWireguard } from "../../kernel/wireguard-netlink.ts";
 import type { EncryptionStatus } from "../../overlay/encryption/status.ts";
 import { LocalHost } from "../hosts/local-host.ts";
 import { EncryptedLab } from "../support/encrypted-lab.ts";
-import { FIND_WIREGUARD_GO } from "../support/encryption-suite.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { describeLab, EXECUTABLE, Labs } from "../support/lab.ts";
 import { atFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
+import { FIND_WIREGUARD_GO } from "../support/overlay/encryption/encryption-suite.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 const BLOCK_PORT = `nft 'add table inet blocker

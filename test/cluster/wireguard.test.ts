@@ -2,9 +2,9 @@ import { dirname } from "node:path";
 import { hasKernelWireguard } from "../../kernel/wireguard-netlink.ts";
 import { LocalHost } from "../hosts/local-host.ts";
 import { EncryptedLab } from "../support/encrypted-lab.ts";
-import { describeEncryptedTunnel } from "../support/encryption-suite.ts";
 import { describeLab, EXECUTABLE, Labs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
+import { describeEncryptedTunnel } from "../support/overlay/encryption/encryption-suite.ts";
 
 restAtFullLevel();
 

@@ -1,5 +1,5 @@
 import { messageOf } from "../../lib/error.ts";
-import { HAPROXIES } from "../support/l7-balancer.ts";
+import { HAPROXIES } from "../support/l7lb/l7-balancer.ts";
 import { atFullLevel, byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { SEED } from "../support/seed.ts";

@@ -1,10 +1,17 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import {
+  ENDPOINT,
+  FIRST_NODE,
+  lifecycleCalls,
+  NETWORK,
+  RECORDED,
+  SANDBOX,
+} from "../support/cnm-driver/docker-lifecycle.ts";
+import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/cnm-driver/docker-node.ts";
 import { type DockerEngine, describeDockers } from "../support/docker-engines.ts";
-import { ENDPOINT, FIRST_NODE, lifecycleCalls, NETWORK, RECORDED, SANDBOX } from "../support/docker-lifecycle.ts";
-import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
 
-const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
+const RECORDER = fileURLToPath(new URL("../support/cnm-driver/docker-recorder.ts", import.meta.url));
 const RECORDING = "/run/calls";
 /** Docker names a driver after its socket. */
 const DRIVER = "recorded";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { DockerNode, IMAGE } from "../support/cnm-driver/docker-node.ts";
 import { DOCKER, describeDocker } from "../support/docker-engines.ts";
-import { DockerNode, IMAGE } from "../support/docker-node.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { nameServer } from "../support/peer-image.ts";
 

@@ -1,6 +1,12 @@
 import { expect } from "chai";
-import { FIRST_NODE, type LifecycleCall, lifecycleCalls, RECORDED, type Release } from "../support/docker-lifecycle.ts";
-import { DockerNode, lines } from "../support/docker-node.ts";
+import {
+  FIRST_NODE,
+  type LifecycleCall,
+  lifecycleCalls,
+  RECORDED,
+  type Release,
+} from "../support/cnm-driver/docker-lifecycle.ts";
+import { DockerNode, lines } from "../support/cnm-driver/docker-node.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";

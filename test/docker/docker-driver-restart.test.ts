@@ -1,14 +1,14 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/cnm-driver/docker-node.ts";
 import { DOCKER, describeDockers } from "../support/docker-engines.ts";
-import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/docker-node.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
 
-const RECORDER = fileURLToPath(new URL("../support/docker-recorder.ts", import.meta.url));
+const RECORDER = fileURLToPath(new URL("../support/cnm-driver/docker-recorder.ts", import.meta.url));
 const PROGRAMS = ["curl", "ping", "iptables"];
 const HOST_PORT = ["curl", "--silent", "--max-time", String(REPLY_SECONDS), "http://127.0.0.1:8080"];
 /** Adds retries for a new container, whose server may not be listening yet. */

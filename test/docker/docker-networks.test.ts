@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { CLUSTER, DockerNode } from "../support/cnm-driver/docker-node.ts";
 import { describeDockers } from "../support/docker-engines.ts";
-import { CLUSTER, DockerNode } from "../support/docker-node.ts";
 import { restAtFullLevel } from "../support/level.ts";
 
 const OVERLAYS = [

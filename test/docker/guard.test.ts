@@ -1,6 +1,6 @@
 import { expect } from "chai";
+import { CLUSTER, DockerNode, IMAGE } from "../support/cnm-driver/docker-node.ts";
 import { describeDockers } from "../support/docker-engines.ts";
-import { CLUSTER, DockerNode, IMAGE } from "../support/docker-node.ts";
 import { atFullLevel } from "../support/level.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 

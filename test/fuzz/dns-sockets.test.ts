@@ -1,9 +1,15 @@
 import { readFileSync } from "node:fs";
 import { expect } from "chai";
 import { formatRcode } from "../../dns/codes.ts";
+import {
+  type ExpectedResponse,
+  expectedResponse,
+  faultOf,
+  rcodeOf,
+  type ServerModel,
+} from "../support/dns/dns-oracle.ts";
+import { DnsProcess } from "../support/dns/dns-process.ts";
 import { queryBytes } from "../support/dns.ts";
-import { type ExpectedResponse, expectedResponse, faultOf, rcodeOf, type ServerModel } from "../support/dns-oracle.ts";
-import { DnsProcess } from "../support/dns-process.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";

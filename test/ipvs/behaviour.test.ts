@@ -3,14 +3,14 @@ import { expect } from "chai";
 import { openIpvsDataplane } from "../../l4lb/dataplanes/ipvs.ts";
 import { MAX_BACKENDS_BY_SCHEDULER } from "../../l4lb/dataplanes/ipvs-service.ts";
 import { UNIT_MASQUERADE } from "../support/dcos-rules.ts";
+import { withSyncConntrack } from "../support/l4lb/sync-conntrack.ts";
+import { vipBehaviour } from "../support/l4lb/vip-behaviour.ts";
+import type { VipHarness } from "../support/l4lb/vip-harness.ts";
+import { isExclusiveInSuite } from "../support/l4lb/vip-shared-address.ts";
 import { atFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
-import { withSyncConntrack } from "../support/sync-conntrack.ts";
 import { masqueradeByIptables, runIn as run } from "../support/uml-masquerade.ts";
-import { vipBehaviour } from "../support/vip-behaviour.ts";
-import type { VipHarness } from "../support/vip-harness.ts";
-import { isExclusiveInSuite } from "../support/vip-shared-address.ts";
 
 const random = seededRandom(SEED);
 

@@ -1,4 +1,4 @@
-import { dnsReconcilerSuite } from "../support/dns-reconciler-suite.ts";
+import { dnsReconcilerSuite } from "../support/dns/dns-reconciler-suite.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import { openRealFixture } from "./fixture.ts";
 

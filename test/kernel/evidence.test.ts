@@ -14,8 +14,15 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { KERNEL_BTF } from "../../kernel/trace/drop-trace.ts";
 import { parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
-import { chain, FILTER_FAULTS, type Probe } from "../support/evidence-faults.ts";
-import { addEvidenceHosts, CLIENT, type Place, startCaptures, VIP, WEB } from "../support/evidence-network.ts";
+import { chain, FILTER_FAULTS, type Probe } from "../support/diagnosis/evidence-faults.ts";
+import {
+  addEvidenceHosts,
+  CLIENT,
+  type Place,
+  startCaptures,
+  VIP,
+  WEB,
+} from "../support/diagnosis/evidence-network.ts";
 import {
   DEFAULT_ROUTE,
   EXTERNAL,
@@ -23,7 +30,7 @@ import {
   PATH_FAULTS,
   SERVE_EXTERNAL,
   VPN,
-} from "../support/evidence-path-faults.ts";
+} from "../support/diagnosis/evidence-path-faults.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";

@@ -18,7 +18,7 @@ import {
   generateRuleset,
   OPAQUE_MATCHES,
   PROBE_PORTS,
-} from "../support/firewall-generator.ts";
+} from "../support/diagnosis/firewall-generator.ts";
 import { byLevel } from "../support/level.ts";
 import { Namespaces } from "../support/namespaces.ts";
 import { skipBecause } from "../support/needs-root.ts";

@@ -10,10 +10,10 @@ import { readKernelClockNs } from "../../overlay/flow-cache/kernel/control.ts";
 import { MAX_CONNECTIONS } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
 import { createFlowKernel } from "../../overlay/flow-cache/kernel/linux.ts";
-import { AT } from "../support/flow-frames.ts";
-import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/flow-rig.ts";
 import { byLevel } from "../support/level.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
+import { AT } from "../support/overlay/flow-cache/flow-frames.ts";
+import { FlowRig, OLD_KERNEL, runIn, SERVER_PORT } from "../support/overlay/flow-cache/flow-rig.ts";
 import { encodeEndpoint, Message, RawSocket } from "../support/raw-socket.ts";
 import { until } from "../support/wait.ts";
 

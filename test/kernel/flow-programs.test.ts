@@ -5,15 +5,15 @@ import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Connection } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { ECN, TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
-import { AT, type FrameOptions, fixIpChecksum } from "../support/flow-frames.ts";
+import { needsRoot, skipBecause } from "../support/needs-root.ts";
+import { AT, type FrameOptions, fixIpChecksum } from "../support/overlay/flow-cache/flow-frames.ts";
 import {
   BPF_F_TEST_SKB_CHECKSUM_COMPLETE,
   DECAPSULATED_FAMILIES,
   type Entrance,
   FlowRig,
   type RunOptions,
-} from "../support/flow-rig.ts";
-import { needsRoot, skipBecause } from "../support/needs-root.ts";
+} from "../support/overlay/flow-cache/flow-rig.ts";
 import { seededRandom } from "../support/random.ts";
 import type { Protocol } from "../support/raw-socket.ts";
 import { SEED } from "../support/seed.ts";

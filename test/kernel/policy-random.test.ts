@@ -7,7 +7,7 @@ import { byLevel } from "../support/level.ts";
 import type { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
-import { GENERATED_PORTS, PolicyGenerator } from "../support/policy-generator.ts";
+import { GENERATED_PORTS, PolicyGenerator } from "../support/policy/policy-generator.ts";
 import {
   applyPolicies,
   clearDenials,

@@ -21,11 +21,11 @@ import { linuxFiles } from "../../kernel/file.ts";
 import { openLinux } from "../../kernel/linux.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { Log } from "../../lib/log.ts";
+import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../support/dns/sandbox-names.ts";
 import { decoded, queryBytes } from "../support/dns.ts";
 import { fakeClock } from "../support/fake-clock.ts";
 import { type Namespace, Namespaces } from "../support/namespaces.ts";
 import { needsRoot } from "../support/needs-root.ts";
-import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../support/sandbox-names.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 const ADDRESS = "127.0.0.11";

@@ -9,10 +9,10 @@ import { openSocketDataplane } from "../../l4lb/dataplanes/socket.ts";
 import { MAPS, type MapName } from "../../l4lb/dataplanes/socket-layout.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { type BpfSandbox, bpfSandboxUnavailable, openBpfSandbox } from "../support/bpf-sandbox.ts";
+import { deviceAndRoutes, expectRepairs } from "../support/l4lb/vip-damages.ts";
+import type { VipDamage } from "../support/l4lb/vip-harness.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
-import { deviceAndRoutes, expectRepairs } from "../support/vip-damages.ts";
-import type { VipDamage } from "../support/vip-harness.ts";
 import { openVipNetwork, type VipNetwork } from "../support/vip-network.ts";
 
 restAtFullLevel();

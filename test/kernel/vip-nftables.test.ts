@@ -2,10 +2,10 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
 import { parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
-import { withSyncConntrack } from "../support/sync-conntrack.ts";
-import { vipBehaviour } from "../support/vip-behaviour.ts";
-import type { VipDamage } from "../support/vip-harness.ts";
-import { isExclusiveInSuite } from "../support/vip-shared-address.ts";
+import { withSyncConntrack } from "../support/l4lb/sync-conntrack.ts";
+import { vipBehaviour } from "../support/l4lb/vip-behaviour.ts";
+import type { VipDamage } from "../support/l4lb/vip-harness.ts";
+import { isExclusiveInSuite } from "../support/l4lb/vip-shared-address.ts";
 
 /** Introduces drift by running nft commands. */
 function nft(...commands: readonly string[]): VipDamage {

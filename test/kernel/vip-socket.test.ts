@@ -12,9 +12,9 @@ import {
   programsOf,
   withPlainProgram,
 } from "../support/bpf-sandbox.ts";
-import { vipBehaviour } from "../support/vip-behaviour.ts";
-import type { VipDamage } from "../support/vip-harness.ts";
-import { isExclusiveInSuite } from "../support/vip-shared-address.ts";
+import { vipBehaviour } from "../support/l4lb/vip-behaviour.ts";
+import type { VipDamage } from "../support/l4lb/vip-harness.ts";
+import { isExclusiveInSuite } from "../support/l4lb/vip-shared-address.ts";
 
 const HOOKS: readonly CgroupHook[] = [
   "connect4",

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { needsRoot } from "../support/needs-root.ts";
-import { runWireguardCase, WIREGUARD_CASES } from "../support/wireguard-cases.ts";
+import { runWireguardCase, WIREGUARD_CASES } from "../support/overlay/encryption/wireguard-cases.ts";
 
 describe("a WireGuard device on this machine", () => {
   before(needsRoot);

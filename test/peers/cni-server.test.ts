@@ -1,8 +1,8 @@
 import { dirname } from "node:path";
 import { expect } from "chai";
+import { attachment, invoke } from "../support/cni/peer-cni.ts";
 import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { atFullLevel } from "../support/level.ts";
-import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers } from "../support/peer-leftovers.ts";
 import { Machine, NODE, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer, REFERENCE } from "../support/peer-needs.ts";

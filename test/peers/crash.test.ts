@@ -1,7 +1,7 @@
 import { expect } from "chai";
+import { attachment, invoke } from "../support/cni/peer-cni.ts";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { attachment, invoke } from "../support/peer-cni.ts";
 import { leftovers, ruleset } from "../support/peer-leftovers.ts";
 import { Machine, PLUGIN_PATH } from "../support/peer-machine.ts";
 import { describePeer } from "../support/peer-needs.ts";

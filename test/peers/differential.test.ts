@@ -1,12 +1,12 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
+import { type Difference, INTENDED } from "../support/cni/peer-intended.ts";
+import { CONTAINERS, type Observation, runScenario, type Scenario } from "../support/cni/peer-scenario.ts";
+import { scenarios } from "../support/cni/peer-scenarios.ts";
 import { modesForCase } from "../support/cni-server.ts";
 import { casesByLevel, itAtFullLevel } from "../support/level.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { type Difference, INTENDED } from "../support/peer-intended.ts";
 import { describePeer, PLUGINS, REFERENCE, TESTING_REFERENCE } from "../support/peer-needs.ts";
-import { CONTAINERS, type Observation, runScenario, type Scenario } from "../support/peer-scenario.ts";
-import { scenarios } from "../support/peer-scenarios.ts";
 
 /** Lists the paths that are missing or different on either side after each call of a scenario. */
 function compare(

@@ -2,9 +2,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import * as packet from "dns-packet";
-import { DnsProcess } from "../support/dns-process.ts";
+import { DnsProcess } from "../support/dns/dns-process.ts";
+import { unboundConfiguration } from "../support/dns/unbound.ts";
 import { a, answerTo } from "../support/dns-upstream.ts";
-import { unboundConfiguration } from "../support/unbound.ts";
 import { HANG_MS, PROBE_SECONDS, until } from "../support/wait.ts";
 
 /** An Unbound process that serves one zone on its own port. */

@@ -9,8 +9,8 @@ import { readRenewalId } from "../../l7lb/tls/x509.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { SILENT_LOG } from "../support/definition.ts";
+import { HAS_NEWER_PEBBLE, Pebble } from "../support/l7lb/pebble.ts";
 import { skipBecause } from "../support/needs-root.ts";
-import { HAS_NEWER_PEBBLE, Pebble } from "../support/pebble.ts";
 import { until } from "../support/wait.ts";
 
 const NAME = "shop.example";

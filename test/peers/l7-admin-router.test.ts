@@ -4,7 +4,7 @@ import { expect } from "chai";
 import { TestAuthority } from "../support/certificates.ts";
 import { nodeFact } from "../support/facts.ts";
 import { freePort } from "../support/free-port.ts";
-import { L7Balancer } from "../support/l7-balancer.ts";
+import { L7Balancer } from "../support/l7lb/l7-balancer.ts";
 import { REPLY_SECONDS, until } from "../support/wait.ts";
 
 const NAME = "dcos.example";

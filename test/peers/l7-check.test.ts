@@ -4,8 +4,8 @@ import type { AddressInfo } from "node:net";
 import { expect } from "chai";
 import type { CheckReport } from "../../l7lb/check/report.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
-import { eachHaproxy, HAPROXIES } from "../support/l7-balancer.ts";
-import { CheckDirectory, listVerdicts, sampleApp, samplePool } from "../support/l7-check.ts";
+import { eachHaproxy, HAPROXIES } from "../support/l7lb/l7-balancer.ts";
+import { CheckDirectory, listVerdicts, sampleApp, samplePool } from "../support/l7lb/l7-check.ts";
 import { EXECUTABLE } from "../support/lab.ts";
 import { describePeer } from "../support/peer-needs.ts";
 

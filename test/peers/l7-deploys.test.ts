@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
-import { byFacts, Deploys } from "../support/l7-deploys.ts";
-import { Rollout } from "../support/l7-rollout.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import { byFacts, Deploys } from "../support/l7lb/l7-deploys.ts";
+import { Rollout } from "../support/l7lb/l7-rollout.ts";
 import { byLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 

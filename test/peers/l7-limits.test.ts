@@ -1,6 +1,6 @@
 import { gunzipSync } from "node:zlib";
 import { expect } from "chai";
-import { L7Balancer } from "../support/l7-balancer.ts";
+import { L7Balancer } from "../support/l7lb/l7-balancer.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { until } from "../support/wait.ts";
 

@@ -8,10 +8,10 @@ import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { type Clock, systemClock } from "../../lib/clock.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { freePort } from "../support/free-port.ts";
-import { endPrograms, L7Balancer } from "../support/l7-balancer.ts";
+import { endPrograms, L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import { buildDefinition, createPoolState, type PoolApi, startPoolApi } from "../support/l7lb/pool-api.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { buildDefinition, createPoolState, type PoolApi, startPoolApi } from "../support/pool-api.ts";
 import { PROBE_MS, until } from "../support/wait.ts";
 
 restAtFullLevel();

@@ -1,10 +1,10 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
-import type { L7Case, L7Result } from "../support/l7-case.ts";
-import { kindsOf, recordedKinds } from "../support/l7-compare.ts";
-import { INTENDED } from "../support/l7-intended.ts";
-import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
+import type { L7Case, L7Result } from "../support/l7lb/l7-case.ts";
+import { kindsOf, recordedKinds } from "../support/l7lb/l7-compare.ts";
+import { INTENDED } from "../support/l7lb/l7-intended.ts";
+import { HAPROXY, runL7Cases } from "../support/l7lb/l7-run-cases.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer, recordingsAt } from "../support/peer-needs.ts";
 

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
-import { byFacts, Deploys } from "../support/l7-deploys.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import { byFacts, Deploys } from "../support/l7lb/l7-deploys.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { TEST_LIMIT_MS, until } from "../support/wait.ts";

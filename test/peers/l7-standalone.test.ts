@@ -4,8 +4,8 @@ import { identifyProcess } from "../../agent/host/process.ts";
 import { ENDPOINTS } from "../../l7lb/agent/standalone/compatibility.ts";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { freePort } from "../support/free-port.ts";
-import { shownCertificate } from "../support/l7-clients.ts";
-import { buildApp, StandaloneCommand } from "../support/l7-standalone.ts";
+import { shownCertificate } from "../support/l7lb/l7-clients.ts";
+import { buildApp, StandaloneCommand } from "../support/l7lb/l7-standalone.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { retry, until } from "../support/wait.ts";
 

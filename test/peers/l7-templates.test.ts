@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import { extractL7Labels } from "../../facts/l7-labels.ts";
-import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
-import type { L7Result } from "../support/l7-case.ts";
-import { listMismatches, listProblems } from "../support/l7-questions.ts";
-import { HAPROXY, runL7Cases } from "../support/l7-run-cases.ts";
-import { ACME_TEMPLATES, LABEL_TEMPLATES, OPERATOR_TEMPLATES } from "../support/l7-template-cases.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import type { L7Result } from "../support/l7lb/l7-case.ts";
+import { listMismatches, listProblems } from "../support/l7lb/l7-questions.ts";
+import { HAPROXY, runL7Cases } from "../support/l7lb/l7-run-cases.ts";
+import { ACME_TEMPLATES, LABEL_TEMPLATES, OPERATOR_TEMPLATES } from "../support/l7lb/l7-template-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { until } from "../support/wait.ts";
 

@@ -3,8 +3,8 @@ import { createServer as createHttp2Server, type ServerHttp2Stream } from "node:
 import type { PeerCertificate } from "node:tls";
 import { expect } from "chai";
 import { type Issued, TestAuthority } from "../support/certificates.ts";
-import { eachHaproxy, L7Balancer } from "../support/l7-balancer.ts";
-import { requestHttp2, shownCertificate } from "../support/l7-clients.ts";
+import { eachHaproxy, L7Balancer } from "../support/l7lb/l7-balancer.ts";
+import { requestHttp2, shownCertificate } from "../support/l7lb/l7-clients.ts";
 import { REPLY_SECONDS, until } from "../support/wait.ts";
 
 for (const program of eachHaproxy()) suite(program);

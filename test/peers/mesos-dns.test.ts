@@ -2,10 +2,10 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "chai";
 import { Candidate } from "../fake-mesos/candidate.ts";
-import { DnsProcess } from "../support/dns-process.ts";
+import { DnsProcess } from "../support/dns/dns-process.ts";
+import { sampleMesosState } from "../support/dns/mesos-state.ts";
 import { a, answerTo } from "../support/dns-upstream.ts";
 import { freePort } from "../support/free-port.ts";
-import { sampleMesosState } from "../support/mesos-state.ts";
 import { ZooKeeperServer, zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const problem = Bun.which("dig") === null ? "there is no dig" : zooKeeperProblem();

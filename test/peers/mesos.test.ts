@@ -4,11 +4,11 @@ import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
 import { formatIp, offsetIp, parsePrefix } from "../../lib/address.ts";
+import { callsOfMesos, parseAsMesos, type Recorded } from "../support/cni/peer-mesos.ts";
 import { PLUGIN_MODES } from "../support/cni-server.ts";
 import { skipBecause } from "../support/needs-root.ts";
 import { leftovers, present } from "../support/peer-leftovers.ts";
 import { INTERNET, Machine, NODE, PLUGIN_PATH, type RunResult } from "../support/peer-machine.ts";
-import { callsOfMesos, parseAsMesos, type Recorded } from "../support/peer-mesos.ts";
 import { describePeer, PLUGINS, recordingsAt, TESTING_REFERENCE } from "../support/peer-needs.ts";
 
 const RECORDINGS = "mesos-live/plugin-calls";

@@ -1,7 +1,7 @@
-import { useFlowCacheLab } from "../support/flow-cache-lab.ts";
-import { describeCacheLifecycle } from "../support/flow-cache-lifecycle.ts";
-import { describeCachedFiltering } from "../support/flow-cache-netfilter.ts";
-import { describeCachedPackets } from "../support/flow-cache-packets.ts";
+import { useFlowCacheLab } from "../support/overlay/flow-cache/flow-cache-lab.ts";
+import { describeCacheLifecycle } from "../support/overlay/flow-cache/flow-cache-lifecycle.ts";
+import { describeCachedFiltering } from "../support/overlay/flow-cache/flow-cache-netfilter.ts";
+import { describeCachedPackets } from "../support/overlay/flow-cache/flow-cache-packets.ts";
 import { runGuestSuites } from "./guest-mocha.ts";
 
 // The program that flow-cache.test.ts bundles and runs in the virtual machine.

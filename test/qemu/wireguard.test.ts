@@ -6,9 +6,9 @@ import { buildDeb } from "../hosts/deb.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
 import { EncryptedLab } from "../support/encrypted-lab.ts";
-import { describeEncryptedTunnel } from "../support/encryption-suite.ts";
+import { describeEncryptedTunnel } from "../support/overlay/encryption/encryption-suite.ts";
+import { WIREGUARD_CASES } from "../support/overlay/encryption/wireguard-cases.ts";
 import { describePeer } from "../support/peer-needs.ts";
-import { WIREGUARD_CASES } from "../support/wireguard-cases.ts";
 
 const NEEDS = {
   programs: ["dpkg-deb", "debootstrap", "zstd"],
@@ -31,7 +31,7 @@ describePeer("the WireGuard module of Debian's stock kernel", NEEDS, function ()
 
   describe("a device", () => {
     before("upload the cases", async () => {
-      const entrypoints = [join(import.meta.dir, "../support/wireguard-cases.ts")];
+      const entrypoints = [join(import.meta.dir, "../support/overlay/encryption/wireguard-cases.ts")];
       const { outputs } = await Bun.build({ entrypoints, target: "bun", minify: true });
       const bundle = Bun.gzipSync(await (outputs[0] ?? new Blob()).arrayBuffer());
       await vm.must(`echo ${bundle.toBase64()} | base64 --decode | gunzip >/run/cases.js`);

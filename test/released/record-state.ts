@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { createSelfSigned } from "../../l7lb/tls/make.ts";
 import { withImage } from "../../scripts/demo-docker.ts";
 import { ClusterLab } from "../support/cluster-lab.ts";
-import { DcosCluster } from "../support/dcos-host.ts";
+import { DcosCluster } from "../support/dcos/dcos-host.ts";
 import { TEST_LIMIT_MS } from "../support/wait.ts";
 import { awaitOutput, createPool, runOnce, WEB_SERVER, writePolicyFile } from "./lab-node.ts";
 import { captureRpc } from "./record-rpc.ts";

@@ -3,7 +3,7 @@
  * the client can reuse its port while the server is still in TIME_WAIT. The client uses raw system calls.
  */
 import { systemCall, trySystemCall } from "../../kernel/ffi.ts";
-import { synRetransmits } from "./syn-retransmits.ts";
+import { synRetransmits } from "./l4lb/syn-retransmits.ts";
 import {
   AT_A_TIME,
   type Connects,

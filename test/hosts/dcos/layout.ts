@@ -1,6 +1,6 @@
 import { computePreferredAddress } from "../../../l4lb/address.ts";
 import { formatIp, parseIp } from "../../../lib/address.ts";
-import type { MesosSpec } from "../../support/dcos-mesos.ts";
+import type { MesosSpec } from "../../support/dcos/dcos-mesos.ts";
 
 // The addresses and allocations of the DC/OS test cluster.
 

@@ -175,7 +175,7 @@ async function buildMesos(member: DcosMember, members: readonly DcosMember[]): P
     service(...restartAfter(5), ...environment(), "ExecStartPre=/usr/bin/getent hosts ready.spartan", ...lines);
   const start = `ExecStart=${BUN} ${directory}/mesos.js ${directory}/spec.json`;
   const common = {
-    "mesos.js": await bundle("../../support/dcos-mesos.ts"),
+    "mesos.js": await bundle("../../support/dcos/dcos-mesos.ts"),
     "spec.json": JSON.stringify(buildMesosSpec(member, members)),
   };
   if (member.role === "master") {

@@ -6,7 +6,7 @@ import type { DockerOverlay } from "../../../cnm-driver/overlay.ts";
 import { planNetworks } from "../../../cnm-driver/overlay-network.ts";
 import { formatIp, formatPrefix, parseIp, parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
-import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
+import { DockerPlugin, OVERLAYS } from "../../support/cnm-driver/docker-plugin.ts";
 
 const NULL_POOL = { AddressSpace: "null", Pool: "0.0.0.0/0" };
 const SHARED_POOL = { AddressSpace: "dcos-local", Pool: "9.0.1.128/25", Gateway: "9.0.1.129/25" };

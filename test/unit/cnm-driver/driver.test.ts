@@ -11,8 +11,8 @@ import {
   PROGRAM,
   poolData,
   RECORDED,
-} from "../../support/docker-lifecycle.ts";
-import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
+} from "../../support/cnm-driver/docker-lifecycle.ts";
+import { DockerPlugin, OVERLAYS } from "../../support/cnm-driver/docker-plugin.ts";
 
 const GENERIC = "com.docker.network.generic";
 /** The node of {@link OVERLAYS}. */

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { type EngineNetwork, MANAGED } from "../../../cnm-driver/engine.ts";
 import { planNetworks } from "../../../cnm-driver/overlay-network.ts";
-import { OVERLAYS } from "../../support/docker-plugin.ts";
+import { OVERLAYS } from "../../support/cnm-driver/docker-plugin.ts";
 
 const [DCOS] = OVERLAYS;
 if (DCOS === undefined) throw new Error("the first overlay of the tests is missing");

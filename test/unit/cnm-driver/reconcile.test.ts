@@ -10,9 +10,9 @@ import { Reconciler } from "../../../cnm-driver/reconcile.ts";
 import { Repairer } from "../../../cnm-driver/repair.ts";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { NetError } from "../../../lib/error.ts";
+import { ENDPOINT, NETWORK } from "../../support/cnm-driver/docker-lifecycle.ts";
+import { DockerPlugin, OVERLAYS } from "../../support/cnm-driver/docker-plugin.ts";
 import { SILENT_LOG } from "../../support/definition.ts";
-import { ENDPOINT, NETWORK } from "../../support/docker-lifecycle.ts";
-import { DockerPlugin, OVERLAYS } from "../../support/docker-plugin.ts";
 
 const [DCOS] = OVERLAYS;
 if (DCOS === undefined) throw new Error("the first overlay of the tests is missing");

@@ -1,7 +1,7 @@
 import { existsSync, statSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import { openPluginSocket } from "../../../cnm-driver/socket.ts";
-import { DockerPlugin } from "../../support/docker-plugin.ts";
+import { DockerPlugin } from "../../support/cnm-driver/docker-plugin.ts";
 
 describe("the Docker plugin socket", () => {
   let plugin: DockerPlugin;

@@ -4,14 +4,14 @@ import type { Command } from "commander";
 import { createApp } from "../../../agent/cli/app.ts";
 import { buildCommandTree } from "../../../bin/cli.ts";
 import { FEATURES } from "../../../bin/features.ts";
-import { FAULTS } from "../../support/faults.ts";
+import { FAULTS } from "../../support/diagnosis/faults.ts";
 import {
   INSPECTIONS,
   listPrintedCommands,
   RUN_BY_FAULT,
   RUN_BY_FILE,
   RUN_DIRECTLY,
-} from "../../support/remedy-coverage.ts";
+} from "../../support/diagnosis/remedy-coverage.ts";
 
 /** Parses a command line with the real command tree, without running the command. */
 function parse(line: string): void {
@@ -46,7 +46,7 @@ describe("the commands that findings print", () => {
     expect(Bun.spawnSync(["sh", "-n", "-c", script]).stderr.toString()).to.equal("");
   });
 
-  it("are each run by a test that test/support/remedy-coverage.ts names", () => {
+  it("are each run by a test that test/support/diagnosis/remedy-coverage.ts names", () => {
     const unknown = printed.filter(
       (each) => !INSPECTIONS.test(each.command) && !listed.some((entry) => matches(each, entry)),
     );

@@ -3,7 +3,7 @@ import { DnsReconciler } from "../../../dns/apply.ts";
 import { NOTRACK_TABLE } from "../../../dns/notrack.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
-import { dnsReconcilerSuite } from "../../support/dns-reconciler-suite.ts";
+import { dnsReconcilerSuite } from "../../support/dns/dns-reconciler-suite.ts";
 
 const ADDRESSES = ["198.51.100.1", "fd01:d::c633:6401"].map(parseIp);
 

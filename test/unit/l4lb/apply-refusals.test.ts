@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { openIpvsDataplane } from "../../../l4lb/dataplanes/ipvs.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
-import { expectConvergence } from "../../support/vip-refusals.ts";
+import { expectConvergence } from "../../support/l4lb/vip-refusals.ts";
 
 describe("VipReconciler with kernel failures", () => {
   it("converges on fake IPVS and counts every rejection and failed pass", () => {

@@ -11,9 +11,9 @@ import { listedMasters } from "../../fake-mesos/listed-masters.ts";
 import { recordedStream, replayingMaster, settled } from "../../fake-mesos/replay.ts";
 import { nodeFact, taskFact } from "../../support/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
-import { type RawState, referenceTable, type VipTableText } from "../../support/vip-reference.ts";
-import { applyEvent, emptyState, eventOf, type RawEvent } from "../../support/vip-reference-events.ts";
-import { rawState } from "../../support/vip-reference-tasks.ts";
+import { type RawState, referenceTable, type VipTableText } from "../../support/l4lb/vip-reference.ts";
+import { applyEvent, emptyState, eventOf, type RawEvent } from "../../support/l4lb/vip-reference-events.ts";
+import { rawState } from "../../support/l4lb/vip-reference-tasks.ts";
 
 /** The default DC/OS pools. */
 const POOLS = {

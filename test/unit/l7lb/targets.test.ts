@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { ResolvedSource } from "../../../l7lb/targets.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
-import { buildPool, httpBackend } from "../../support/l7-reconciler.ts";
+import { buildPool, httpBackend } from "../../support/l7lb/l7-reconciler.ts";
 
 function setUp(saved: Record<string, string[]> = {}) {
   const targets = [

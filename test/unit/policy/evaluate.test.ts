@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { parsePolicy } from "../../../policy/document.ts";
 import { evaluate } from "../../../policy/evaluate.ts";
 import type { Connection, Endpoint, Policy, Workload } from "../../../policy/model.ts";
-import { loadPolicyCases } from "../../support/policy-cases.ts";
+import { loadPolicyCases } from "../../support/policy/policy-cases.ts";
 import { SEED } from "../../support/seed.ts";
 
 function task(name: string, fields: Partial<Workload> = {}, address = "9.0.1.2"): Endpoint {

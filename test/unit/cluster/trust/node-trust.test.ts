@@ -1,9 +1,9 @@
 import { expect } from "chai";
 import { asNetError, messageOf } from "../../../../lib/error.ts";
+import { FIRST_SECRET, TrustCluster, type TrustHost } from "../../../support/cluster/trust-cluster.ts";
 import { byLevel } from "../../../support/level.ts";
 import { seededRandom } from "../../../support/random.ts";
 import { SEED } from "../../../support/seed.ts";
-import { FIRST_SECRET, TrustCluster, type TrustHost } from "../../../support/trust-cluster.ts";
 
 const SETTLE_MS = 10_000;
 

@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { readDcosNode } from "../../../../dcos/migrate/dcos-node.ts";
 import { NetError } from "../../../../lib/error.ts";
-import { AGENT_FILES, ETC, type FileContents, filesWith, MASTER_FILES } from "../../../support/dcos-files.ts";
+import { AGENT_FILES, ETC, type FileContents, filesWith, MASTER_FILES } from "../../../support/dcos/dcos-files.ts";
 
 const read = (content: FileContents) => readDcosNode(filesWith(content));
 const STATUS = "/exhibitor/v1/cluster/status";

@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { findPluginPathProblem, listMesosKeys } from "../../../../dcos/migrate/mesos-files.ts";
-import { filesWith } from "../../../support/dcos-files.ts";
+import { filesWith } from "../../../support/dcos/dcos-files.ts";
 
 const ETC = "/opt/mesosphere/etc";
 const PLUGINS = "/opt/mesosphere/active/cni";

@@ -3,7 +3,7 @@ import { TOKEN_FILE } from "../../../../dcos/migrate/dcos-node.ts";
 import { readOverlayState } from "../../../../dcos/migrate/overlay-state.ts";
 import { ALL_MASTERS } from "../../../../lib/dcos-names.ts";
 import { messageOf } from "../../../../lib/error.ts";
-import { filesWith } from "../../../support/dcos-files.ts";
+import { filesWith } from "../../../support/dcos/dcos-files.ts";
 import { readConfig } from "../../../support/settings.ts";
 
 describe("readOverlayState", () => {

@@ -10,7 +10,7 @@ import {
   MASTER_FILES,
   withDaemonKeys,
   withDnsKeys,
-} from "../../../support/dcos-files.ts";
+} from "../../../support/dcos/dcos-files.ts";
 import { readConfig } from "../../../support/settings.ts";
 
 const CHOICES: MigrationChoices = { mode: "dcos", keepsIpvs: false, keepsGossipPort: false, plugins: "/plugins" };

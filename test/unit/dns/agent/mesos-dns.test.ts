@@ -4,7 +4,7 @@ import { readMesosDnsConfig } from "../../../../dns/mesos/config.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { createJsonLog } from "../../../../lib/log.ts";
-import { sampleMesosState } from "../../../support/mesos-state.ts";
+import { sampleMesosState } from "../../../support/dns/mesos-state.ts";
 
 describe("Mesos-DNS change notification", () => {
   it("triggers a refresh ahead of the polling interval", async () => {

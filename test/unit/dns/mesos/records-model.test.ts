@@ -5,7 +5,7 @@ import { generateMesosRecords } from "../../../../dns/mesos/records.ts";
 import { readState } from "../../../../dns/mesos/state.ts";
 import { toServedRecord } from "../../../../dns/mesos/zone.ts";
 import { isSendable } from "../../../../dns/record.ts";
-import { type ModelState, modelRecords, stateJson } from "../../../support/mesos-dns-model.ts";
+import { type ModelState, modelRecords, stateJson } from "../../../support/dns/mesos-dns-model.ts";
 
 const LEADER = "10.0.0.9";
 const config = readMesosDnsConfig(`{"masters": ["${LEADER}:5050"], "listener": "127.0.0.1"}`, "config.json", 1);

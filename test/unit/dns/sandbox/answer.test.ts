@@ -9,9 +9,9 @@ import {
   RUNTIME_PROBE_MS,
 } from "../../../../dns/sandbox/answer.ts";
 import { parsePrefix } from "../../../../lib/address.ts";
+import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../../../support/dns/sandbox-names.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
-import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../../../support/sandbox-names.ts";
 
 const APP = containerFact("n1", "app", "back", "10.1.1.2");
 const OTHERS = [

@@ -13,8 +13,8 @@ import { systemClock } from "../../../../lib/clock.ts";
 import type { Log } from "../../../../lib/log.ts";
 import { taskFact } from "../../../support/facts.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
+import { MarathonServer } from "../../../support/l7lb/marathon-server.ts";
 import { marathonApp, marathonTask } from "../../../support/marathon-apps.ts";
-import { MarathonServer } from "../../../support/marathon-server.ts";
 import { readConfig } from "../../../support/settings.ts";
 import { until } from "../../../support/wait.ts";
 

@@ -8,7 +8,7 @@ import { EDGE_LB_COMMANDS, EDGE_LB_ENDPOINTS } from "../../../../l7lb/edge-lb/op
 import { ANYONE } from "../../../support/api-state.ts";
 import { runCommand } from "../../../support/command-line.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
-import { buildDefinition, createPoolState, type PoolApi, startPoolApi } from "../../../support/pool-api.ts";
+import { buildDefinition, createPoolState, type PoolApi, startPoolApi } from "../../../support/l7lb/pool-api.ts";
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };
 const WEB = buildDefinition("web", [8000]);

@@ -7,7 +7,7 @@ import { writePool } from "../../../../l7lb/api/pools.ts";
 import { memoryDefinition } from "../../../support/definition.ts";
 import { nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
 import { localFacts, sourceOf } from "../../../support/l7-source.ts";
-import { buildDefinition, createPoolState, startPoolApi } from "../../../support/pool-api.ts";
+import { buildDefinition, createPoolState, startPoolApi } from "../../../support/l7lb/pool-api.ts";
 import { rejectionOf } from "../../cluster/allocation/fixture.ts";
 
 const SILENT = { debug() {}, info() {}, warn() {}, error() {} };

@@ -1,7 +1,7 @@
 import { existsSync } from "node:fs";
 import { expect } from "chai";
 import { createSelfSigned } from "../../../../l7lb/tls/make.ts";
-import { CheckDirectory, listVerdicts, sampleApp, samplePool } from "../../../support/l7-check.ts";
+import { CheckDirectory, listVerdicts, sampleApp, samplePool } from "../../../support/l7lb/l7-check.ts";
 
 const HASH = "$6$salt$SecretHashValue";
 const SHOP = sampleApp("/shop", { HAPROXY_0_VHOST: "shop.example" });

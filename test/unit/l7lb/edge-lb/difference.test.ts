@@ -1,7 +1,7 @@
 import { expect } from "chai";
 import { diffDocuments } from "../../../../l7lb/edge-lb/difference.ts";
 import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
-import { type PoolParts, samplePool } from "../../../support/l7-pool-documents.ts";
+import { type PoolParts, samplePool } from "../../../support/l7lb/l7-pool-documents.ts";
 
 const diff = (before: PoolParts, after: PoolParts) =>
   diffDocuments(readDocument(samplePool(before)), readDocument(samplePool(after)));

@@ -4,7 +4,7 @@ import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
 import { POOL_FIELDS } from "../../../../l7lb/edge-lb/fields.ts";
 import { reviewDefinition } from "../../../../l7lb/edge-lb/review.ts";
 import { sampleTask, taskFact } from "../../../support/facts.ts";
-import { samplePool } from "../../../support/l7-pool-documents.ts";
+import { samplePool } from "../../../support/l7lb/l7-pool-documents.ts";
 
 /** A definition's parts without and with a field, for a field that changes the pool. */
 type Case = readonly [without: object, applied: object];

@@ -2,7 +2,7 @@ import { expect } from "chai";
 import { unwrapDefinitions } from "../../../../l7lb/edge-lb/document.ts";
 import { formatRemark } from "../../../../l7lb/edge-lb/remark.ts";
 import { reviewDefinition } from "../../../../l7lb/edge-lb/review.ts";
-import { type PoolParts, samplePool } from "../../../support/l7-pool-documents.ts";
+import { type PoolParts, samplePool } from "../../../support/l7lb/l7-pool-documents.ts";
 
 const FRONTEND = "haproxy.frontends[0]";
 const BACKEND = "haproxy.backends[0]";

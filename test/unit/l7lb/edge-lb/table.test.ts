@@ -6,7 +6,7 @@ import { readDocument } from "../../../../l7lb/edge-lb/document.ts";
 import { DocumentTable } from "../../../../l7lb/edge-lb/table.ts";
 import type { Binding } from "../../../../lib/bindings.ts";
 import { sampleTask, taskFact } from "../../../support/facts.ts";
-import { type PoolParts, samplePool } from "../../../support/l7-pool-documents.ts";
+import { type PoolParts, samplePool } from "../../../support/l7lb/l7-pool-documents.ts";
 
 const task = (id: string, more: Partial<Task> = {}) => taskFact("n1", sampleTask({ id, name: "shop", ...more }));
 

@@ -10,7 +10,7 @@ import { restrictsStatistics } from "../../../../l7lb/marathon-lb/templates/glob
 import { translateLine } from "../../../../l7lb/marathon-lb/templates/legacy.ts";
 import { parseLine, splitLines } from "../../../../l7lb/marathon-lb/templates/line.ts";
 import { sampleTask, taskFact } from "../../../support/facts.ts";
-import { HASH } from "../../../support/l7-questions.ts";
+import { HASH } from "../../../support/l7lb/l7-questions.ts";
 
 const SHARED = { http: 80, https: 443, application: 9091, reservedPorts: [], tls: { list: "/list" } };
 const WEB = { VHOST: "shop.example", PORT: "10001" };

@@ -5,7 +5,7 @@ import { expect } from "chai";
 import { readPolicyFiles } from "../../../../policy/cli/files.ts";
 import { formatPolicy, toDocument } from "../../../../policy/format.ts";
 import type { Policy } from "../../../../policy/model.ts";
-import { loadPolicyCases } from "../../../support/policy-cases.ts";
+import { loadPolicyCases } from "../../../support/policy/policy-cases.ts";
 
 const HEAD = "name: db\ntasks: {}\n";
 const SAMPLE = `name: db

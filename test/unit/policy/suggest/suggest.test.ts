@@ -8,7 +8,7 @@ import { formatPolicy, toDocument } from "../../../../policy/format.ts";
 import type { Policy } from "../../../../policy/model.ts";
 import { suggestPolicies } from "../../../../policy/suggest/suggest.ts";
 import { runTests } from "../../../../policy/tests.ts";
-import { denial, party } from "../../../support/denials.ts";
+import { denial, party } from "../../../support/policy/denials.ts";
 import { SEED } from "../../../support/seed.ts";
 
 const topology = {

@@ -6,7 +6,7 @@ import { type CompilerInput, TableCompiler } from "../../../../policy/table/comp
 import { formatRules, type TableChange } from "../../../../policy/table/objects.ts";
 import type { NodeAddresses, Site } from "../../../../policy/table/site.ts";
 import { byLevel } from "../../../support/level.ts";
-import { PolicyGenerator } from "../../../support/policy-generator.ts";
+import { PolicyGenerator } from "../../../support/policy/policy-generator.ts";
 import { seededRandom } from "../../../support/random.ts";
 import { SEED } from "../../../support/seed.ts";
 

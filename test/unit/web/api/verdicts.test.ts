@@ -10,7 +10,7 @@ import { overviewView } from "../../../../web/api/overview.ts";
 import { listPools } from "../../../../web/api/pools.ts";
 import { tasksView } from "../../../../web/api/tasks.ts";
 import { assessAs, assessBackends, OK } from "../../../../web/api/verdicts.ts";
-import { PageCluster } from "../../../support/page-cluster.ts";
+import { PageCluster } from "../../../support/web/page-cluster.ts";
 
 const query = (text = ""): URLSearchParams => new URLSearchParams(text);
 

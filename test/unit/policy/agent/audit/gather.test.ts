@@ -4,7 +4,7 @@ import { answerDenials, gatherDenials } from "../../../../../policy/agent/audit/
 import type { NodeEnforcement } from "../../../../../policy/api/policies.ts";
 import type { Denial, DenialFilter } from "../../../../../policy/denials/denial.ts";
 import { DenialLog, MAX_DENIALS } from "../../../../../policy/denials/log.ts";
-import { denial, party } from "../../../../support/denials.ts";
+import { denial, party } from "../../../../support/policy/denials.ts";
 
 const NOW = 10_000;
 

@@ -1,0 +1,111 @@
+import { diagnose } from "../../../agent/health/diagnose.ts";
+import { EXAMPLES, HEALTHY_NODE, SEEN_AT } from "../diagnosis-examples.ts";
+import { RULES } from "../features.ts";
+import { listCommands } from "../remedies.ts";
+
+/** Every command that the example findings print. */
+export function listPrintedCommands(): { readonly kind: string; readonly command: string }[] {
+  return Object.values(EXAMPLES)
+    .flat()
+    .flatMap((seen) => diagnose({ ...HEALTHY_NODE, ...seen }, () => SEEN_AT, RULES))
+    .flatMap(({ kind, remedy }) => listCommands(remedy).map((command) => ({ kind, command })));
+}
+
+/** Commands that only show information. test/cluster/faults.test.ts runs each one as printed, on a healthy lab. */
+export const INSPECTIONS =
+  /^(?:dcos-net (?:status|preflight|config check|\w+ (?:ls|show))|ip (?:r\w+|-br address|-s link)|ss .*|lslocks)$/;
+
+/** A finding's kind, and the beginning of a command that it prints. */
+type Printed = readonly [kind: string, command: string];
+
+/** Commands that a fault in test/support/diagnosis/faults.ts takes from the finding and runs. The fault's test asserts this. */
+export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
+  ["elsewhere", "nft insert", "another program's rule drops tunnel traffic"],
+  ["dropped", "iptables -I", "a FORWARD rule drops container traffic"],
+  ["dropped", "nft insert", "a firewall drops gossip"],
+  ["tunnel-lossy", "dcos-net trace", "the network has partial packet loss"],
+  ["tunnel-lossy", "dcos-net trace", "a default-deny chain accepts only some tunnel packets"],
+  ["node-address-local", "ip address del", "another node's address is assigned to this host"],
+  ["detour", "ip rule add", "a VPN routing rule captures overlay traffic"],
+  ["detour", "ip route del", "a more specific route overrides the overlay route"],
+  ["link-dead", "ip link set", "the link is down"],
+  ["agent-hung", "kill -CONT", "the agent is suspended"],
+  ["address-twice", "nsenter", "two containers have the same address"],
+  ["disk", "du -ax", "a full disk prevents writing leases"],
+  ["disk", "mount -o", "a file system is mounted read-only"],
+  ["descriptors", "prlimit", "the agent runs out of file descriptors"],
+  ["dns-address", "kill", "another program is bound to port 53"],
+  ["addresses-exhausted", "dcos-net ipam gc", "leaked leases fill the CNI addresses"],
+  ["upstreams-dead", "dcos-net config set", "the only upstream answers SERVFAIL to every query"],
+  ["upstream", "dcos-net config set", "one of two upstreams is down"],
+  ["label-shared", "dcos-net binding add", "two frameworks claim one virtual IP"],
+  ["node-missing", "dcos-net node forget", "a host was decommissioned"],
+  ["no-master", "dcos-net node promote", "the only master is lost"],
+];
+
+/** Commands that another test takes from the finding with `Remedies`, by test file. */
+export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
+  "test/systemd/remedies.test.ts": [
+    ["agent-absent", "dcos-net init"],
+    ["agent-absent", "dcos-net join"],
+    ["agent-absent", "systemctl enable"],
+    ["agent-ended", "dcos-net config check && systemctl"],
+    ["agent-ended", "journalctl"],
+    ["agent-ended", "systemctl restart"],
+    ["agent-hung", "kill -KILL"],
+    ["dns-address", "systemctl disable"],
+    ["dns-problem", "journalctl"],
+    ["l7-failing", "journalctl"],
+    ["leave-unfinished", "dcos-net leave"],
+    ["network-file-not-applied", "systemctl reload"],
+    ["node-copied", "systemctl restart"],
+    ["node-missing", "systemctl restart"],
+    ["node-untrusted", "dcos-net join"],
+    ["node-untrusted", "dcos-net leave"],
+    ["setting-ignored", "dcos-net config set"],
+    ["settings-invalid", "systemctl reload"],
+    ["settings-need-restart", "systemctl restart"],
+    ["source-failing", "systemctl restart docker"],
+    ["source-failing", "timeout 5 docker"],
+    ["upstream", "systemctl reload"],
+    ["upstreams-dead", "systemctl reload"],
+    ["upstreams-none", "dcos-net config set"],
+    ["upstreams-none", "systemctl reload"],
+  ],
+  "test/systemd/dcos.test.ts": [
+    ["migration-outdated", "dcos-net migrate apply"],
+    ["migration-refresh-failed", "systemctl restart"],
+    ["publisher-down", "dcos-net migrate finish"],
+    ["publisher-down", "journalctl"],
+    ["publisher-down", "systemctl start"],
+  ],
+  "test/cluster/promotion.test.ts": [
+    ["network-conflict", "dcos-net network rm"],
+    ["overlay-refused", "dcos-net node forget"],
+    ["subnet-conflict", "dcos-net node forget"],
+    ["subnet-conflict", "dcos-net node renumber"],
+  ],
+  "test/qemu/remedies.test.ts": [
+    ["conntrack-full", "sysctl -w"],
+    ["disk", "dmesg"],
+    ["neighbors-full", "sysctl -w"],
+    ["policy-failed", "modprobe"],
+  ],
+  "test/qemu/clock.test.ts": [["clock", "timedatectl"]],
+  "test/peers/firewalls.test.ts": [["dropped", "firewall-cmd"]],
+  "test/support/diagnosis/faults.ts": [["changed-by-others", "grep -rs"]],
+};
+
+/** Commands that a test takes from the finding in its own way. */
+export const RUN_DIRECTLY: readonly (readonly [...Printed, file: string])[] = [
+  ["client-fails", "nft delete rule", "test/cluster/canary-clients.test.ts"],
+  ["container-mtu", "nsenter", "test/cluster/container-faults.test.ts"],
+  ["container-ports-exhausted", "nsenter", "test/cluster/container-faults.test.ts"],
+  ["dns-dropped", "nft 'insert", "test/kernel/diagnosis.test.ts"],
+  ["drop-predicted", "nft insert", "test/cluster/firewall-remedies.test.ts"],
+  ["l7-backend-unreachable", "dcos-net trace", "test/cluster/l7.test.ts"],
+  ["local-rule-missing", "ip rule add", "test/kernel/reception.test.ts"],
+  ["overlay-missing", "journalctl", "test/systemd/remedies.test.ts"],
+  ["traffic-fails", "nft delete rule", "test/cluster/canary-faults.test.ts"],
+  ["uplink-xdp", "ip link set", "test/kernel/reception.test.ts"],
+];

@@ -1,0 +1,37 @@
+import { respond } from "../../../dns/respond.ts";
+import type { NameSources } from "../../../dns/sandbox/answer.ts";
+import { ShortNames } from "../../../dns/short-names.ts";
+import type { EndpointFact } from "../../../facts/fact.ts";
+import { decoded, localZones } from "../dns.ts";
+
+export const CLUSTER_NAME = "shop.marathon.l4lb.thisdcos.directory";
+
+/** Returns the fact of a container on one network. */
+export function containerFact(owner: string, name: string, overlay: string, ...addresses: string[]): EndpointFact {
+  const body = { id: addresses[0], name, networks: [{ overlay, network: overlay, addresses, aliases: [] }] };
+  return { kind: "endpoint", owner, body } as unknown as EndpointFact;
+}
+
+/** Returns the names of node `n1`: the containers on closed networks, and a zone in which `CLUSTER_NAME` is 11.0.0.1. */
+export function nameSources(facts: readonly EndpointFact[]): NameSources {
+  const zones = localZones();
+  zones.put("test", [{ name: CLUSTER_NAME, ttl: 5, data: { type: "A", address: "11.0.0.1" } }]);
+  return {
+    shortNames: new ShortNames({ self: "n1", isClosed: () => true }, { endpoints: facts, lostEndpoints: [] }),
+    cluster: {
+      serves: (name) => zones.zoneOf(name) !== undefined,
+      answer(message, transport) {
+        const outcome = respond(message, transport, { zones, aliases: [], recursion: true });
+        return outcome.outcome === "reply" ? outcome.message : undefined;
+      },
+    },
+    isLoading: () => false,
+  };
+}
+
+/** Formats a response as its code and record data, such as `NOERROR 9.0.1.2`. */
+export function summarize(reply: Uint8Array | undefined): string {
+  if (reply === undefined) return "dropped";
+  const { rcode, answers = [] } = decoded(reply);
+  return [rcode, ...answers.map((answer) => ("data" in answer ? answer.data : ""))].join(" ");
+}

@@ -1,0 +1,284 @@
+import { expect } from "chai";
+import { readStatus } from "../../../../agent/status/status-file.ts";
+import { linuxFiles } from "../../../../kernel/file.ts";
+import type { Kernel } from "../../../../kernel/kernel.ts";
+import { createFlowKernel } from "../../../../overlay/flow-cache/kernel/linux.ts";
+import type { FlowCacheReport } from "../../../../overlay/flow-cache/report.ts";
+import { type ClusterLab, useClusterLab } from "../../cluster-lab.ts";
+import { isKernelAtLeast } from "../../kernel-release.ts";
+import { LabState } from "../../lab-state.ts";
+import { runIn, setRealFrames } from "../../namespace-shell.ts";
+import { attachContainer, type LabContainer } from "../../policy-lab.ts";
+import { type FlowPath, RawFlow, REQUEST } from "../../raw-flow.ts";
+import type { Family, Protocol, RawSocket } from "../../raw-socket.ts";
+import { PROBE_MS, retry, until } from "../../wait.ts";
+
+export const FAMILIES: readonly Family[] = [4, 6];
+export const NODES = [1, 2] as const;
+/** Both virtual IPs forward TCP and UDP on {@link VIP_PORT} to the server. */
+export const VIPS = { 4: "11.9.9.9", 6: "fd02::9" } as const;
+export const VIP_PORT = 6000;
+/** The second host publishes this port of the server. */
+export const PUBLISHED_PORT = 7000;
+/** Longer than the flow cache trusts an entry. */
+export const LEASE_END_MS = 1200;
+/** Many firewalls have this rule, which turns a wrong verdict of connection tracking into a lost packet. */
+export const DROP_INVALID = "ct state invalid drop";
+
+const MARKER = Buffer.from("M");
+const BUFFER = Buffer.alloc(2 ** 16);
+
+/** A connection tracking entry, as the conntrack program lists it. */
+export interface Tracked {
+  readonly seconds: number;
+  /** Only TCP has a state. */
+  readonly state: string | undefined;
+  /** The destination after translation. */
+  readonly backend: string;
+  /** A new entry for the same flow can get the same ID. */
+  readonly id: string;
+}
+
+interface RuleOptions {
+  readonly hosts?: readonly Kernel[];
+  readonly family?: string;
+  readonly hook?: string;
+  readonly type?: string;
+}
+
+const endpoints = LabState.setBy<Record<"client" | "server", LabContainer>>("startFlowCacheCluster");
+const freePorts = new LabState(() => ({ next: 10_000 }));
+const serverPorts = new WeakMap<RawFlow, number>();
+
+export const getClient = (lab: ClusterLab): LabContainer => endpoints.get(lab).client;
+export const getServer = (lab: ClusterLab): LabContainer => endpoints.get(lab).server;
+
+/** Starts two hosts, a client container on the first and a server container on the second. */
+export async function startFlowCacheCluster(lab: ClusterLab): Promise<void> {
+  const overlays = ["dcos=9.0.0.0/8,fd01:b::/64", "shut=10.91.0.0/16,fd00:91::/64,isolated"];
+  await startCachingHosts(lab, "--nodes", "2", ...overlays.flatMap((overlay) => ["--overlay", overlay]));
+  const portMappings = [{ hostPort: PUBLISHED_PORT, containerPort: PUBLISHED_PORT, protocol: "tcp" }];
+  const client = await attachContainer(lab, 1);
+  const server = await attachContainer(lab, 2, [], { capabilities: { portMappings } });
+  endpoints.set(lab, { client, server });
+  const vips = [`${VIPS[4]}:${VIP_PORT}`, `[${VIPS[6]}]:${VIP_PORT}`];
+  const ports = ["tcp", "udp"].map((protocol) => ({ container: VIP_PORT, protocol, vips }));
+  lab.setTasks(1, "shop", [{ name: "client", addresses: client.addresses }]);
+  lab.setTasks(2, "shop", [{ name: "server", addresses: server.addresses, ports }]);
+  for (const family of FAMILIES) await waitForPath(vipPath(lab, family));
+}
+
+/** Starts the hosts. Before Linux 6.6, also allows the qdisc that the flow cache needs. */
+export async function startCachingHosts(lab: ClusterLab, ...options: string[]): Promise<void> {
+  await lab.up(...options);
+  if (isKernelAtLeast(6, 6)) return;
+  for (const node of NODES) {
+    await retry(async () =>
+      expect(await lab.tryCommand(node, "status").then(({ stdout }) => stdout)).to.include(
+        "set flow_cache_qdisc to on",
+      ),
+    );
+    expect(await runIn(lab.host(node), "tc qdisc show")).to.not.include("clsact");
+    await lab.reload(node, { flow_cache_qdisc: "on" });
+  }
+}
+
+/** Returns a path between two containers, with a port that no other test uses. */
+export function newPath(lab: ClusterLab, family: Family, client = getClient(lab), server = getServer(lab)): FlowPath {
+  return {
+    client: client.kernel,
+    server: server.kernel,
+    address: selectAddress(server, family),
+    port: freePorts.get(lab).next++,
+  };
+}
+
+export function vipPath(lab: ClusterLab, family: Family, client = getClient(lab)): FlowPath {
+  return { client: client.kernel, server: getServer(lab).kernel, address: VIPS[family], port: VIP_PORT };
+}
+
+export function waitForPath(path: FlowPath): Promise<void> {
+  return retry(() => RawFlow.open("tcp", path, PROBE_MS).close());
+}
+
+/** Opens a flow that ends with the test. */
+export function openFlow(lab: ClusterLab, protocol: Protocol, path: FlowPath): RawFlow {
+  const flow = lab.keep(RawFlow.open(protocol, path));
+  serverPorts.set(flow, path.port);
+  return flow;
+}
+
+/** Opens a flow, and waits until the flow caches of both hosts carry it. */
+export async function openCachedFlow(lab: ClusterLab, protocol: Protocol, path: FlowPath): Promise<RawFlow> {
+  if (protocol === "udp") await prepareForDatagrams(lab, path);
+  return openFlow(lab, protocol, path).waitUntilCached(lab.kernels);
+}
+
+/**
+ * Before Linux 6.6, the programs need a qdisc, and a link drops its output while a qdisc is added. There, a TCP
+ * connection causes the attachment. On later kernels, the tests require that it loses no datagram.
+ */
+export async function prepareForDatagrams(lab: ClusterLab, path: FlowPath): Promise<void> {
+  if (!isKernelAtLeast(6, 6)) (await openCachedFlow(lab, "tcp", path)).finish();
+}
+
+/** Sends traffic until a host routes every packet of a flow. */
+export function waitUntilUncached(lab: ClusterLab, flow: RawFlow, node: number): Promise<void> {
+  const isRouted = () => flow.measureRoutedShares([lab.host(node)]).every((share) => share >= 1);
+  return until(isRouted, `n${node} to route every packet`);
+}
+
+/** Attaches a container that ends with the test. */
+export async function attachBriefly(...[lab, ...args]: Parameters<typeof attachContainer>): Promise<LabContainer> {
+  const container = await attachContainer(lab, ...args);
+  lab.defer(container.detach);
+  return container;
+}
+
+export async function changeBriefly(
+  lab: ClusterLab,
+  kernel: Kernel,
+  script: string,
+  undoScript: string,
+): Promise<void> {
+  await runIn(kernel, script);
+  lab.defer(() => runIn(kernel, undoScript));
+}
+
+/** Adds an operator's own nftables rules. */
+export async function addRules(lab: ClusterLab, rules: string, options: RuleOptions = {}): Promise<void> {
+  const { hosts = lab.kernels, family = "inet", hook = "forward", type = "filter" } = options;
+  const table = `table ${family} operator`;
+  const chain = `chain ${hook} { type ${type} hook ${hook} priority 0; ${rules}; }`;
+  for (const host of hosts) await changeBriefly(lab, host, `nft '${table} { ${chain}; }'`, `nft delete ${table}`);
+}
+
+/** `name` lacks the prefix `nf_conntrack_`. */
+export function setConntrack(lab: ClusterLab, name: string, value: number): void {
+  const path = `net/netfilter/nf_conntrack_${name}`;
+  for (const host of lab.kernels) {
+    const previous = host.sysctl(path) ?? "";
+    host.setSysctl(path, String(value));
+    lab.defer(() => host.setSysctl(path, previous));
+  }
+}
+
+export async function useRealFrames(lab: ClusterLab): Promise<void> {
+  for (const node of NODES) {
+    await setRealFrames(lab.underlay, `n${node}`, lab.host(node), true);
+    lab.defer(() => setRealFrames(lab.underlay, `n${node}`, lab.host(node), false));
+  }
+}
+
+/** Makes the hosts and both containers verify all checksums in software. */
+export async function verifyChecksums(lab: ClusterLab): Promise<void> {
+  for (const kernel of [...lab.kernels, getClient(lab).kernel, getServer(lab).kernel])
+    await changeBriefly(lab, kernel, "ethtool -K eth0 rx off", "ethtool -K eth0 rx on");
+}
+
+/** Returns the name of the host's end of a container's veth pair. */
+export function findVeth(lab: ClusterLab, { kernel, node }: LabContainer): string {
+  return lab.host(node).linkAt(kernel.link("eth0")?.peer ?? 0)?.name ?? "no link";
+}
+
+/** Returns a flow's entry on a host. */
+export async function findTracked(lab: ClusterLab, flow: RawFlow, node: number): Promise<Tracked | undefined> {
+  const { family, protocol, clientPort } = flow;
+  const list = `conntrack -L -f ipv${family} -p ${protocol} --sport ${clientPort} -o id`;
+  // The server's host sees the backend's port, which the tests keep equal to the virtual IP's.
+  const line = await runIn(lab.host(node), `${list} --dport ${serverPorts.get(flow)}`);
+  const [, seconds, state, backend = "", id] = /^\w+ +\d+ (\d+) ([A-Z_]+ )?.* src=(\S+) .* id=(\d+)/.exec(line) ?? [];
+  return id === undefined ? undefined : { seconds: Number(seconds), state: state?.trim(), backend, id };
+}
+
+/** Waits until both hosts would keep an idle connection for days instead of minutes. */
+export async function expectEstablishedTimeout(lab: ClusterLab, flow: RawFlow): Promise<void> {
+  for (const node of NODES)
+    await retry(async () => expect((await findTracked(lab, flow, node))?.seconds, `n${node}`).to.be.above(86_400));
+}
+
+/** Returns the flow cache's part of an agent's status. */
+export function readCacheReport(lab: ClusterLab, node: number): FlowCacheReport | undefined {
+  return readStatus(linuxFiles, lab.path(node, "run"))?.flowCache;
+}
+
+export async function waitForCacheState(
+  lab: ClusterLab,
+  state: FlowCacheReport["state"],
+  nodes: readonly number[] = NODES,
+): Promise<void> {
+  for (const node of nodes) await retry(() => expect(readCacheReport(lab, node), `n${node}`).to.include({ state }));
+}
+
+/** Returns the links of a host that have programs of the flow cache, or a qdisc for them. */
+export async function listHooks(lab: ClusterLab, node: number): Promise<string[]> {
+  const host = lab.host(node);
+  const withQdisc = [...(await runIn(host, "tc qdisc show")).matchAll(/clsact .*dev (\S+)/g)].map(
+    ([, name = ""]) => name,
+  );
+  const withPrograms = createFlowKernel(host)
+    .findLinks()
+    .map((index) => host.linkAt(index)?.name ?? "");
+  return [...new Set([...withQdisc, ...withPrograms])];
+}
+
+/** Starts one lab for the current suite, and reverts each test's changes. */
+export function useFlowCacheLab(): ClusterLab {
+  const lab = useClusterLab();
+  before("start the lab", () => startFlowCacheCluster(lab));
+  return lab;
+}
+
+export function selectAddress({ addresses }: LabContainer, family: Family): string {
+  return addresses.find((address) => address.includes(":") === (family === 6)) ?? "no address";
+}
+
+/** Sends a byte, unless the connection has failed. */
+function trySend(socket: RawSocket, bytes: Uint8Array): void {
+  try {
+    socket.send(bytes);
+  } catch {
+    // The test decides whether the flow had to survive.
+  }
+}
+
+/** Returns the data that has arrived or that arrives within `limitMs`. A failed connection has none. */
+export function drain(socket: RawSocket, limitMs = 0): string {
+  let text = "";
+  try {
+    for (let length = socket.tryReceive(BUFFER, limitMs); length; length = socket.tryReceive(BUFFER))
+      text += BUFFER.toString("latin1", 0, length);
+  } catch {
+    // A reset or an ICMP error also means that nothing else arrived.
+  }
+  return text;
+}
+
+/** Sends in both directions while `action` runs, so that the flows' entries are fresh when it ends. */
+export async function keepBusy<T>(flows: readonly RawFlow[], action: () => Promise<T>): Promise<T> {
+  const sockets = flows.flatMap(({ client, server }) => [client, server]);
+  const timer = setInterval(() => {
+    for (const socket of sockets) trySend(socket, REQUEST);
+    for (const socket of sockets) drain(socket);
+  }, 10);
+  return action().finally(() => clearInterval(timer));
+}
+
+/** Discards the bytes of {@link keepBusy} that are still on their way, so that `exchange` works again. */
+export function settle({ client, server }: RawFlow): void {
+  for (const [sender, receiver] of [
+    [client, server],
+    [server, client],
+  ] as const) {
+    sender.send(MARKER);
+    while (BUFFER[receiver.receive(BUFFER) - 1] !== MARKER[0]);
+  }
+}
+
+/** Asserts that not even the next packet of a flow reaches its server. */
+export function expectCut(flows: readonly RawFlow[]): void {
+  for (const { client } of flows) for (const _ of [1, 2]) trySend(client, MARKER);
+  Bun.sleepSync(100);
+  for (const { server, protocol, family } of flows)
+    expect(drain(server) + drain(server), `${protocol} over IPv${family}`).not.to.include(MARKER.toString());
+}

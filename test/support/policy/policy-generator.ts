@@ -1,0 +1,83 @@
+import { parsePolicy } from "../../../policy/document.ts";
+import type { Identity, Policy, WorkloadPort } from "../../../policy/model.ts";
+
+/** The ports that generated policies refer to. */
+export const GENERATED_PORTS = [80, 81, 90] as const;
+
+const PORT_RULES = [
+  "tcp",
+  "udp",
+  "sctp/80",
+  "tcp/80",
+  "udp/81",
+  "tcp/81-90",
+  "udp/80-89",
+  "tcp/web",
+  "udp/web",
+  "tcp/db",
+];
+const FRAMEWORKS = ["shop", "blog"];
+const NAMES = ["web", "db", "cache"];
+const ROLES = ["front", "back"];
+const GROUPS = ["red", "green"];
+
+/** Generates identities and policies from few values, so that selectors and rules often match and overlap. */
+export class PolicyGenerator {
+  /** `blocks` are the `addresses` peers to choose from. */
+  constructor(
+    private readonly random: () => number,
+    private readonly networks: readonly string[],
+    private readonly blocks: readonly object[],
+  ) {}
+
+  pick<T>(values: readonly T[]): T {
+    return values[Math.floor(this.random() * values.length)] as T;
+  }
+
+  identity(): Omit<Identity, "network"> & { readonly ports: WorkloadPort[] } {
+    const named = (protocol: "tcp" | "udp", name: string) =>
+      this.random() < 0.6 ? [{ protocol, name, container: this.pick(GENERATED_PORTS) }] : [];
+    return {
+      framework: this.pick(FRAMEWORKS),
+      name: this.pick(NAMES),
+      groups: GROUPS.filter(() => this.random() < 0.4),
+      labels: this.#maybe(0.7, { role: this.pick(ROLES) }) as Record<string, string>,
+      ports: [...named("tcp", "web"), ...named("udp", "web"), ...named("tcp", "db")],
+    };
+  }
+
+  policy(name: string): Policy {
+    const directions = this.pick([["ingress"], ["egress"], ["ingress", "egress"]]);
+    const rules = directions.map((key) => [key, this.#list(0, 3, () => this.#rule(key === "ingress" ? "from" : "to"))]);
+    const mode = this.random() < 0.3 ? "audit" : "enforce";
+    return parsePolicy({ name, mode, tasks: this.#selector(), ...Object.fromEntries(rules) });
+  }
+
+  #rule(peerKey: string): object {
+    const peer = () => this.pick([this.#selector(), this.#selector(), "nodes", this.pick(this.blocks)]);
+    return {
+      ...this.#maybe(0.85, { [peerKey]: this.#list(1, 3, peer) }),
+      ...this.#maybe(0.75, { ports: this.#list(1, 4, () => this.pick(PORT_RULES)) }),
+    };
+  }
+
+  #selector(): object {
+    const match = (values: readonly string[]) =>
+      this.pick([this.pick(values), this.pick(values), values.slice(0, 2), { not: [this.pick(values)] }]);
+    return {
+      ...this.#maybe(0.3, { framework: match(FRAMEWORKS) }),
+      ...this.#maybe(0.3, { name: match(NAMES) }),
+      ...this.#maybe(0.2, { network: match(this.networks) }),
+      ...this.#maybe(0.2, { group: match(GROUPS) }),
+      ...this.#maybe(0.3, { labels: { role: match(ROLES) } }),
+    };
+  }
+
+  #list<T>(min: number, max: number, generate: () => T): T[] {
+    return Array.from({ length: min + Math.floor(this.random() * (max - min + 1)) }, generate);
+  }
+
+  #maybe(probability: number, value: object): object {
+    return this.random() < probability ? value : {};
+  }
+}
