@@ -1,41 +1,35 @@
-import { choice, clusterDefault, integer, list, live, optionalPath, path, since, text, uniform } from "./kinds.ts";
+import { choice, integer, list, optionalPath, path, since, text } from "./kinds.ts";
 
 /** Node discovery, authentication and subnet allocation settings. */
 export const CLUSTER_SETTINGS = {
   ...since("eb7dac5", {
     nodes_file: path("/etc/dcos-net/nodes.json", "File that defines the nodes and overlays of a static cluster."),
     nodes_poll_ms: integer(1000, "ms", 100, 60_000, "Interval between checks for changes to the nodes file."),
-    cluster_secret_file: {
-      ...live(
-        optionalPath(
-          "Cluster secret file: at least 16 bytes, readable only by root. If set, gossip replaces nodes_file.",
-        ),
-      ),
+    cluster_secret_file: optionalPath({
+      doc: "Cluster secret file: at least 16 bytes, readable only by root. If set, gossip replaces nodes_file.",
+      reload: "live",
       // Adding or removing the secret switches between gossip and a static cluster.
       fixedPart: (config: { cluster_secret_file: string }) => config.cluster_secret_file === "",
-    },
-    old_cluster_secret_file: live(
-      optionalPath("File with a second secret to accept during secret rotation, if the file exists."),
-    ),
+    }),
+    old_cluster_secret_file: optionalPath({
+      doc: "File with a second secret to accept during secret rotation, if the file exists.",
+      reload: "live",
+    }),
     cluster_identity: text("", "Optional cluster name. Nodes with a different or missing name are rejected."),
-    join: live(
-      list(
-        "",
-        "Nodes to join through, usually the masters, as HOST[:PORT] with an IP address or hostname. The default port is gossip_port.",
-        4000,
-      ),
-    ),
+    join: list("", 4000, {
+      doc: "Nodes to join through, usually the masters, as HOST[:PORT] with an IP address or hostname. The default port is gossip_port.",
+      reload: "live",
+    }),
     advertise_address: text(
       "",
       "IPv4 or IPv6 address that other nodes connect to. If empty, the source address of the route to them is used.",
     ),
     gossip_address: text("0.0.0.0", "Gossip listen address (UDP and TCP)."),
     gossip_port: integer(62_501, "port", 1, 65_535, "Gossip port (UDP and TCP)."),
-    overlay_network_file: live(
-      optionalPath(
-        "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
-      ),
-    ),
+    overlay_network_file: optionalPath({
+      doc: "Masters only. Overlay definitions in dcos_overlay_network JSON format. If empty, the DC/OS defaults apply.",
+      reload: "live",
+    }),
     overlay_subnets: choice(
       ["by-role", "yes", "no"],
       "by-role",
@@ -46,26 +40,25 @@ export const CLUSTER_SETTINGS = {
       "Masters only. Allocation store: file for a single master, or zk://[user:password@]host:port,.../path.",
       4000,
     ),
-    overlay_mtu: clusterDefault(
-      integer(0, "bytes", 0, 65_535, "MTU of bridges and containers. 0 derives it from the underlay link."),
-    ),
-    vxlan_vni: {
-      ...uniform(integer(1024, "number", 1, 16_777_215, "VXLAN network identifier. Must match on all nodes.")),
+    overlay_mtu: integer(0, "bytes", 0, 65_535, {
+      doc: "MTU of bridges and containers. 0 derives it from the underlay link.",
+      scope: "cluster-default",
+    }),
+    vxlan_vni: integer(1024, "number", 1, 16_777_215, {
+      doc: "VXLAN network identifier. Must match on all nodes.",
+      scope: "cluster",
       inDcosMode: { values: [1024], reason: "DC/OS supports no other value" },
-    },
-    vxlan_port: {
-      ...uniform(integer(64_000, "port", 1, 65_535, "VXLAN UDP port. Must match on all nodes.")),
+    }),
+    vxlan_port: integer(64_000, "port", 1, 65_535, {
+      doc: "VXLAN UDP port. Must match on all nodes.",
+      scope: "cluster",
       inDcosMode: { values: [64_000], reason: "DC/OS supports no other value" },
-    },
+    }),
   }),
   ...since("0.4.0", {
-    secret_passphrase: {
-      ...choice(
-        ["on", "off"],
-        "on",
-        "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
-      ),
+    secret_passphrase: choice(["on", "off"], "on", {
+      doc: "Treat a secret that starts with `scrypt:` as a passphrase. With such a secret, must match on all nodes.",
       inherited: { value: "off", keeps: "a secret that starts with scrypt: produces the same key as before" },
-    },
+    }),
   }),
 };

@@ -1,5 +1,5 @@
 import { hasDcosMasters } from "../../cluster/settings.ts";
-import { choice, list, live, since, text, uniform } from "./kinds.ts";
+import { choice, list, since, text } from "./kinds.ts";
 
 /**
  * How much of DC/OS networking the agent replaces. `dcos`: only the DC/OS daemon. `full`: also the bridges and CNI
@@ -14,25 +14,26 @@ export const MIGRATION_SETTINGS = since("0.3.0", {
     "none",
     "Mode of a host migrated from DC/OS: dcos replaces only the DC/OS daemon, full also its bridges and CNI plugins.",
   ),
-  dcos_masters: {
-    ...live(list("", "Addresses of all DC/OS masters, migrated or not, if the list is static.", 4000)),
+  dcos_masters: list("", 4000, {
+    doc: "Addresses of all DC/OS masters, migrated or not, if the list is static.",
+    reload: "live",
     // The list of masters can change, but a running agent cannot start or stop following DC/OS.
     fixedPart: hasDcosMasters,
-  },
-  dcos_exhibitor: {
-    ...live(text("", "URL of Exhibitor's cluster status, which lists the masters if dcos_masters is empty.", 2000)),
-    fixedPart: hasDcosMasters,
-  },
-  dcos_publisher: {
-    ...uniform(
-      choice(
-        ["on", "off"],
-        "on",
-        "Keep the DC/OS daemon running as a publisher for unmigrated hosts. dcos-net migrate finish turns it off.",
-      ),
-    ),
+  }),
+  dcos_exhibitor: text(
+    "",
+    {
+      doc: "URL of Exhibitor's cluster status, which lists the masters if dcos_masters is empty.",
+      reload: "live",
+      fixedPart: hasDcosMasters,
+    },
+    2000,
+  ),
+  dcos_publisher: choice(["on", "off"], "on", {
+    doc: "Keep the DC/OS daemon running as a publisher for unmigrated hosts. dcos-net migrate finish turns it off.",
+    scope: "cluster",
     // A change requires checks of all DC/OS hosts.
     managed: { by: "the migration", remedy: "run `dcos-net migrate finish` or `dcos-net migrate finish --undo`" },
-  },
+  }),
   dcos_overlay: choice(["on", "off"], "on", "Whether DC/OS has an overlay network. If off, its overlays are disabled."),
 });

@@ -5,7 +5,7 @@ import { splitWords } from "../../lib/words.ts";
 export type SettingValue = string | number;
 
 /** The definition of one setting. */
-export interface Setting<T extends SettingValue = SettingValue> {
+export interface Setting<T extends SettingValue = SettingValue> extends SettingTraits {
   /** A human-readable description of the valid values. */
   readonly type: string;
   /** The article that precedes `type` in a sentence. */
@@ -13,14 +13,17 @@ export interface Setting<T extends SettingValue = SettingValue> {
   /** A unit such as `ms`, or undefined for text. */
   readonly unit: string | undefined;
   readonly fallback: T;
-  readonly doc: string;
   /** Parses a JSON value or an environment variable. Returns undefined if the value is invalid. */
   readonly accept: (value: unknown) => T | undefined;
-  /** Set by {@link live}. Otherwise, a change needs a restart. */
+}
+
+interface SettingTraits {
+  readonly doc: string;
+  /** A feature must read a live setting at the time of use, or apply it in `reload`. Other changes need a restart. */
   readonly reload?: "live";
   /** Returns the aspect of a live setting that only a restart can change. */
   fixedPart?(config: object): string | boolean;
-  /** Set by {@link uniform} and {@link clusterDefault}. */
+  /** Makes the setting live and cluster-wide. A node's own value overrides only a `cluster-default`. */
   readonly scope?: "cluster" | "cluster-default";
   /** Set if `config set` must not change the cluster's value. */
   readonly managed?: { readonly by: string; readonly remedy: string };
@@ -29,6 +32,9 @@ export interface Setting<T extends SettingValue = SettingValue> {
   /** The values that the DC/OS mode supports. The first one replaces an unsupported default. */
   readonly inDcosMode?: { readonly values: readonly [SettingValue, ...SettingValue[]]; readonly reason: string };
 }
+
+/** The documentation of a setting, alone or with other traits. */
+type About = string | SettingTraits;
 
 /** The default of a host that was upgraded from 0.1.0. Every other configuration source overrides it. */
 export interface InheritedValue {
@@ -52,41 +58,30 @@ export function since<Group extends Record<string, Setting>>(release: Release, g
   return Object.fromEntries(entries) as { readonly [K in keyof Group]: ReleasedSetting<Group[K]["fallback"]> };
 }
 
-/** A feature must read a live setting at the time of use, or apply it in its `reload` hook. */
-export function live<S extends Setting>(setting: S): S {
-  return { ...setting, reload: "live" };
+function toTraits(about: About): SettingTraits {
+  return typeof about === "string" ? { doc: about } : { ...about, ...(about.scope && { reload: "live" }) };
 }
 
-/** A live setting that must match on all nodes. The cluster's value overrides a node's value. */
-export function uniform<S extends Setting>(setting: S): S {
-  return { ...live(setting), scope: "cluster" };
-}
-
-/** A live setting for which the cluster can provide a default. A node's value overrides the cluster's value. */
-export function clusterDefault<S extends Setting>(setting: S): S {
-  return { ...live(setting), scope: "cluster-default" };
-}
-
-export const text = (fallback: string, doc: string, max = 253): Setting<string> => ({
+export const text = (fallback: string, about: About, max = 253): Setting<string> => ({
   type: `text of at most ${max} characters`,
   unit: undefined,
   fallback,
-  doc,
+  ...toTraits(about),
   accept: (value) => (typeof value === "string" && value.length <= max ? value.trim() : undefined),
 });
 
-export const path = (fallback: string, doc: string): Setting<string> => ({
+export const path = (fallback: string, about: About): Setting<string> => ({
   article: "an",
   type: "absolute path",
   unit: undefined,
   fallback,
-  doc,
+  ...toTraits(about),
   accept: (value) => (typeof value === "string" && /^\/[^\0]{0,4000}$/.test(value) ? value : undefined),
 });
 
 /** An absolute path, or an empty string for none. */
-export const optionalPath = (doc: string): Setting<string> => {
-  const pathSetting = path("", doc);
+export const optionalPath = (about: About): Setting<string> => {
+  const pathSetting = path("", about);
   return {
     ...pathSetting,
     type: "absolute path, or empty",
@@ -102,7 +97,7 @@ const NO = ["no", "off", "false"];
  * A case-insensitive enumeration. If a choice appears in {@link YES} or {@link NO}, its synonyms and the matching JSON
  * Boolean are accepted too. If a setting has "off" but no "on", as `l4lb` does, "yes" selects the default value.
  */
-export const choice = <const T extends string>(words: readonly T[], fallback: T, doc: string): Setting<T> => {
+export const choice = <const T extends string>(words: readonly T[], fallback: T, about: About): Setting<T> => {
   const findChoice = (all: readonly string[]): T | undefined => words.find((word) => all.includes(word));
   const no = findChoice(NO);
   const yes = findChoice(YES) ?? (no === undefined || no === fallback ? undefined : fallback);
@@ -112,7 +107,7 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
     type: `one of ${words.join(", ")}${synonyms.length === 0 ? "" : ` (or ${synonyms.join(", ")})`}`,
     unit: undefined,
     fallback,
-    doc,
+    ...toTraits(about),
     accept(value) {
       if (typeof value !== "string" && typeof value !== "boolean") return undefined;
       const normalized = String(value).trim().toLowerCase();
@@ -125,8 +120,8 @@ export const choice = <const T extends string>(words: readonly T[], fallback: T,
 };
 
 /** A list, given as a JSON array or as a string delimited by `separator`. */
-export const list = (fallback: string, doc: string, max: number, separator = ","): Setting<string> => {
-  const textSetting = text(fallback, doc, max);
+export const list = (fallback: string, max: number, about: About, separator = ","): Setting<string> => {
+  const textSetting = text(fallback, about, max);
   const isEntry = (entry: unknown): entry is string => typeof entry === "string" && entry.trim() !== "";
   return {
     ...textSetting,
@@ -135,12 +130,12 @@ export const list = (fallback: string, doc: string, max: number, separator = ","
   };
 };
 
-export const integer = (fallback: number, unit: string, min: number, max: number, doc: string): Setting<number> => ({
+export const integer = (fallback: number, unit: string, min: number, max: number, about: About): Setting<number> => ({
   article: "a",
   type: `whole number from ${min} to ${max}`,
   unit,
   fallback,
-  doc,
+  ...toTraits(about),
   accept(value) {
     const number = typeof value === "string" && /^\d{1,9}$/.test(value) ? Number(value) : value;
     return typeof number === "number" && Number.isInteger(number) && number >= min && number <= max
@@ -152,8 +147,8 @@ export const integer = (fallback: number, unit: string, min: number, max: number
 const MAX_ENTRIES = 32;
 
 /** A comma-separated list whose entries must match `pattern`. */
-export function listOf(entries: string, pattern: RegExp, doc: string): Setting<string> {
-  const setting = list("", doc, 1000);
+export function listOf(entries: string, pattern: RegExp, about: About): Setting<string> {
+  const setting = list("", 1000, about);
   return {
     ...setting,
     article: "a",
@@ -173,8 +168,8 @@ export function parseNetworkPool(value: string): Prefix[] | undefined {
   return ranges.every((range): range is Prefix => range !== undefined && isNetwork(range)) ? ranges : undefined;
 }
 
-export function subnetList(doc: string): Setting<string> {
-  const setting = list("", doc, 1000);
+export function subnetList(about: About): Setting<string> {
+  const setting = list("", 1000, about);
   return {
     ...setting,
     article: "a",

@@ -1,6 +1,6 @@
 import type { Level } from "../../lib/log.ts";
 import { splitWords } from "../../lib/words.ts";
-import { choice, clusterDefault, integer, list, listOf, live, path, since, text } from "./kinds.ts";
+import { choice, integer, list, listOf, path, since, text } from "./kinds.ts";
 
 /** A master can become the leader and allocate subnets. An agent runs containers. */
 export type Role = "master" | "agent";
@@ -22,7 +22,10 @@ export const NODE_SETTINGS = {
       "agent",
       "Node role. An agent runs containers. A master can become the leader and allocate subnets.",
     ),
-    log_level: clusterDefault(choice(LEVELS, "info", "Minimum log level: debug, info, warn or error.")),
+    log_level: choice(LEVELS, "info", {
+      doc: "Minimum log level: debug, info, warn or error.",
+      scope: "cluster-default",
+    }),
     run_dir: path("/run/dcos-net", "Directory for the agent's status and lock files, which need not survive a reboot."),
     state_dir: path(
       "/var/lib/dcos-net",
@@ -32,7 +35,10 @@ export const NODE_SETTINGS = {
     resync_ms: integer(30_000, "ms", 1000, 3_600_000, "Maximum interval between full reconciliation passes."),
     api_address: text("127.0.0.1", "HTTP API listen address. If empty, the API is disabled."),
     api_port: integer(62_080, "port", 1, 65_535, "HTTP API port."),
-    lab_dir: live(path("/run/dcos-net/lab", "Directory for dcos-net lab clusters, which do not survive a reboot.")),
+    lab_dir: path("/run/dcos-net/lab", {
+      doc: "Directory for dcos-net lab clusters, which do not survive a reboot.",
+      reload: "live",
+    }),
     cni_dir: path(
       "/etc/cni/net.d",
       "Directory for generated CNI files: <overlay>.conf for Mesos and <overlay>-net.conflist for other runtimes.",
@@ -43,44 +49,41 @@ export const NODE_SETTINGS = {
     ),
   }),
   ...since("a5a9f4e", {
-    api_names: live(
-      list("", "Hostnames that proxies may use for the HTTP API, in addition to IP addresses and localhost.", 4000),
-    ),
-    api_users: live(
-      list("", "User names or IDs that may make changes through the HTTP API, in addition to root.", 4000),
-    ),
-    api_remote_changes: live(choice(["yes", "no"], "no", "Accept HTTP API changes from proxies and other hosts.")),
+    api_names: list("", 4000, {
+      doc: "Hostnames that proxies may use for the HTTP API, in addition to IP addresses and localhost.",
+      reload: "live",
+    }),
+    api_users: list("", 4000, {
+      doc: "User names or IDs that may make changes through the HTTP API, in addition to root.",
+      reload: "live",
+    }),
+    api_remote_changes: choice(["yes", "no"], "no", {
+      doc: "Accept HTTP API changes from proxies and other hosts.",
+      reload: "live",
+    }),
   }),
   ...since("0.3.0", {
-    protect_tables: live(
-      choice(
-        ["on", "off"],
-        "on",
-        "Keep other programs from changing or flushing the isolation rules while the agent runs. Needs Linux 6.9.",
-      ),
-    ),
+    protect_tables: choice(["on", "off"], "on", {
+      doc: "Keep other programs from changing or flushing the isolation rules while the agent runs. Needs Linux 6.9.",
+      reload: "live",
+    }),
   }),
   ...since("0.4.0", {
-    api_proxy_routes: {
-      ...live(
-        choice(
-          ["daemon", "all"],
-          "daemon",
-          "Routes that a proxy can reach by IP address or as localhost on a host migrated from DC/OS.",
-        ),
-      ),
+    api_proxy_routes: choice(["daemon", "all"], "daemon", {
+      doc: "Routes that a proxy can reach by IP address or as localhost on a host migrated from DC/OS.",
+      reload: "live",
       inherited: { value: "all", keeps: "a proxy on a migrated host reaches the web UI and all routes" },
-    },
-    keep_disabled: {
-      ...listOf(
-        `entries from ${KEEPABLE_FEATURES.join(", ")}`,
-        new RegExp(`^(?:${KEEPABLE_FEATURES.join("|")})$`),
-        "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
-      ),
-      inherited: {
-        value: "dns,docker,host_firewall,l7",
-        keeps: "the rules, links and processes of these features stay if they are off",
+    }),
+    keep_disabled: listOf(
+      `entries from ${KEEPABLE_FEATURES.join(", ")}`,
+      new RegExp(`^(?:${KEEPABLE_FEATURES.join("|")})$`),
+      {
+        doc: "Features whose resources stay in place while they are off: dns, docker, host_firewall or l7.",
+        inherited: {
+          value: "dns,docker,host_firewall,l7",
+          keeps: "the rules, links and processes of these features stay if they are off",
+        },
       },
-    },
+    ),
   }),
 };

@@ -8,8 +8,8 @@ export const TASKS_SETTINGS = {
     mesos_agent: text("", "URL of this node's Mesos agent, if any, such as http://10.0.0.5:5051."),
     mesos_master: list(
       "",
-      "Mesos masters, if any, as a list of URLs or zk://[user:password@]host:port,.../mesos.",
       4000,
+      "Mesos masters, if any, as a list of URLs or zk://[user:password@]host:port,.../mesos.",
     ),
     mesos_scheme: choice(
       ["http", "https"],
@@ -33,17 +33,13 @@ export const TASKS_SETTINGS = {
     mesos_key_file: optionalPath("Private key (PEM) for mesos_cert_file."),
   }),
   ...since("0.4.0", {
-    task_reach: {
-      ...choice(
-        ["detected", "declared"],
-        "detected",
-        "How tasks are reached. declared uses a host port if there is one, and otherwise assumes that the task's address is routed.",
-      ),
+    task_reach: choice(["detected", "declared"], "detected", {
+      doc: "How tasks are reached. declared uses a host port if there is one, and otherwise assumes that the task's address is routed.",
       inherited: {
         value: "declared",
         keeps: "the load balancers use host ports, and networks with a shared gateway address count as routed",
         alsoFrom: "0.3.0",
       },
-    },
+    }),
   }),
 };

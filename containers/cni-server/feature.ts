@@ -10,14 +10,10 @@ import { CniServerSupervisor } from "./supervisor.ts";
 export const CNI_SERVER_STATE = new StateSlot<CniServerReport>("cni_server");
 
 const SETTINGS = since("a5a9f4e", {
-  cni_server: {
-    ...choice(
-      ["on", "off"],
-      "on",
-      "Handle CNI plugin calls in a persistent process, which is faster than starting one per call.",
-    ),
+  cni_server: choice(["on", "off"], "on", {
+    doc: "Handle CNI plugin calls in a persistent process, which is faster than starting one per call.",
     inDcosMode: { values: ["off"], reason: "Mesos uses the CNI plugins of DC/OS" },
-  },
+  }),
 });
 
 declare module "../../agent/config/schema.ts" {

@@ -6,10 +6,10 @@ export const DCOS_SETTINGS = since("0.3.0", {
     "on",
     "In the DC/OS mode, use IP sets to exempt virtual IPs from host ports that have the same port number.",
   ),
-  dcos_plugin_dir: {
-    ...optionalPath("Directory in which the agent keeps its CNI plugins installed in the full mode."),
+  dcos_plugin_dir: optionalPath({
+    doc: "Directory in which the agent keeps its CNI plugins installed in the full mode.",
     inDcosMode: { values: [""], reason: "Mesos uses the CNI plugins of DC/OS" },
-  },
+  }),
 });
 
 declare module "../../agent/config/schema.ts" {

@@ -1,5 +1,5 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
-import { choice, live, path, since } from "../../agent/config/kinds.ts";
+import { choice, path, since } from "../../agent/config/kinds.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import { watchable, watchJson } from "../../agent/http/route-builders.ts";
@@ -20,16 +20,11 @@ const SETTINGS = {
     ),
   }),
   ...since("0.4.0", {
-    health_scope: {
-      ...live(
-        choice(
-          ["network", "all"],
-          "network",
-          "Findings that count in /health and dcos_net_findings. all includes application findings.",
-        ),
-      ),
+    health_scope: choice(["network", "all"], "network", {
+      doc: "Findings that count in /health and dcos_net_findings. all includes application findings.",
+      reload: "live",
       inherited: { value: "all", keeps: "a failing application counts in /health and dcos_net_findings" },
-    },
+    }),
   }),
 };
 

@@ -1,31 +1,32 @@
-import { choice, clusterDefault, integer, list, optionalPath, since, text } from "../../agent/config/kinds.ts";
+import { choice, integer, list, optionalPath, since, text } from "../../agent/config/kinds.ts";
 
 export const DNS_SETTINGS = {
   ...since("eb7dac5", {
     dns: choice(["on", "off"], "on", "Run the DNS server for task and virtual IP names."),
     dns_addresses: list(
       "198.51.100.1,198.51.100.2,198.51.100.3,fd01:d::c633:6401",
-      "DNS server addresses that the agent assigns to dns_device.",
       1000,
+      "DNS server addresses that the agent assigns to dns_device.",
     ),
     dns_device: text("spartan", "Interface for dns_addresses. If empty, you must assign the addresses yourself.", 15),
-    dns_listen: list("", "Additional local addresses for the DNS server, such as 127.0.0.1.", 1000),
+    dns_listen: list("", 1000, "Additional local addresses for the DNS server, such as 127.0.0.1."),
     dns_port: integer(53, "port", 1, 65_535, "DNS server port (UDP and TCP)."),
     dns_workers: integer(0, "number", 0, 64, "Number of UDP worker threads. 0 uses the CPU count minus one, up to 8."),
-    dns_upstreams: clusterDefault(
-      list(
-        "",
-        "Upstream resolvers as IP[:PORT],.... If empty, the servers in the original resolv.conf are used.",
-        1000,
-      ),
+    dns_upstreams: list("", 1000, {
+      doc: "Upstream resolvers as IP[:PORT],.... If empty, the servers in the original resolv.conf are used.",
+      scope: "cluster-default",
+    }),
+    dns_forward_zones: list(
+      "",
+      4000,
+      {
+        doc: "Upstream resolvers for specific zones, as space-separated ZONE=IP[:PORT],... entries.",
+        scope: "cluster-default",
+        // Forwarded reverse zones determine which zones the DNS server creates when it starts.
+        fixedPart: (config: { dns_forward_zones: string }) => listReverseZones(config.dns_forward_zones),
+      },
+      " ",
     ),
-    dns_forward_zones: {
-      ...clusterDefault(
-        list("", "Upstream resolvers for specific zones, as space-separated ZONE=IP[:PORT],... entries.", 4000, " "),
-      ),
-      // Forwarded reverse zones determine which zones the DNS server creates when it starts.
-      fixedPart: (config: { dns_forward_zones: string }) => listReverseZones(config.dns_forward_zones),
-    },
     dns_cache_bytes: integer(
       67_108_864,
       "bytes",
@@ -36,20 +37,20 @@ export const DNS_SETTINGS = {
     dns_resolv_conf: optionalPath(
       "File to point at this node's DNS server, usually /etc/resolv.conf. If empty, no file is changed.",
     ),
-    dns_aliases: list("", "Custom CNAME records under thisdcos.directory, as NAME=TARGET,....", 4000),
-    dns_public_addresses: list("", "This node's public addresses, served as public.thisnode.thisdcos.directory.", 1000),
+    dns_aliases: list("", 4000, "Custom CNAME records under thisdcos.directory, as NAME=TARGET,...."),
+    dns_public_addresses: list("", 1000, "This node's public addresses, served as public.thisnode.thisdcos.directory."),
     dns_cluster_id: text("", "DC/OS cluster public key in z-base-32. Enables names under <id>.dcos.directory.", 63),
-    dns_search: list("", "Domains to prepend to the search list in dns_resolv_conf.", 1000),
+    dns_search: list("", 1000, "Domains to prepend to the search list in dns_resolv_conf."),
     mesos_dns: choice(
       ["off", "on"],
       "off",
       "Masters only. Serve Mesos-DNS records generated from the state of mesos_master.",
     ),
     mesos_dns_file: optionalPath("Mesos-DNS configuration file for mesos_dns. If empty, the DC/OS defaults apply."),
-    dns_notrack: {
-      ...choice(["on", "off"], "on", "Exempt queries to dns_addresses from connection tracking."),
+    dns_notrack: choice(["on", "off"], "on", {
+      doc: "Exempt queries to dns_addresses from connection tracking.",
       inDcosMode: { values: ["off"], reason: "the feature needs nftables" },
-    },
+    }),
   }),
   ...since("0.3.0", {
     dns_listen_interface: text(
@@ -57,25 +58,21 @@ export const DNS_SETTINGS = {
       "Also listen on all current and future addresses of this interface; * means all.",
       15,
     ),
-    dns_listen_exclude: list("", "Addresses on which the DNS server never listens.", 4000),
-    dns_resolved: {
-      ...choice(["on", "off"], "on", "Register the cluster's zones with systemd-resolved if it is running."),
+    dns_listen_exclude: list("", 4000, "Addresses on which the DNS server never listens."),
+    dns_resolved: choice(["on", "off"], "on", {
+      doc: "Register the cluster's zones with systemd-resolved if it is running.",
       inherited: {
         value: "off",
         keeps: "the agent does not configure systemd-resolved, and dns_resolv_conf replaces the file",
       },
-    },
+    }),
     dns_public_command: optionalPath(
       "Program that prints this node's public addresses, one per line. Used if dns_public_addresses is empty.",
     ),
-    short_names: {
-      ...choice(
-        ["on", "off"],
-        "on",
-        "Resolve container and cluster names in Docker, Podman and nerdctl containers on overlays. Requires dns.",
-      ),
+    short_names: choice(["on", "off"], "on", {
+      doc: "Resolve container and cluster names in Docker, Podman and nerdctl containers on overlays. Requires dns.",
       inherited: { value: "off", keeps: "containers keep their resolvers, and container names hide no other names" },
-    },
+    }),
   }),
 };
 

@@ -1,29 +1,27 @@
-import { choice, integer, optionalPath, path, since, subnetList, text, uniform } from "../../agent/config/kinds.ts";
+import { choice, integer, optionalPath, path, since, subnetList, text } from "../../agent/config/kinds.ts";
 
 /** Layer 4 load balancer settings. */
 export const VIPS_SETTINGS = {
   ...since("eb7dac5", {
-    l4lb: {
-      ...choice(
-        ["auto", "nftables", "socket", "ipvs", "off"],
-        "auto",
-        "Virtual IP data plane: nftables, socket, ipvs or off. auto selects the best available one.",
-      ),
+    l4lb: choice(["auto", "nftables", "socket", "ipvs", "off"], "auto", {
+      doc: "Virtual IP data plane: nftables, socket, ipvs or off. auto selects the best available one.",
       inDcosMode: { values: ["auto", "ipvs", "off"], reason: "the other data planes need nftables or eBPF" },
-    },
-    l4lb_pool: uniform(
-      text(
-        "11.0.0.0-11.255.255.255",
-        "IPv4 range for named virtual IPs. Must match on all nodes. If empty, no IPv4 addresses are allocated.",
-        100,
-      ),
+    }),
+    l4lb_pool: text(
+      "11.0.0.0-11.255.255.255",
+      {
+        doc: "IPv4 range for named virtual IPs. Must match on all nodes. If empty, no IPv4 addresses are allocated.",
+        scope: "cluster",
+      },
+      100,
     ),
-    l4lb_pool6: uniform(
-      text(
-        "fd01:c::-fd01:c::ffff:ffff:ffff:ffff",
-        "IPv6 range for named virtual IPs. Must match on all nodes. If empty, no IPv6 addresses are allocated.",
-        100,
-      ),
+    l4lb_pool6: text(
+      "fd01:c::-fd01:c::ffff:ffff:ffff:ffff",
+      {
+        doc: "IPv6 range for named virtual IPs. Must match on all nodes. If empty, no IPv6 addresses are allocated.",
+        scope: "cluster",
+      },
+      100,
     ),
     l4lb_drain_ms: integer(
       300_000,
@@ -45,21 +43,16 @@ export const VIPS_SETTINGS = {
     ),
   }),
   ...since("0.3.0", {
-    l4lb_label_ranges: uniform(
-      subnetList(
-        "Subnets in which VIP labels may specify an address. Must match on all nodes. If empty, any unused address is allowed.",
-      ),
-    ),
+    l4lb_label_ranges: subnetList({
+      doc: "Subnets in which VIP labels may specify an address. Must match on all nodes. If empty, any unused address is allowed.",
+      scope: "cluster",
+    }),
   }),
   ...since("0.4.0", {
-    l4lb_cni_dns: {
-      ...choice(
-        ["on", "off"],
-        "on",
-        "Let the `dcos-l4lb` plugin add a DNS interface if its configuration has a `delegate` and no `spartan` key.",
-      ),
+    l4lb_cni_dns: choice(["on", "off"], "on", {
+      doc: "Let the `dcos-l4lb` plugin add a DNS interface if its configuration has a `delegate` and no `spartan` key.",
       inherited: { value: "off", keeps: "the dcos-l4lb plugin adds a DNS interface only on request" },
-    },
+    }),
   }),
 };
 

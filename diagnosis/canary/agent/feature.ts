@@ -1,6 +1,6 @@
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
-import { choice, clusterDefault, since } from "../../../agent/config/kinds.ts";
+import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { listCanaryResources } from "../../../agent/probe/resources.ts";
 import type { DnsObservations } from "../../../dns/agent/rules.ts";
@@ -12,12 +12,11 @@ import { CANARY_METRICS } from "./metrics.ts";
 import { CANARY } from "./state.ts";
 
 const SETTINGS = since("0.3.0", {
-  canary: {
-    ...clusterDefault(
-      choice(["on", "off"], "on", "Verify the paths of containers with traffic from a test namespace."),
-    ),
+  canary: choice(["on", "off"], "on", {
+    doc: "Verify the paths of containers with traffic from a test namespace.",
+    scope: "cluster-default",
     inherited: { value: "off", keeps: "the agent adds no test container or NAT rules, and sends no probes from it" },
-  },
+  }),
 });
 
 declare module "../../../agent/config/schema.ts" {

@@ -1,4 +1,4 @@
-import { choice, live, since } from "../../../agent/config/kinds.ts";
+import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { TRAFFIC_TABLE } from "../table.ts";
 import { trafficFeature } from "./feature.ts";
@@ -6,17 +6,12 @@ import { listTrafficResources } from "./resources.ts";
 import type { TrafficCounting } from "./start.ts";
 
 const SETTINGS = since("0.3.0", {
-  traffic_counters: {
-    ...live(
-      choice(
-        ["on", "connections", "off"],
-        "on",
-        "Count connections and bytes in the kernel for the service map. `connections` omits bytes, which costs less throughput.",
-      ),
-    ),
+  traffic_counters: choice(["on", "connections", "off"], "on", {
+    doc: "Count connections and bytes in the kernel for the service map. `connections` omits bytes, which costs less throughput.",
+    reload: "live",
     inherited: { value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
     inDcosMode: { values: ["off"], reason: "the feature needs nftables" },
-  },
+  }),
 });
 
 declare module "../../../agent/config/schema.ts" {

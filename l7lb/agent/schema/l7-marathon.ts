@@ -3,7 +3,7 @@ import { list, optionalPath, since } from "../../../agent/config/kinds.ts";
 /** Settings for the layer 7 load balancer's connection to Marathon. */
 export const L7_MARATHON_SETTINGS = {
   ...since("a5a9f4e", {
-    l7_marathon: list("", "Optional Marathon URLs to query for service ports, health checks and their results.", 4000),
+    l7_marathon: list("", 4000, "Optional Marathon URLs to query for service ports, health checks and their results."),
   }),
   ...since("0.3.0", {
     l7_marathon_credentials_file: optionalPath(

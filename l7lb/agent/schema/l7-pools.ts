@@ -1,4 +1,4 @@
-import { choice, listOf, live, since } from "../../../agent/config/kinds.ts";
+import { choice, listOf, since } from "../../../agent/config/kinds.ts";
 
 /** The settings for Edge-LB pools. */
 export const L7_POOL_SETTINGS = {
@@ -15,15 +15,10 @@ export const L7_POOL_SETTINGS = {
     ),
   }),
   ...since("0.4.0", {
-    l7_pool_errors: {
-      ...live(
-        choice(
-          ["fail", "warn"],
-          "fail",
-          "Result of pool commands on this node if a port is in use, or if other nodes or backends fail.",
-        ),
-      ),
+    l7_pool_errors: choice(["fail", "warn"], "fail", {
+      doc: "Result of pool commands on this node if a port is in use, or if other nodes or backends fail.",
+      reload: "live",
       inherited: { value: "warn", keeps: "pool commands keep their exit statuses, and do not wait for other nodes" },
-    },
+    }),
   }),
 };

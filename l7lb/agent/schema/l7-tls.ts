@@ -8,8 +8,8 @@ export const L7_TLS_SETTINGS = {
     l7_acme: text("", "ACME server: letsencrypt, staging or a directory URL. If empty, ACME is disabled.", 500),
     l7_acme_names: list(
       "",
-      "Hostnames that get ACME certificates. *.example.com matches each subdomain used in a label.",
       4000,
+      "Hostnames that get ACME certificates. *.example.com matches each subdomain used in a label.",
     ),
     l7_acme_email: text("", "Optional contact address for the ACME account. Let's Encrypt sends no expiry warnings."),
     l7_acme_authorities: optionalPath(

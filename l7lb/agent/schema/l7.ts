@@ -15,7 +15,7 @@ export const L7_SETTINGS = {
       "off",
       "Run HAProxy on this node, and route requests to tasks according to their labels.",
     ),
-    l7_groups: list("external", "HAPROXY_GROUP label values that this node serves, or * for all.", 500),
+    l7_groups: list("external", 500, "HAPROXY_GROUP label values that this node serves, or * for all."),
     l7_strict: choice(["off", "on"], "off", "Serve a task port only if its HAPROXY_<n>_ENABLED label is true."),
     l7_templates: choice(
       ["off", "on"],
@@ -72,15 +72,15 @@ export const L7_SETTINGS = {
     l7_haproxy: path("/usr/sbin/haproxy", "Path to HAProxy 2.6 or later."),
   }),
   ...since("0.3.0", {
-    l7_health_check: {
-      ...text(
-        "auto",
-        "Address and port that serve only the health check. auto: the l7_statistics port on all addresses. If empty, the listener is disabled.",
-        60,
-      ),
-      inherited: { value: "", keeps: "the load balancer's health check listens only on the l7_statistics address" },
-    },
-    l7_trusted_proxies: list("", "Addresses or prefixes of proxies whose X-Forwarded-* headers are trusted.", 4000),
+    l7_health_check: text(
+      "auto",
+      {
+        doc: "Address and port that serve only the health check. auto: the l7_statistics port on all addresses. If empty, the listener is disabled.",
+        inherited: { value: "", keeps: "the load balancer's health check listens only on the l7_statistics address" },
+      },
+      60,
+    ),
+    l7_trusted_proxies: list("", 4000, "Addresses or prefixes of proxies whose X-Forwarded-* headers are trusted."),
     l7_proxy_protocol: choice(
       ["off", "on"],
       "off",
@@ -102,40 +102,32 @@ export const L7_SETTINGS = {
     ),
   }),
   ...since("0.4.0", {
-    l7_ignore: {
-      ...listOf(
-        `entries from ${OPTIONAL_L7_INPUTS.join(", ")}`,
-        new RegExp(`^(?:${OPTIONAL_L7_INPUTS.join("|")})$`),
-        "Kinds of labels, pool fields and files that the load balancer does not apply.",
-      ),
-      inherited: {
-        value: OPTIONAL_L7_INPUTS.join(","),
-        keeps: "labels, pool fields and certificate files that had no effect still have none",
+    l7_ignore: listOf(
+      `entries from ${OPTIONAL_L7_INPUTS.join(", ")}`,
+      new RegExp(`^(?:${OPTIONAL_L7_INPUTS.join("|")})$`),
+      {
+        doc: "Kinds of labels, pool fields and files that the load balancer does not apply.",
+        inherited: {
+          value: OPTIONAL_L7_INPUTS.join(","),
+          keeps: "labels, pool fields and certificate files that had no effect still have none",
+        },
       },
-    },
-    l7_check_timing: {
-      ...choice(
-        ["frequent", "declared"],
-        "frequent",
-        "Timing of HAProxy's health checks. frequent checks at least every 5 seconds; declared follows the application's interval.",
-      ),
+    ),
+    l7_check_timing: choice(["frequent", "declared"], "frequent", {
+      doc: "Timing of HAProxy's health checks. frequent checks at least every 5 seconds; declared follows the application's interval.",
       inherited: { value: "declared", keeps: "applications get no more health checks than they declare" },
-    },
-    l7_proxy_names: {
-      ...choice(
-        ["qualified", "plain"],
-        "qualified",
-        "Names in HAProxy's statistics and logs. plain omits :frontend and a pod's container name where possible.",
-      ),
+    }),
+    l7_proxy_names: choice(["qualified", "plain"], "qualified", {
+      doc: "Names in HAProxy's statistics and logs. plain omits :frontend and a pod's container name where possible.",
       inherited: { value: "plain", keeps: "frontends and backends keep their names in statistics, logs and metrics" },
-    },
-    l7_standalone_defaults: {
-      ...choice(["marathon-lb", "agent"], "marathon-lb", "The load balancer whose defaults `l7 marathon-lb` follows."),
+    }),
+    l7_standalone_defaults: choice(["marathon-lb", "agent"], "marathon-lb", {
+      doc: "The load balancer whose defaults `l7 marathon-lb` follows.",
       inherited: {
         value: "agent",
         keeps: "the standalone load balancer applies no templates and opens no control endpoints",
       },
-    },
+    }),
   }),
 };
 

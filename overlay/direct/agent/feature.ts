@@ -1,6 +1,6 @@
 import { removeUnused } from "../../../agent/cleanup/resource.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { choice, clusterDefault, since } from "../../../agent/config/kinds.ts";
+import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { encryptionFeature } from "../../encryption/agent/feature.ts";
 import { type DirectReport, formatDirectReport } from "../report.ts";
@@ -9,13 +9,10 @@ import { listDirectResources } from "./resources.ts";
 import { DIRECT_ROUTING } from "./state.ts";
 
 const SETTINGS = since("0.3.0", {
-  direct_routing: clusterDefault(
-    choice(
-      ["on", "off"],
-      "off",
-      "Route open networks without VXLAN to peers on the same segment that have this setting, while probes succeed.",
-    ),
-  ),
+  direct_routing: choice(["on", "off"], "off", {
+    doc: "Route open networks without VXLAN to peers on the same segment that have this setting, while probes succeed.",
+    scope: "cluster-default",
+  }),
 });
 
 declare module "../../../agent/config/schema.ts" {

@@ -1,4 +1,4 @@
-import { choice, live, since } from "../../../agent/config/kinds.ts";
+import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { createTotals, type FlowCacheReport, type FlowCacheTraffic, formatFlowCacheReport } from "../report.ts";
 import { listMarkers } from "./marker.ts";
@@ -8,33 +8,23 @@ import { FLOW_CACHE } from "./state.ts";
 
 const SETTINGS = {
   ...since("0.3.0", {
-    flow_cache: {
-      ...live(
-        choice(
-          ["auto", "off"],
-          "auto",
-          "Forward busy connections between nodes with eBPF. auto does so if a trial with real traffic succeeds.",
-        ),
-      ),
+    flow_cache: choice(["auto", "off"], "auto", {
+      doc: "Forward busy connections between nodes with eBPF. auto does so if a trial with real traffic succeeds.",
+      reload: "live",
       inherited: { value: "off", keeps: "firewall rules, counters and captures see every packet" },
       inDcosMode: { values: ["off"], reason: "the feature needs eBPF" },
-    },
+    }),
   }),
   ...since("0.4.0", {
-    flow_cache_qdisc: {
-      ...live(
-        choice(
-          ["on", "off"],
-          "off",
-          "Run the flow cache on kernels before 6.6, where each link drops its output for about 2 ms when it gets a qdisc.",
-        ),
-      ),
+    flow_cache_qdisc: choice(["on", "off"], "off", {
+      doc: "Run the flow cache on kernels before 6.6, where each link drops its output for about 2 ms when it gets a qdisc.",
+      reload: "live",
       inherited: {
         value: "on",
         keeps: "the flow cache, if enabled, also runs on kernels before 6.6",
         alsoFrom: "0.3.0",
       },
-    },
+    }),
   }),
 };
 

@@ -1,22 +1,20 @@
 import { listTable } from "../../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
-import { choice, clusterDefault, since, subnetList } from "../../../agent/config/kinds.ts";
+import { choice, since, subnetList } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { TUNNEL_TABLE } from "../tunnel-filter.ts";
 import { DROPPED_SOURCES_STATE, TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
 import { RunningGuard } from "./start.ts";
 
 const SETTINGS = since("0.3.0", {
-  vxlan_filter: clusterDefault(
-    choice(
-      ["auto", "on", "off"],
-      "auto",
-      "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
-    ),
-  ),
-  vxlan_extra_sources: clusterDefault(
-    subnetList("Subnets from which VXLAN is accepted in addition to the members' addresses."),
-  ),
+  vxlan_filter: choice(["auto", "on", "off"], "auto", {
+    doc: "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
+    scope: "cluster-default",
+  }),
+  vxlan_extra_sources: subnetList({
+    doc: "Subnets from which VXLAN is accepted in addition to the members' addresses.",
+    scope: "cluster-default",
+  }),
 });
 
 declare module "../../../agent/config/schema.ts" {
