@@ -89,7 +89,7 @@ export class FeatureRunner {
   /** Follows a change of `isInUse` or `isBusy`. */
   refresh(): void {
     const canChange = this.#feature.isInUse !== undefined || this.running?.isBusy !== undefined;
-    if (canChange && this.#target === !this.isWanted) void this.follow();
+    if (canChange && this.#target === !this.isWanted) void this.follow().then(this.#context.notifyStateChanged);
   }
 
   /** Enables or disables the feature as needed. A failure is reported and retried. */

@@ -1,11 +1,10 @@
 import type { Command } from "commander";
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import type { Clock } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import type { Release } from "../lib/releases.ts";
-import type { Retries } from "../lib/retries.ts";
+import type { Services } from "../lib/services.ts";
 import type { Host } from "./cleanup/host.ts";
 import type { ManagedResource } from "./cleanup/resource.ts";
 import type { Output } from "./cli/output.ts";
@@ -122,13 +121,9 @@ export interface RunningFeature {
 export type StopReason = "restart" | "leave" | "failed" | "disabled";
 
 /** The dependencies that the agent receives from its caller. */
-export interface AgentEnvironment extends Host {
+export interface AgentEnvironment extends Host, Pick<Services, "log" | "clock" | "random" | "retries"> {
   /** Owns the `config` object, and updates it in place when a setting changes that needs no restart. */
   readonly settings: RunningSettings;
-  readonly log: Log;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly retries: Retries;
   /** True if the nodes file defines the cluster, false if gossip does. */
   readonly isStatic: boolean;
 }

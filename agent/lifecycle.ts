@@ -121,8 +121,9 @@ export class Lifecycle {
   /** Tells a feature what happened before it started. */
   #catchUp(running: RunningFeature): void {
     if (this.#overlay !== undefined) running.overlayApplied?.(this.#overlay);
-    if (this.#isReady) running.ready?.();
-    if (this.#isReady || this.#overlay !== undefined) this.#context.notifyStateChanged();
+    if (!this.#isReady) return;
+    running.ready?.();
+    this.#context.notifyStateChanged();
   }
 
   *#listRunning(): Generator<RunningFeature> {

@@ -4,9 +4,8 @@ import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { every } from "../lib/every.ts";
-import type { FileLock, Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
-import type { Retries } from "../lib/retries.ts";
+import type { FileLock } from "../lib/files.ts";
+import type { Services } from "../lib/services.ts";
 import { VERSION } from "../lib/version.ts";
 import { explainAssignment } from "./assignment-problem.ts";
 import { ContainerCounter } from "./containers.ts";
@@ -69,8 +68,7 @@ const SETTLE_POLL_MS = 50;
 const CONTAINERS_POLL_MS = 10_000;
 const HOST_POLL_MS = 1000;
 
-export interface ClusterModeOptions {
-  readonly clock: Clock;
+export interface ClusterModeOptions extends Pick<Services, "files" | "log" | "clock" | "retries"> {
   readonly config: MemberSettings;
   /** Display name of this node. */
   readonly name: string;
@@ -78,9 +76,6 @@ export interface ClusterModeOptions {
   readonly linux: string;
   readonly bootId: string;
   readonly kernel: Kernel;
-  readonly files: Files;
-  readonly log: Log;
-  readonly retries: Retries;
   readonly lookUpHost: HostLookup;
   readonly probeHost: DcosClusterOptions["probeHost"];
   readonly readExhibitor: MasterListOptions["readExhibitor"];

@@ -1,7 +1,5 @@
 import * as v from "valibot";
-import type { Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
-import type { Retries } from "../lib/retries.ts";
+import type { Services } from "../lib/services.ts";
 import { StateFile } from "../lib/state-file.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 
@@ -22,11 +20,8 @@ const entrySchema = v.object({
 const fileSchema = v.object({ isMaster: v.boolean(), entries: v.array(v.tuple([v.string(), entrySchema])) });
 export type LocalEntry = v.InferOutput<typeof entrySchema>;
 
-export interface LocalEditsOptions {
+export interface LocalEditsOptions extends Pick<Services, "files" | "log" | "retries"> {
   readonly path: string;
-  readonly files: Files;
-  readonly log: Log;
-  readonly retries: Retries;
   readonly definition: Pick<ClusterDefinition, "flush">;
 }
 

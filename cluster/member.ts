@@ -10,9 +10,8 @@ import { type GossipEvent, GossipNode, type NodeOptions } from "../gossip/node.t
 import type { NodeState } from "../gossip/state.ts";
 import { startTransport, type Transport, type TransportOptions } from "../gossip/transport.ts";
 import { limitSegmentSize } from "../kernel/socket-options.ts";
-import type { Clock } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { isDcosNodeId } from "./allocation/dcos-id.ts";
 import { BulkLoad } from "./bulk-load.ts";
 import { PacedView } from "./paced-view.ts";
@@ -32,7 +31,7 @@ const MAX_SEGMENT_BYTES = 1220;
 const LEAVE_SPREAD_MS = 2000;
 const DISPLACED_REMEDY = "that node had the ID first: restart the agent on this node to generate a new ID";
 
-export interface MemberOptions {
+export interface MemberOptions extends Pick<Services, "log" | "clock" | "random"> {
   readonly id: string;
   /** Advertised address, such as `10.0.0.1:62501`. */
   readonly address: string;
@@ -45,9 +44,6 @@ export interface MemberOptions {
   readonly keys: KeyRing;
   /** State saved by the previous run. */
   readonly state: NodeState | undefined;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
   /** Called during a gossip step whenever members or facts change. Must defer any real work. */
   readonly onChange: () => void;
   /** Handles join and peer RPC connections. */

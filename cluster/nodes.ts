@@ -1,10 +1,10 @@
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { findDuplicateKeys } from "../lib/document.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import type { Files } from "../lib/files.ts";
 import { fileSignature } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { readTextFile } from "../lib/text-file.ts";
 import type { Cluster, ClusterNode } from "./networks/cluster.ts";
 import { parseNodesFile } from "./networks/nodes-file.ts";
@@ -34,14 +34,11 @@ export function readCluster(path: string, node: string, log?: Log): Cluster {
   });
 }
 
-export interface NodesFileOptions {
+export interface NodesFileOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly path: string;
   /** Name of this node in the file. */
   readonly node: string;
   readonly pollMs: number;
-  readonly files: Files;
-  readonly log: Log;
-  readonly clock: Clock;
 }
 
 /**

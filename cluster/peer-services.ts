@@ -2,11 +2,8 @@ import type { NodeKeys } from "../facts/kinds/node.ts";
 import type { Wire } from "../gossip/connection.ts";
 import type { RpcHandler } from "../gossip/transport.ts";
 import { equalBytes } from "../lib/bytes.ts";
-import type { Clock } from "../lib/clock.ts";
-import type { Files } from "../lib/files.ts";
 import type { ConnectionSlot } from "../lib/listeners/limiter.ts";
-import type { Log } from "../lib/log.ts";
-import type { Retries } from "../lib/retries.ts";
+import type { Services } from "../lib/services.ts";
 import type { ClusterDefinition } from "./definition/definition.ts";
 import { JoinTokens } from "./join/tokens.ts";
 import type { ClusterMember } from "./member.ts";
@@ -26,16 +23,12 @@ interface ServiceHost {
   onChange(): void;
 }
 
-export interface PeerServicesOptions {
-  readonly clock: Clock;
+export interface PeerServicesOptions extends Pick<Services, "files" | "log" | "clock" | "retries"> {
   readonly member: ClusterMember;
   readonly definition: ClusterDefinition;
   readonly identityKey: IdentityKey;
   readonly keyring: Keyring;
   readonly stateDir: string;
-  readonly files: Files;
-  readonly log: Log;
-  readonly retries: Retries;
   readonly acceptJoin: (from: string, wire: Wire) => RpcHandler;
   readonly host: () => ServiceHost | undefined;
 }

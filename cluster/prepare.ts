@@ -3,11 +3,11 @@ import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
 import type { NodeState } from "../gossip/state.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, type Ip, tryParseIp } from "../lib/address.ts";
-import type { Clock } from "../lib/clock.ts";
 import { findDuplicateKeys } from "../lib/document.ts";
 import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { readTextFile } from "../lib/text-file.ts";
 import {
   DEFAULT_NETWORK,
@@ -58,17 +58,14 @@ export interface StartupParameters {
   readonly network: OverlayNetwork | undefined;
 }
 
-export interface PrepareOptions {
+export interface PrepareOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly name: string;
   readonly config: MemberSettings;
   readonly kernel: Kernel;
-  readonly files: Files;
   /** The resolved `join` setting, as `address:port`. */
   readonly seeds: readonly string[];
   /** State saved by the previous run. */
   readonly state: NodeState | undefined;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /**

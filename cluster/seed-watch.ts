@@ -1,9 +1,8 @@
 import { formatEndpoint, parseEndpoint } from "../gossip/endpoint.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import type { Log } from "../lib/log.ts";
-import type { Retries } from "../lib/retries.ts";
+import type { Services } from "../lib/services.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import type { ClusterMember } from "./member.ts";
 import { isNamedSeed } from "./seeds.ts";
@@ -19,11 +18,8 @@ const REPORT_AFTER_MS = 10_000;
 /** Returns the addresses at which this host can contact another host. Rejects if the lookup fails or times out. */
 export type HostLookup = (hostname: string) => Promise<readonly string[]>;
 
-export interface SeedWatchOptions {
+export interface SeedWatchOptions extends Pick<Services, "log" | "clock" | "retries"> {
   readonly lookUpHost: HostLookup;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly retries: Retries;
   /** Returns true for a seed that is contacted by other means. */
   readonly isExcluded?: (endpoint: string) => boolean;
 }

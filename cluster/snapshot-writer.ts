@@ -1,11 +1,12 @@
 import { loadSnapshot, saveSnapshot, saveSnapshotInSteps } from "../gossip/snapshot.ts";
 import type { NodeState } from "../gossip/state.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import type { Retries } from "../lib/retries.ts";
+import type { Services } from "../lib/services.ts";
 
 /** Minimum interval between saves. The delay grows with the last save's duration, to limit saving to 1% of CPU time. */
 const MIN_GAP_MS = 250;
@@ -20,14 +21,10 @@ const MAX_LOAD_DELAY_MS = 15_000;
 const MAX_GAP_MS = 300_000;
 const BACKOFF_MS = { first: 5000, max: 60_000 };
 
-export interface SnapshotWriterOptions {
+export interface SnapshotWriterOptions extends Pick<Services, "files" | "log" | "clock" | "random"> {
   readonly path: string;
   readonly state: () => NodeState;
   readonly load?: { readonly isActive: boolean };
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
   /** Records failed saves. */
   readonly retries: Retries;
 }

@@ -1,10 +1,8 @@
 import type { Fact } from "../facts/fact.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import type { Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
-import type { Retries } from "../lib/retries.ts";
+import type { Services } from "../lib/services.ts";
 import { VERSION } from "../lib/version.ts";
 import { ContainerCounter } from "./containers.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
@@ -30,18 +28,13 @@ import type { SourceReport, TaskSources } from "./task-sources.ts";
 
 const CONTAINERS_POLL_MS = 10_000;
 
-export interface StaticClusterOptions {
+export interface StaticClusterOptions extends Services {
   readonly config: StaticSettings;
   /** Name of this node in the nodes file. */
   readonly name: string;
   /** Kernel release. */
   readonly linux: string;
   readonly bootId: string;
-  readonly files: Files;
-  readonly log: Log;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly retries: Retries;
 }
 
 /**

@@ -1,6 +1,5 @@
-import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import type { Files } from "../lib/files.ts";
+import type { Services } from "../lib/services.ts";
 import { createFileStore } from "./allocation/file-store.ts";
 import type { LeaderStore } from "./allocation/store.ts";
 import { createZooKeeperStore } from "./allocation/zookeeper-store.ts";
@@ -9,14 +8,12 @@ import { parseZooKeeperUrl, withDcosMasters } from "./allocation/zookeeper-url.t
 /** ZooKeeper session timeout, after which another master can become the leader. */
 const SESSION_MS = 6000;
 
-export interface UncheckedStoreOptions {
+export interface UncheckedStoreOptions extends Pick<Services, "files" | "clock"> {
   /** `file`, or a ZooKeeper URL. */
   readonly store: string;
   /** Path of the file store. */
   readonly path: string;
   readonly self: string;
-  readonly files: Files;
-  readonly clock: Clock;
   readonly dcosMasters?: readonly string[] | undefined;
 }
 

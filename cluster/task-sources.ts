@@ -7,11 +7,10 @@ import { type EndpointDelta, isPolled, type Source, type SourceSink, type TaskDe
 import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
 import { type Suspects, TaskEnds } from "../facts/task-ends.ts";
 import type { ViewDelta } from "../facts/view.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import type { Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { MesosAuthority } from "./mesos-authority.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { PreviousBoot } from "./previous-boot.ts";
@@ -19,15 +18,12 @@ import type { TaskSettings } from "./settings.ts";
 import { WorkQueue } from "./work-queue.ts";
 
 /** Dependencies of a task source. */
-export interface SourceOptions {
+export interface SourceOptions extends Pick<Services, "files" | "clock" | "random"> {
   readonly config: TaskSettings;
   /** The agent ID and addresses to record in local tasks. */
   readonly agent: LocalAgent;
   readonly overlays: LocalOverlays;
   readonly bootId: string;
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly random: () => number;
   /** Returns true while any node in the cluster receives updates from a Mesos master. */
   readonly hasMasterStream: () => boolean;
   /** Returns the addresses of all DC/OS masters. Absent unless the host was migrated from DC/OS. */
@@ -36,14 +32,12 @@ export interface SourceOptions {
   readonly needsStandby?: ((isSubscribed: boolean) => boolean) | undefined;
 }
 
-export interface TaskSourcesOptions {
+export interface TaskSourcesOptions extends Pick<Services, "log" | "clock"> {
   readonly sources: readonly Source[];
   readonly member: NodeFacts;
   readonly previousBoot?: PreviousBoot | undefined;
   /** True if hosts with running tasks can become nodes, as during a migration from DC/OS. */
   readonly expectsNewNodes?: boolean;
-  readonly clock: Clock;
-  readonly log: Log;
   /**
    * Publishes this node's authority claim, which lists the task lists that are complete. Called after the corresponding
    * tasks are published.
@@ -235,12 +229,10 @@ export class TaskSources {
   }
 }
 
-interface RunningSourceOptions {
+interface RunningSourceOptions extends Pick<Services, "log" | "clock"> {
   readonly source: Source;
   readonly publisher: Publisher;
   readonly ends: TaskEnds;
-  readonly clock: Clock;
-  readonly log: Log;
   readonly onProblem: () => void;
   /** Called after an update is published. `isFullList` is true for a full task list. */
   readonly onUpdate: (isFullList: boolean) => void;

@@ -2,22 +2,17 @@ import { createPublishingSink } from "../facts/publish-source.ts";
 import { createFileSource } from "../facts/sources/file.ts";
 import { watchDirectory } from "../facts/sources/file-watch.ts";
 import type { FactView } from "../facts/view.ts";
-import type { Clock } from "../lib/clock.ts";
-import type { Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { defaultAllocationRequest } from "./allocation/types.ts";
 import { LocalFacts } from "./local-facts.ts";
 
-export interface TaskViewOptions {
+export interface TaskViewOptions extends Pick<Services, "files" | "log" | "clock"> {
   /** Directory of task definitions. */
   readonly directory: string;
   readonly node: string;
   /** This node's canonical addresses in order of preference. */
   readonly addresses: readonly string[];
   readonly bootId: string;
-  readonly files: Files;
-  readonly log: Log;
-  readonly clock: Clock;
 }
 
 export interface TaskView {

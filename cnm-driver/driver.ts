@@ -1,7 +1,5 @@
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
-import type { Clock } from "../lib/clock.ts";
-import type { Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { AddressHistory } from "./address-history.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
 import type { ClusterNetworkRequest } from "./binding.ts";
@@ -17,10 +15,7 @@ import { DockerStore } from "./store.ts";
 /** How long a call from Docker waits until this node's overlays are known. */
 const OVERLAY_WAIT_MS = 5000;
 
-export interface DriverDependencies extends HostPortContext {
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly log: Log;
+export interface DriverDependencies extends HostPortContext, Pick<Services, "files" | "log" | "clock"> {
   /** Directory for network and endpoint records. */
   readonly stateDir: string;
   /** Lease directory, shared with CNI. */

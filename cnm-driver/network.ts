@@ -1,9 +1,8 @@
 import type { ConfigObject } from "../cni/config.ts";
 import { ensureBridgeOptions } from "../firewall/guard.ts";
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
-import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import type { Files } from "../lib/files.ts";
+import type { Services } from "../lib/services.ts";
 import type { AddressHistory } from "./address-history.ts";
 import {
   type ClusterNetworkRequest,
@@ -44,9 +43,7 @@ import {
 import type { Sandboxes } from "./sandbox.ts";
 import type { DockerStore } from "./store.ts";
 
-export interface NetworkDependencies extends HostPortContext {
-  readonly files: Files;
-  readonly clock: Clock;
+export interface NetworkDependencies extends HostPortContext, Pick<Services, "files" | "clock"> {
   readonly store: DockerStore;
   /** Manages the leases of networks that do not use the dcos IPAM driver. */
   readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;

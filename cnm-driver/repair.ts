@@ -2,8 +2,7 @@ import type { TableCache } from "../firewall/firewall.ts";
 import type { Kernel, Link } from "../kernel/kernel.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { messageOf } from "../lib/error.ts";
-import type { Files } from "../lib/files.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { ensureBridge } from "./bridge.ts";
 import type { DockerDriver } from "./driver.ts";
 import {
@@ -20,10 +19,8 @@ import type { EndpointRecord, NetworkRecord } from "./record.ts";
 /** Limits the cost of a pass that follows no change. */
 const BRIDGES_PER_QUIET_PASS = 8;
 
-export interface RepairDependencies {
+export interface RepairDependencies extends Pick<Services, "files" | "log"> {
   readonly kernel: Kernel;
-  readonly files: Files;
-  readonly log: Log;
   readonly driver: DockerDriver;
 }
 

@@ -1,8 +1,7 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import type { Prefix } from "../lib/address.ts";
-import type { Clock } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { withTimeLimit } from "../lib/time-limit.ts";
 import { type Attachment, type AttachmentObserver, toAttachment } from "./attachment.ts";
 import { BINDING_OPTIONS } from "./binding.ts";
@@ -15,10 +14,8 @@ import type { DockerStore } from "./store.ts";
 /** Docker holds the container's lock during Join, so the observer must not delay the call for long. */
 const OBSERVER_WAIT_MS = 3000;
 
-export interface SandboxDependencies {
+export interface SandboxDependencies extends Pick<Services, "log" | "clock"> {
   readonly kernel: Kernel;
-  readonly clock: Clock;
-  readonly log: Log;
   readonly store: DockerStore;
   /** Returns the node's current overlays. */
   readonly overlays: () => readonly DockerOverlay[];

@@ -6,6 +6,7 @@ import { formatEndpoint } from "../lib/endpoint.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import type { Services } from "../lib/services.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import { type Alias, resolveLocalRecords } from "./answer.ts";
 import { DnsReconciler } from "./apply.ts";
@@ -66,15 +67,13 @@ export interface Handover {
   readonly sandboxes?: SandboxHandover;
 }
 
-export interface AgentDnsOptions {
-  readonly clock: Clock;
+export interface AgentDnsOptions extends Pick<Services, "log" | "clock"> {
   readonly settings: DnsSettings;
   /** Address pools for virtual IPs. */
   readonly vipRanges: readonly Prefix[];
   /** The overlay ranges, if they are already known. */
   readonly overlayRanges?: readonly Prefix[];
   readonly kernel: Kernel;
-  readonly log: Log;
   /** The key of the fact that describes this node. */
   readonly node: string;
   readonly view: FactView;

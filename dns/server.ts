@@ -1,11 +1,11 @@
 import { addressIn, sendDatagram } from "../kernel/datagram.ts";
 import { formatIp, type Ip, ipFromBytes } from "../lib/address.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { formatEndpoint } from "../lib/endpoint.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
-import type { Log } from "../lib/log.ts";
 import { pollUntil } from "../lib/poll.ts";
+import type { Services } from "../lib/services.ts";
 import { findAlias } from "./answer.ts";
 import type { ClientNames } from "./client-names.ts";
 import { EXTENDED_ERROR, RCODE } from "./codes.ts";
@@ -50,7 +50,7 @@ const MAX_CLIENT_HOLD_MS = 1000;
 /** The struct sockaddr of a UDP client, or the address of a TCP client. */
 type QuerySource = Uint8Array | string;
 
-export interface DnsServerOptions {
+export interface DnsServerOptions extends Pick<Services, "log" | "clock"> {
   readonly listen: readonly Endpoint[];
   readonly zones: Zones;
   readonly authority: Omit<Authority, "zones" | "recursion">;
@@ -64,8 +64,6 @@ export interface DnsServerOptions {
   readonly preloadedNames?: number;
   /** A 16-byte secret, random by default. Servers that share it accept each other's cookies. */
   readonly cookieSecret?: Uint8Array;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** A bound listen address. */

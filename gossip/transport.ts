@@ -1,7 +1,7 @@
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { ConnectionLimiter, type ConnectionSlot } from "../lib/listeners/limiter.ts";
-import type { Log } from "../lib/log.ts";
+import type { Services } from "../lib/services.ts";
 import { decodePacket, encodePacket, errorCause } from "./codec.ts";
 import { Connection, type Wire } from "./connection.ts";
 import { formatEndpoint, parseEndpoint } from "./endpoint.ts";
@@ -11,13 +11,11 @@ import type { GossipNode } from "./node.ts";
 import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "./seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "./stream-seal.ts";
 
-export interface TransportOptions {
+export interface TransportOptions extends Pick<Services, "log" | "clock"> {
   readonly node: Pick<GossipNode, "receive" | "tick" | "nextWake" | "leave">;
   /** UDP and TCP listen address, such as `0.0.0.0:62501`. */
   readonly listen: string;
   readonly keys: KeyRing;
-  readonly clock: Clock;
-  readonly log: Log;
   /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
   /**

@@ -3,13 +3,14 @@ import type { VipFact } from "../facts/fact.ts";
 import type { FactView } from "../facts/view.ts";
 import { equalIp, type Ip, parseIp } from "../lib/address.ts";
 import type { SharedClaim } from "../lib/bindings.ts";
-import type { Cancel, Clock } from "../lib/clock.ts";
+import type { Cancel } from "../lib/clock.ts";
 import { Deferred } from "../lib/deferred.ts";
 import { messageOf } from "../lib/error.ts";
 import { every, scheduleWithin, WAKE_UP_MS } from "../lib/every.ts";
-import { type Log, truncateList } from "../lib/log.ts";
+import { truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
+import type { Services } from "../lib/services.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
@@ -47,7 +48,7 @@ const BACKOFF_MS = { first: 500, max: 4000 };
 const MAX_REPAIRS = 20;
 const MAX_REPAIR_OBJECTS = 20;
 
-export interface VipsOptions {
+export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> {
   readonly chosen: ChosenDataplane;
   readonly settings: VipSettings;
   /** This node's ID and canonical addresses. */
@@ -73,9 +74,6 @@ export interface VipsOptions {
   readonly onSettled: () => boolean;
   /** Called when the report may have changed. */
   readonly onChange: () => void;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
 }
 
 /** Keeps a node's data plane and virtual IP names in sync with the cluster's facts. */

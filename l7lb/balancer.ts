@@ -1,7 +1,7 @@
 import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
-import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import type { Services } from "../lib/services.ts";
 import type { Config } from "./config.ts";
 import type { Worker } from "./control.ts";
 import { DesiredState, type PoolSource } from "./desired.ts";
@@ -43,12 +43,10 @@ export interface RuntimeSync {
   sync(): Promise<void>;
 }
 
-export interface BalancerOptions extends ProcessOptions {
+export interface BalancerOptions extends ProcessOptions, Pick<Services, "log" | "random"> {
   readonly source: PoolSource;
   readonly claims: PortClaims;
   readonly runtimeSync?: RuntimeSync;
-  readonly random: () => number;
-  readonly log: Log;
   /** Called when the load balancer's status may have changed. */
   readonly onChange: () => void;
 }

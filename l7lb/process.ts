@@ -1,7 +1,6 @@
-import type { Clock } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
-import type { Files } from "../lib/files.ts";
 import { sleep } from "../lib/poll.ts";
+import type { Services } from "../lib/services.ts";
 import { type Config, readConfig, renderConfigFile } from "./config.ts";
 import type { Control } from "./control.ts";
 import type { HaproxyEnvironment } from "./environment.ts";
@@ -30,13 +29,11 @@ export interface PoolHost {
   readonly probe: ProbeListener;
 }
 
-export interface ProcessOptions {
+export interface ProcessOptions extends Pick<Services, "files" | "clock"> {
   readonly name: string;
   readonly environment: HaproxyEnvironment;
   readonly control: Control;
   readonly host: PoolHost;
-  readonly files: Files;
-  readonly clock: Clock;
 }
 
 /** The files that a new worker loads. */

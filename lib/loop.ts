@@ -1,13 +1,11 @@
 import { type Backoff, backoffMs } from "./backoff.ts";
-import type { Cancel, Clock } from "./clock.ts";
+import type { Cancel } from "./clock.ts";
 import { scheduleWithin, WAKE_UP_MS } from "./every.ts";
+import type { Services } from "./services.ts";
 
-export interface LoopOptions {
+export interface LoopOptions extends Pick<Services, "clock" | "random"> {
   /** Runs one reconciliation pass. If it throws or rejects, the pass is retried. */
   readonly run: () => void | Promise<void>;
-  readonly clock: Clock;
-  /** Returns a number in [0, 1), like Math.random. */
-  readonly random: () => number;
   /** Minimum interval between the starts of two passes. */
   readonly minGapMs: number;
   /** Maximum idle time between passes. */

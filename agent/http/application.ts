@@ -2,6 +2,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { HttpRequest, HttpResponse } from "../../lib/listeners/http-server.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import { type Access, authorizeWrite, type Owner, type Peer } from "./access.ts";
 import { authorizeHost, normalizeDaemonTarget } from "./admin-router.ts";
@@ -13,12 +14,10 @@ import { JSON_TYPE, matchesPath, type Route, type RouteResponse, readPathParamet
 import { withWarnings } from "./route-builders.ts";
 import type { RequestCounter } from "./traffic.ts";
 
-export interface ApplicationOptions {
+export interface ApplicationOptions extends Pick<Services, "log" | "clock"> {
   readonly routes: readonly Route[];
   readonly traffic: RequestCounter;
   readonly access: Access;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** Handles a request from `peer`. Never rejects. */

@@ -1,12 +1,12 @@
-import type { Clock } from "../../lib/clock.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import type { Access } from "./access.ts";
 import type { Application } from "./application.ts";
 import type { ApiExtension } from "./routes.ts";
 import type { ApiState } from "./state.ts";
 
-export interface ApiOptions {
+export interface ApiOptions extends Pick<Services, "log" | "clock"> {
   readonly state: ApiState;
   readonly extensions: readonly ApiExtension[];
   /** The IP address to bind. Any client that can reach it has full read access. */
@@ -14,8 +14,6 @@ export interface ApiOptions {
   /** Use 0 for an ephemeral port. */
   readonly port: number;
   readonly access: Access;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 export interface Api {
@@ -58,7 +56,7 @@ export async function startApi({ state, extensions, address, port, access, clock
     port,
     application({ routes: all, traffic, access, clock, log }),
   );
-  const unwatch = watchLoop(clock, delays);
+  const unwatch = watchLoop(systemClock, delays);
   log.info("API listens", { address, port: bound });
   return {
     port: bound,

@@ -1,8 +1,8 @@
 import { FactView, type Snapshot } from "../../facts/view.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { type Log, truncateList } from "../../lib/log.ts";
+import { truncateList } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { restoreAllocations } from "../allocation/backup.ts";
 import { ClusterDefinition } from "../definition/definition.ts";
 import { definitionPath, loadDefinitionFile, unreadableDefinitionPath } from "../definition/file.ts";
@@ -21,11 +21,8 @@ const RESTORE_LIMIT_MS = 30_000;
 const MAX_NAMES_SHOWN = 10;
 const WRITER = "dcos-net overlay restore";
 
-export interface OfflineRestoreOptions {
+export interface OfflineRestoreOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly config: Pick<MemberSettings, "state_dir" | "overlay_store">;
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly log: Log;
   /** Returns the reason why this host cannot encrypt, if any. */
   readonly findEncryptionProblem?: () => { readonly cause: string; readonly remedy: string } | undefined;
 }

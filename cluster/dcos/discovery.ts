@@ -1,8 +1,8 @@
 import { formatEndpoint, parseEndpoint } from "../../gossip/endpoint.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { DCOS_GOSSIP_PORTS } from "../../lib/dcos-ports.ts";
 import { every } from "../../lib/every.ts";
-import type { Retries } from "../../lib/retries.ts";
+import type { Services } from "../../lib/services.ts";
 import type { ClusterMember } from "../member.ts";
 
 const POLL_MS = 1000;
@@ -11,15 +11,13 @@ const CONNECTED_INTERVAL_MS = 10_000;
 const HOSTS_PER_ROUND = 32;
 const REPORT_AFTER_MS = 10_000;
 
-export interface DiscoveryOptions {
+export interface DiscoveryOptions extends Pick<Services, "clock" | "retries"> {
   readonly member: Pick<ClusterMember, "members" | "hasLivePeer" | "ping">;
   readonly masters: () => readonly string[];
   /** Returns the addresses of the other DC/OS hosts to search. */
   readonly otherHosts: () => readonly string[];
   /** True on a master. The first migrated master has no peers, which is not a problem. */
   readonly mayBeFirst: boolean;
-  readonly clock: Clock;
-  readonly retries: Retries;
 }
 
 /** Returns true if {@link startDiscovery} covers this seed, so that gossip must not open a TCP connection to it. */

@@ -1,10 +1,10 @@
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
-import { type Log, truncateList } from "../../lib/log.ts";
+import { truncateList } from "../../lib/log.ts";
 import { startLoop } from "../../lib/loop.ts";
 import { isObject } from "../../lib/object.ts";
-import type { Retries } from "../../lib/retries.ts";
+import type { Services } from "../../lib/services.ts";
 import { planFollow } from "../allocation/dcos-follow.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import { type DcosAllocations, parseDcosState } from "../allocation/dcos-state.ts";
@@ -26,13 +26,10 @@ const MAX_PROBLEMS_SHOWN = 5;
 const READ_OPERATION = "follow the DC/OS overlay allocations";
 const IMPORT_OPERATION = "import the allocations of DC/OS hosts";
 
-export interface FollowerOptions {
+export interface FollowerOptions extends Pick<Services, "log" | "clock" | "retries"> {
   readonly mesos: Pick<MesosLeaderClient, "get">;
   readonly member: { isAlive(id: string): boolean; forget(id: string): void };
   readonly definition: ClusterDefinition;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly retries: Retries;
 }
 
 /**

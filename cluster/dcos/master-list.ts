@@ -1,10 +1,8 @@
 import * as v from "valibot";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
-import type { Retries } from "../../lib/retries.ts";
+import type { Services } from "../../lib/services.ts";
 import { StateFile } from "../../lib/state-file.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import { splitWords } from "../../lib/words.ts";
@@ -21,14 +19,10 @@ const OPERATION = "read the list of DC/OS masters";
 const savedSchema = v.pipe(v.array(v.string()), v.transform<string[], readonly string[]>(parseMasterAddresses));
 const FORMAT = { schema: savedSchema, maxBytes: 1 << 16, mode: 0o644 };
 
-export interface MasterListOptions {
+export interface MasterListOptions extends Pick<Services, "files" | "log" | "clock" | "retries"> {
   readonly config: Pick<DcosSettings, "dcos_masters" | "dcos_exhibitor"> & { readonly state_dir: string };
   /** Returns a non-empty list of masters, or rejects. */
   readonly readExhibitor: (url: string) => Promise<readonly string[]>;
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly retries: Retries;
 }
 
 /** Removes duplicates and keeps the order, which determines `zk-1.zk` to `zk-5.zk`. Throws a NetError `invalid`. */

@@ -1,7 +1,7 @@
 import type { FactView } from "../../facts/view.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import type { KnownMember } from "../member.ts";
 import type { Rpc } from "../rpc/rpc.ts";
 import { updateContacts } from "./contacts.ts";
@@ -29,15 +29,12 @@ const REPORT_AFTER_MS = 30_000;
 const MAX_PARALLEL_EXCHANGES = 16;
 const SYNC_ALL_LIMIT_MS = 20_000;
 
-export interface ReplicatorOptions {
+export interface ReplicatorOptions extends Pick<Services, "log" | "clock" | "random"> {
   readonly definition: ClusterDefinition;
   readonly rpc: Rpc;
   readonly member: { readonly view: FactView; members(): Iterable<KnownMember> };
   /** Returns true once gossip has discovered the reachable members. */
   readonly isMembershipSettled: () => boolean;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
 }
 
 /** Decides when to exchange records and with which peers. Each node forwards new records to a few random peers. */

@@ -1,9 +1,7 @@
-import type { Clock } from "../../lib/clock.ts";
 import { Deferred } from "../../lib/deferred.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { definitionPath, formatDefinitionFile, loadDefinitionFile, unreadableDefinitionPath } from "./file.ts";
 import type { RecordSet } from "./record-set.ts";
 
@@ -11,11 +9,8 @@ const RETRY_MS = 5000;
 /** Each save rewrites the file, so background saves are delayed in proportion to its size. */
 const SAVED_BYTES_PER_MS = 2000;
 
-export interface StorageOptions {
-  readonly files: Files;
+export interface StorageOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly stateDir: string;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** Loads the definition file and keeps it up to date. The caller must hold the lock on the state directory. */

@@ -1,7 +1,6 @@
 import { createPrivateKey, createPublicKey, randomBytes, sign, verify } from "node:crypto";
 import * as v from "valibot";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { StateFile } from "../../lib/state-file.ts";
 import type { IdentityKey } from "../trust/identity-key.ts";
 
@@ -22,11 +21,9 @@ export interface TunnelKey {
   readonly publicKey: string;
 }
 
-export interface TunnelKeyStore {
-  readonly files: Files;
+export interface TunnelKeyStore extends Pick<Services, "files" | "log"> {
   readonly stateDir: string;
   readonly node: string;
-  readonly log: Log;
 }
 
 export function tunnelKeyPath(stateDir: string): string {

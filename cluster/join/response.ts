@@ -4,8 +4,7 @@ import { deriveClusterKey } from "../../gossip/key.ts";
 import { formatPrefix, networkPrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { VERSION } from "../../lib/version.ts";
 import { ENCRYPTION_KEY, type EncryptionSetting, encryptionKind } from "../definition/kinds/encryption.ts";
 import type { DefinitionReader } from "../definition/record-set.ts";
@@ -28,10 +27,8 @@ export const SHARED_SETTINGS = [
 
 type SharedSettings = Readonly<Record<(typeof SHARED_SETTINGS)[number], string | number>>;
 
-export interface ClusterJoinOptions {
+export interface ClusterJoinOptions extends Pick<Services, "files" | "log"> {
   readonly config: SharedSettings & { readonly state_dir: string };
-  readonly files: Files;
-  readonly log: Log;
   readonly definition: DefinitionReader;
   /** Returns the base64 cluster secret. Throws a NetError if this node cannot admit a host now. */
   readonly currentSecret: () => { readonly secret: string; readonly fingerprint: string };

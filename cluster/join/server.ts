@@ -3,9 +3,8 @@ import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { FINGERPRINT_BYTES } from "../../gossip/key.ts";
 import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC, type RpcHandler } from "../../gossip/transport.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { KeyAgreement } from "./agreement.ts";
 import {
   type JoinEnvelope,
@@ -18,11 +17,9 @@ import {
 } from "./protocol.ts";
 import type { JoinTokens } from "./tokens.ts";
 
-export interface JoinServerOptions {
+export interface JoinServerOptions extends Pick<Services, "log" | "clock"> {
   readonly tokens: JoinTokens;
-  readonly clock: Clock;
   readonly randomBytes: (count: number) => Uint8Array;
-  readonly log: Log;
   /** Builds the response for a host with a valid token. Throws a NetError with a suggested fix to reject the host. */
   readonly buildResponse: (request: JoinRequest, address: string) => JoinResponse;
 }

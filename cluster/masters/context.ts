@@ -1,9 +1,7 @@
 import type { NodeFact } from "../../facts/fact.ts";
 import { listMasters, listOverlayLeaders } from "../../facts/node-queries.ts";
 import type { NodeView } from "../../facts/view.ts";
-import type { Clock } from "../../lib/clock.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import type { OverlayNetwork } from "../allocation/network.ts";
 import type { AllocationFollower } from "../dcos/follower.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
@@ -28,7 +26,7 @@ interface DcosContext {
 }
 
 /** The dependencies of the classes in this directory. */
-export interface MastersContext {
+export interface MastersContext extends Pick<Services, "files" | "log" | "clock" | "random"> {
   readonly config: Pick<
     MemberSettings,
     "role" | "overlay_store" | "overlay_subnets" | "state_dir" | "vxlan_vni" | "vxlan_port"
@@ -41,10 +39,6 @@ export interface MastersContext {
   readonly rpc: Rpc;
   /** Set on a host that was migrated from DC/OS. */
   readonly dcos?: DcosContext | undefined;
-  readonly files: Files;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
 }
 
 /** The dependencies for opening and filling a store. */

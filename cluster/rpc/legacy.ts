@@ -6,8 +6,8 @@ import { STREAM_NONCE_BYTES, StreamSeal } from "../../gossip/stream-seal.ts";
 import { RPC_MAGIC, type RpcHandler } from "../../gossip/transport.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
 import { validateJson } from "../../lib/schema.ts";
+import type { Services } from "../../lib/services.ts";
 import { KeyAgreement } from "../join/agreement.ts";
 import type { KnownMember } from "../member.ts";
 
@@ -76,12 +76,10 @@ async function queryMember(endpoint: string, keys: KeyRing, question: string, cl
   }
 }
 
-export interface LegacyRpcOptions {
+export interface LegacyRpcOptions extends Pick<Services, "log" | "clock"> {
   /** Returns the current cluster keys. */
   readonly keys: () => KeyRing;
   readonly members: () => Iterable<KnownMember>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** Client and server for private requests between members. */

@@ -4,11 +4,10 @@ import type { Wire } from "../../gossip/connection.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { ClusterKey } from "../../gossip/key.ts";
 import { RPC_MAGIC, type RpcHandler } from "../../gossip/transport.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { ConnectionSlot } from "../../lib/listeners/limiter.ts";
-import type { Log } from "../../lib/log.ts";
 import { validateJson } from "../../lib/schema.ts";
+import type { Services } from "../../lib/services.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
 import type { Identities, Verdict } from "../trust/identities.ts";
 import type { IdentityKey } from "../trust/identity-key.ts";
@@ -39,15 +38,13 @@ const REJECTIONS: Readonly<Record<Exclude<Verdict, "trusted">, string>> = {
   unknown: "has neither a trusted identity key nor the current cluster secret",
 };
 
-export interface TlsTransportOptions {
+export interface TlsTransportOptions extends Pick<Services, "log" | "clock"> {
   readonly self: string;
   readonly key: IdentityKey;
   readonly keyring: Pick<Keyring, "keys" | "rotation">;
   readonly identities: () => Pick<Identities, "admit" | "recordVerdict">;
   /** Throws a NetError if the node cannot be called. */
   readonly endpointOf: (node: string) => string;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** Carries peer RPC over TLS. Each call has its own connection, so a revocation takes effect immediately. */

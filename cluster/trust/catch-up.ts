@@ -1,12 +1,10 @@
-import type { Clock } from "../../lib/clock.ts";
+import type { Services } from "../../lib/services.ts";
 
 const MIN_INTERVAL_MS = 3000;
 const MAX_INTERVAL_MS = 60_000;
 const PROBES_PER_ROUND = 3;
 
-export interface CatchUpOptions {
-  readonly clock: Clock;
-  readonly random: () => number;
+export interface CatchUpOptions extends Pick<Services, "clock" | "random"> {
   /** Returns the nodes that may have a secret that this node lacks. */
   readonly candidates: () => string[];
   /** Returns the number of live nodes, including this node. */

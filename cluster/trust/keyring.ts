@@ -1,7 +1,6 @@
 import * as v from "valibot";
 import { type ClusterKey, deriveClusterKey, isGuessable, isPassphrase, type KeyRing } from "../../gossip/key.ts";
-import type { Files } from "../../lib/files.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { StateFile } from "../../lib/state-file.ts";
 import { NO_ROTATION, type Rotation, rotationSchema, secretSchema, union } from "./rotation.ts";
 
@@ -23,15 +22,13 @@ export interface SecretFiles {
   writePrimary(secret: string): Promise<void>;
 }
 
-export interface KeyringOptions {
-  readonly files: Files;
+export interface KeyringOptions extends Pick<Services, "files" | "log"> {
   readonly stateDir: string;
   readonly secretFiles: SecretFiles;
   /** The `cluster_identity` setting. */
   readonly clusterIdentity: string;
   /** True if the `secret_passphrase` setting is off. */
   readonly isLiteral?: boolean;
-  readonly log: Log;
 }
 
 /**

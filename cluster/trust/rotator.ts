@@ -1,8 +1,7 @@
 import * as v from "valibot";
 import type { NodeKeys } from "../../facts/kinds/node.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { defineMethod, type Rpc } from "../rpc/rpc.ts";
 import type { Identities } from "./identities.ts";
 import type { Keyring } from "./keyring.ts";
@@ -40,13 +39,10 @@ export interface LivePeer {
   readonly keys: NodeKeys | undefined;
 }
 
-export interface RotatorOptions {
+export interface RotatorOptions extends Pick<Services, "log" | "clock" | "random"> {
   readonly keyring: Keyring;
   readonly identities: Identities;
   readonly rpc: Rpc;
-  readonly clock: Clock;
-  readonly log: Log;
-  readonly random: () => number;
   /** Must be cryptographically secure. */
   readonly randomBytes: (count: number) => Uint8Array;
   readonly livePeers: () => readonly LivePeer[];

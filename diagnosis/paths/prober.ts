@@ -2,6 +2,7 @@ import type { Echo } from "../../kernel/echo.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
+import type { Services } from "../../lib/services.ts";
 import type { PathObservation } from "../observations.ts";
 import { Path } from "./path.ts";
 import { decodeProbePayload, encodeProbePayload } from "./payload.ts";
@@ -29,11 +30,8 @@ export interface EchoPort {
   receive(): readonly Echo[];
 }
 
-export interface ProberOptions {
+export interface ProberOptions extends Pick<Services, "clock" | "random"> {
   readonly port: EchoPort;
-  readonly clock: Clock;
-  /** Returns a number in [0, 1). */
-  readonly random: () => number;
   /** The tunnel MTU in bytes. */
   readonly full: number;
   /** Probes each new peer at a higher rate until its loss ratio is known. */

@@ -1,8 +1,8 @@
 import type { RunningFeature } from "../../agent/feature.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 
 const POLL_INTERVAL_MS = 100;
 /**
@@ -17,9 +17,7 @@ const SYNC_TIMEOUT_MS = 30_000;
 const SERVING_TIMEOUT_MS = 10_000;
 const PINGS_PER_WATCHDOG_TIMEOUT = 6;
 
-export interface NotifierOptions {
-  readonly clock: Clock;
-  readonly log: Log;
+export interface NotifierOptions extends Pick<Services, "log" | "clock"> {
   /** The unit's `WatchdogSec`, or 0 if the watchdog is disabled. */
   readonly watchdogMs: number;
   /** Sends an sd_notify(3) message. Throws if systemd's queue is full. */

@@ -1,11 +1,9 @@
 import type { Caller } from "../../facts/sources/mesos-http.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
 import { type HttpServer, serveHttp } from "../../lib/listeners/http-server.ts";
-import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Services } from "../../lib/services.ts";
 import { VERSION } from "../../lib/version.ts";
 import { resolveHosts } from "../hosts.ts";
 import { MesosDnsApi } from "../mesos/api.ts";
@@ -27,12 +25,9 @@ import { listHostAddresses } from "./own-addresses.ts";
  */
 const REFRESH_DELAY_MS = 5000;
 
-export interface MesosDnsOptions {
-  readonly clock: Clock;
+export interface MesosDnsOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly config: MesosDnsConfig;
   readonly sourceRule: SourceRule;
-  readonly files: Files;
-  readonly log: Log;
   /** HTTP client for the masters. By default, it is built from the configuration. */
   readonly caller?: Caller;
   /** Called when a name's records change. The list is empty if the name was removed. */

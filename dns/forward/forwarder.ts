@@ -1,8 +1,9 @@
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { every } from "../../lib/every.ts";
 import { Histogram } from "../../lib/histogram.ts";
 import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import { EXTENDED_ERROR, FLAG, RCODE, TYPE } from "../codes.ts";
 import type { Endpoint } from "../endpoint.ts";
 import type { Query } from "../message.ts";
@@ -42,7 +43,7 @@ const FAULT_PROBE_INTERVAL_SECONDS = 3;
 /** Maximum number of distinct queries in flight. */
 const MAX_IN_FLIGHT = 1000;
 
-export interface ForwarderOptions {
+export interface ForwarderOptions extends Pick<Services, "log" | "clock" | "random"> {
   /** Upstreams by zone. The root zone (an empty name) is the default. */
   readonly zones: readonly ForwardZone[];
   /**
@@ -53,10 +54,6 @@ export interface ForwarderOptions {
   /** Cache capacity. 0 disables the cache. */
   readonly cacheBytes: number;
   readonly network: UpstreamNetwork;
-  readonly clock: Clock;
-  /** Returns a cryptographically random number in [0, 1). Spoofing resistance depends on it. */
-  readonly random: () => number;
-  readonly log: Log;
   /** How long to wait for upstreams before failing a query. */
   readonly deadlineMs?: number;
 }

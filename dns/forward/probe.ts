@@ -1,4 +1,5 @@
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import type { Services } from "../../lib/services.ts";
 import { formatRcode, RCODE, TYPE } from "../codes.ts";
 import type { Name } from "../name.ts";
 import type { Answer } from "./answer.ts";
@@ -18,11 +19,8 @@ const PROBE_TIMEOUT_MS = 2000;
  */
 const FIRST_PROBES = { count: 3, pauseMs: 1000 } as const;
 
-export interface ProbeOptions {
+export interface ProbeOptions extends Pick<Services, "clock" | "random"> {
   readonly network: UpstreamNetwork;
-  readonly clock: Clock;
-  /** Returns a cryptographically random number in [0, 1). */
-  readonly random: () => number;
   /** Called when an upstream goes down or recovers. */
   readonly onChange: (upstream: Upstream, up: boolean) => void;
 }

@@ -1,5 +1,6 @@
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
+import type { Services } from "../../lib/services.ts";
 import { formatRcode, RCODE } from "../codes.ts";
 import type { Answer } from "./answer.ts";
 import { Hedge } from "./hedge.ts";
@@ -13,11 +14,8 @@ export type QueryOutcome =
   | { readonly outcome: "answer"; readonly answer: Answer; readonly upstream: Upstream }
   | { readonly outcome: "failed"; readonly unwanted: Answer | undefined; readonly said: string };
 
-export interface QueryOptions {
+export interface QueryOptions extends Pick<Services, "clock" | "random"> {
   readonly network: UpstreamNetwork;
-  readonly clock: Clock;
-  /** Returns a cryptographically random number in [0, 1). */
-  readonly random: () => number;
   /** Total timeout, measured from the start of the query. */
   readonly deadlineMs: number;
   /** Called when an upstream goes down or recovers. */

@@ -1,11 +1,10 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { PortRedirect } from "../../kernel/nft/port-redirect.ts";
 import { formatIp, type Prefix, parseIp } from "../../lib/address.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
-import type { Log } from "../../lib/log.ts";
 import { pollUntil, sleep } from "../../lib/poll.ts";
+import type { Services } from "../../lib/services.ts";
 import type { Endpoint } from "../endpoint.ts";
 import type { Transport } from "../respond.ts";
 import type { DnsClient } from "../short-names.ts";
@@ -20,12 +19,10 @@ const DOCKER_RESOLVER: Endpoint = { ip: parseIp("127.0.0.11"), port: 53 };
 const DRAIN_TIMEOUT_MS = 2000;
 const DRAIN_POLL_MS = 10;
 
-export interface SandboxEnvironment extends NameSources {
+export interface SandboxEnvironment extends NameSources, Pick<Services, "log" | "clock"> {
   /** The name of the nftables table in each container. */
   readonly table: string;
   readonly kernel: Kernel;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /** The resolver in one container's network namespace: its sockets and the redirect to them. */

@@ -1,4 +1,3 @@
-import type { Clock } from "../../lib/clock.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import {
   type ContainerRecord,
@@ -7,8 +6,9 @@ import {
   releasedPath,
 } from "../../lib/container-records.ts";
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
-import type { FileStat, Files } from "../../lib/files.ts";
+import type { FileStat } from "../../lib/files.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Services } from "../../lib/services.ts";
 import { ipText, list, matching, maybe, object, text } from "../../lib/shape.ts";
 import type { Endpoint } from "../fact.ts";
 import { LIMIT } from "../limit.ts";
@@ -38,12 +38,9 @@ const parseRecord = object<ContainerRecord>({
   link: matching(/^\w+$/, "a link name", 15),
 });
 
-export interface CniSourceOptions {
+export interface CniSourceOptions extends Pick<Services, "files" | "clock" | "random"> {
   readonly directory: string;
-  readonly files: Files;
   readonly watch: WatchDirectory;
-  readonly clock: Clock;
-  readonly random: () => number;
 }
 
 interface Entry {

@@ -1,7 +1,8 @@
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Services } from "../../lib/services.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import type { Endpoint } from "../fact.ts";
 import { keyOfTask, type Task } from "../task.ts";
@@ -25,7 +26,7 @@ const INSTALLATION_POLL_MS = 5000;
 /** Events that cannot change a task or an endpoint. */
 const IRRELEVANT = /^(?:exec_|attach|detach|copy|archive-path|export|resize|top|commit|create$|oom$)/;
 
-export interface DockerSourceOptions {
+export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> {
   readonly engine: DockerEngine;
   /** If this function returns false, the source reports no tasks and no problem. By default, Docker is required. */
   readonly isInstalled?: () => Promise<boolean>;
@@ -35,9 +36,6 @@ export interface DockerSourceOptions {
   readonly hasEndpoints?: boolean;
   /** Returns true if another source reports the Mesos tasks of this host. */
   readonly followsMesos?: () => boolean;
-  readonly clock: Clock;
-  /** Returns a number in [0, 1). */
-  readonly random: () => number;
   /** Interval between full listings. Default: 60 s. */
   readonly listEveryMs?: number;
   /** Maximum retry delay. Default: 5 s. */

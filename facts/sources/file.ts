@@ -1,8 +1,8 @@
-import type { Clock } from "../../lib/clock.ts";
 import { formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
-import type { FileStat, Files } from "../../lib/files.ts";
+import type { FileStat } from "../../lib/files.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Services } from "../../lib/services.ts";
 import type { Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
 import { DefinedTasks } from "./file-defined.ts";
@@ -28,16 +28,12 @@ const DEFINITION = /^[^.#].*\.(?:ya?ml|json)$/i;
  */
 export type WatchDirectory = (path: string, onChange: () => void) => () => void;
 
-export interface FileSourceOptions {
+export interface FileSourceOptions extends Pick<Services, "files" | "clock" | "random"> {
   readonly directory: string;
   readonly agent: LocalAgent;
   /** The kernel's boot ID. Podman task files from other boots are ignored. */
   readonly bootId: string;
-  readonly files: Files;
   readonly watch: WatchDirectory;
-  readonly clock: Clock;
-  /** Returns a number in [0, 1). */
-  readonly random: () => number;
   /** Polling interval when no events arrive. Default: 10 s. */
   readonly pollIntervalMs?: number;
 }

@@ -1,7 +1,6 @@
 import type { IssuedCertificate } from "../../facts/fact.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
+import type { Services } from "../../lib/services.ts";
 import type { RenewalInfo } from "./client.ts";
 import { AcmeError, isTransient } from "./errors.ts";
 import { computeRenewalTime } from "./plan.ts";
@@ -18,11 +17,9 @@ const RESERVE_SHARE = 1 / 5;
 const MIN_AGE_MS = 6 * HOUR_MS;
 const MIN_AGE_SHARE = 1 / 10;
 
-export interface RenewalOptions {
+export interface RenewalOptions extends Pick<Services, "log" | "clock"> {
   /** Returns undefined if the CA does not offer renewal information. */
   readonly fetchRenewalInfo: (renewalId: string) => Promise<RenewalInfo | undefined>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 export interface HeldCertificate extends IssuedCertificate {

@@ -1,10 +1,9 @@
 import { createHash, createHmac, createPrivateKey, createPublicKey, type KeyObject, sign } from "node:crypto";
 import * as v from "valibot";
-import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
 import { sleep } from "../../lib/poll.ts";
 import { validateJson } from "../../lib/schema.ts";
+import type { Services } from "../../lib/services.ts";
 import { AcmeError, isRejection, isTransient, malformedReplyError, problemToError } from "./errors.ts";
 import { accountReply, type Directory, directoryReply, errorReply } from "./replies.ts";
 
@@ -28,7 +27,7 @@ export interface AccountBinding {
   readonly readKey: () => Uint8Array;
 }
 
-export interface SessionOptions {
+export interface SessionOptions extends Pick<Services, "log" | "clock"> {
   /** URL of the server's directory. */
   readonly directory: string;
   /** Returns the PEM private key that identifies the account. */
@@ -36,8 +35,6 @@ export interface SessionOptions {
   /** The account's contact address, or an empty string. */
   readonly email: string;
   readonly binding: AccountBinding | undefined;
-  readonly clock: Clock;
-  readonly log: Log;
   /** Ends all operations at their next request. */
   readonly signal: AbortSignal;
   /**

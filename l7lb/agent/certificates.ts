@@ -1,11 +1,10 @@
 import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
-import type { Files } from "../../lib/files.ts";
 import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
-import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Services } from "../../lib/services.ts";
 import { ACME_PREFIX } from "../tls/choice.ts";
 import type { FileProblem } from "../tls/identities.ts";
 import { CertificateStore } from "../tls/store.ts";
@@ -21,8 +20,7 @@ const MAX_WATCHES = 1000;
 /** Certificates are rechecked periodically, because expiry warnings start without any file changing. */
 const RECHECK_INTERVAL_MS = 600_000;
 
-export interface CertificateOptions {
-  readonly clock: Clock;
+export interface CertificateOptions extends Pick<Services, "files" | "log" | "clock"> {
   /** The directory of operator-supplied certificates. */
   readonly directory: string;
   /** The directory of ACME certificates. Undefined if ACME is disabled. */
@@ -33,8 +31,6 @@ export interface CertificateOptions {
   readonly stateDir: string;
   readonly ignored: IgnoredInputs;
   readonly haproxy: string;
-  readonly files: Files;
-  readonly log: Log;
   /** Called when the load balancers must update their certificates. */
   readonly onChange: () => void;
 }

@@ -1,9 +1,9 @@
 import * as v from "valibot";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import type { Log } from "../../lib/log.ts";
 import { isObject } from "../../lib/object.ts";
 import { validateJson } from "../../lib/schema.ts";
+import type { Services } from "../../lib/services.ts";
 import type { Definition } from "./application.ts";
 
 /** Minimum time between writes. Results change with every task. */
@@ -12,9 +12,7 @@ const SAVE_GAP_MS = 2000;
 const entrySchema = v.object({ id: v.string(), definition: v.custom<Definition>(isObject, "expected an object") });
 const cacheSchema = v.object({ framework: v.string(), definitions: v.array(entrySchema) });
 
-export interface DefinitionCacheOptions {
-  readonly clock: Clock;
-  readonly log: Log;
+export interface DefinitionCacheOptions extends Pick<Services, "log" | "clock"> {
   /** Loads the saved cache, if any. */
   readonly saved: () => Uint8Array | undefined;
   readonly save: (text: string) => void;

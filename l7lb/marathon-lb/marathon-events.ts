@@ -1,5 +1,6 @@
 import { backoffMs } from "../../lib/backoff.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import type { Services } from "../../lib/services.ts";
 import type { MarathonApi } from "./marathon-api.ts";
 
 const BACKOFF_MS = { first: 1000, max: 4000 } as const;
@@ -22,10 +23,8 @@ const EVENTS = [
 ];
 const PATH = `/v2/events?plan-format=light&${EVENTS.map((event) => `event_type=${event}`).join("&")}`;
 
-export interface MarathonEventsOptions {
+export interface MarathonEventsOptions extends Pick<Services, "clock" | "random"> {
   readonly api: Pick<MarathonApi, "openStream">;
-  readonly clock: Clock;
-  readonly random: () => number;
   /** Called with each part of the stream, and with an empty string when the stream opens or fails. */
   readonly onEvent: (text: string) => void;
 }

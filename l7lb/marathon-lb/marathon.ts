@@ -1,9 +1,9 @@
 import type { Task } from "../../facts/task.ts";
-import type { Cancel, Clock } from "../../lib/clock.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { readString } from "../../lib/lenient-json.ts";
-import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import type { Services } from "../../lib/services.ts";
 import type { PoolProblem } from "../report.ts";
 import { type Application, applicationOf, type Definition, type TaskVerdict } from "./application.ts";
 import { mayCheckReadiness, readDeployingApps } from "./definition.ts";
@@ -27,11 +27,8 @@ const POLL_FACTOR = 5;
 const DEFAULT_FRAMEWORK = "marathon";
 const DEFAULT_REMEDY = "check that Marathon is running and reachable from this node";
 
-export interface MarathonOptions extends DefinitionCacheOptions {
+export interface MarathonOptions extends DefinitionCacheOptions, Pick<Services, "log" | "clock" | "random"> {
   readonly api: Pick<MarathonApi, "readJson" | "openStream">;
-  readonly clock: Clock;
-  readonly random: () => number;
-  readonly log: Log;
   /** Set if Marathon is the only task source. */
   readonly standalone?: Pick<StandaloneOptions, "assignedPorts" | "ownApplication"> | undefined;
   /**

@@ -3,12 +3,12 @@ import { requireSynced } from "../../cluster/change-support.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { formatIp, parseIp } from "../../lib/address.ts";
-import type { Clock } from "../../lib/clock.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { formatCount } from "../../lib/count.ts";
 import { NetError } from "../../lib/error.ts";
-import { type Log, truncateList } from "../../lib/log.ts";
+import { truncateList } from "../../lib/log.ts";
 import { DEFAULT_MESOS_AGENT_PORT, findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
+import type { Services } from "../../lib/services.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { ChangedPolicy, PolicyChangeBody, PolicyRequest, PolicyReview } from "../api/policies.ts";
@@ -22,13 +22,11 @@ import { containerKeyOf, type IndexedWorkload } from "../workload-claims.ts";
 import type { PolicyChange, PolicyStore } from "./policy-store.ts";
 import type { SharedWorkloads } from "./workloads.ts";
 
-export interface ChangeContext {
+export interface ChangeContext extends Pick<Services, "log" | "clock"> {
   readonly source: ClusterSource;
   readonly store: PolicyStore;
   readonly workloads: SharedWorkloads;
   readonly config: Pick<Config, "dns_addresses" | "mesos_agent" | "mesos_agent_access" | "mesos_master">;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 const TRIED = "change the policies";

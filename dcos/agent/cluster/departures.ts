@@ -1,10 +1,10 @@
 import { dcosNodeId, isDcosNodeId } from "../../../cluster/allocation/dcos-id.ts";
 import type { KnownMember } from "../../../cluster/member.ts";
 import type { NodeBody } from "../../../facts/fact.ts";
-import type { Clock } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
-import { type Log, truncateList } from "../../../lib/log.ts";
+import { truncateList } from "../../../lib/log.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
+import type { Services } from "../../../lib/services.ts";
 import type { MesosAgent } from "./inventory.ts";
 
 const POLL_MS = 15_000;
@@ -12,7 +12,7 @@ const POLL_MS = 15_000;
 const TERMINATED_AFTER_MS = 600_000;
 const MAX_HOSTS_SHOWN = 10;
 
-export interface DepartureOptions {
+export interface DepartureOptions extends Pick<Services, "log" | "clock"> {
   /** Returns the role of this node if it watches the hosts for the whole cluster, and otherwise undefined. */
   readonly coordinatorRole: () => NodeBody["role"] | undefined;
   readonly members: () => Iterable<KnownMember>;
@@ -21,8 +21,6 @@ export interface DepartureOptions {
   /** Rejects unless Mesos returns a complete list. */
   readonly readAgents: () => Promise<readonly MesosAgent[]>;
   readonly forget: (ids: readonly string[]) => Promise<void>;
-  readonly clock: Clock;
-  readonly log: Log;
 }
 
 /**

@@ -7,6 +7,7 @@ import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
 import { readIgnoredInputs } from "../../../lib/l7-inputs.ts";
 import type { Log } from "../../../lib/log.ts";
+import type { Services } from "../../../lib/services.ts";
 import { buildConfig, renderConfigFile } from "../../config.ts";
 import { planHandover } from "../../handover.ts";
 import { PortClaims } from "../../listeners.ts";
@@ -33,11 +34,9 @@ const TIMEOUT_MS = 60_000;
 /** After a failure, continue for this long, so that the other Marathon URLs are tried. */
 const RETRY_MS = 5000;
 
-export interface DryRunDependencies {
+export interface DryRunDependencies extends Pick<Services, "files" | "log"> {
   readonly settings: Settings;
   readonly options: MarathonLbOptions;
-  readonly files: Files;
-  readonly log: Log;
 }
 
 /** Reads Marathon once, logs all problems and returns the HAProxy configuration. Writes only temporary files. */

@@ -4,8 +4,7 @@ import { recordDefaults } from "../../../agent/config/release-history.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { every } from "../../../lib/every.ts";
-import type { Files } from "../../../lib/files.ts";
-import type { Log } from "../../../lib/log.ts";
+import type { Services } from "../../../lib/services.ts";
 import type { RunningLabelPool } from "../label-pool.ts";
 import { labelPoolName } from "../settings.ts";
 import { RunningL7 } from "../start.ts";
@@ -30,12 +29,10 @@ const SECRET_VARIABLES = [
   "VAULT_TOKEN",
 ];
 
-export interface StandaloneDependencies {
+export interface StandaloneDependencies extends Pick<Services, "files" | "log"> {
   readonly settings: Settings;
   readonly options: MarathonLbOptions;
-  readonly files: Files;
   readonly kernel: Pick<Kernel, "setSysctl">;
-  readonly log: Log;
 }
 
 /** Runs a replacement for marathon-lb until `stopped` resolves. It joins no cluster and reads tasks from Marathon. */

@@ -14,6 +14,7 @@ import { parseIp, parsePrefix } from "../../../lib/address.ts";
 import { Retries } from "../../../lib/retries.ts";
 import { overlayFeature } from "../../../overlay/agent/feature.ts";
 import { encryptionFeature } from "../../../overlay/encryption/agent/feature.ts";
+import { bootBarrierFeature } from "../../../overlay/encryption/agent/wireguard/boot-barrier.ts";
 import { wireguardFeature } from "../../../overlay/encryption/agent/wireguard/feature.ts";
 import { guardFeature } from "../../../overlay/guard/agent/feature.ts";
 import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
@@ -94,6 +95,7 @@ describe("the agent", () => {
     return startAgent(environment, [
       clusterFeature,
       encryptionFeature,
+      bootBarrierFeature,
       isolationFeature,
       guardFeature,
       wireguardFeature,

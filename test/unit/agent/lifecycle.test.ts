@@ -190,6 +190,18 @@ describe("the feature lifecycle", () => {
       expect(problems()).to.deep.equal([]);
     });
 
+    it("starts a feature after its needs, and stops it before them", async () => {
+      const need = live({});
+      const { lifecycle, turn } = setUp({ ...feature("b"), needs: [need] }, need);
+      const takeOrder = () => calls.splice(0).filter((call) => /^(start|stop)/.test(call));
+      await lifecycle.start();
+      expect(takeOrder()).to.deep.equal(["start a", "start b"]);
+      await turn("off");
+      expect(takeOrder()).to.deep.equal(["stop b disabled", "stop a disabled"]);
+      await turn("on");
+      expect(takeOrder()).to.deep.equal(["start a", "start b"]);
+    });
+
     it("reports a failing timer, and ends the timers, loops and state of a stopped feature", async () => {
       const slot = new StateSlot<string>("unit");
       let [state, isBroken] = [{}, true];
@@ -215,6 +227,46 @@ describe("the feature lifecycle", () => {
       await clock.advance(5000);
       expect([takeTransitions(), problems(), slot.read(state)]).to.deep.equal([["remove a"], [], undefined]);
     });
+  });
+
+  it("rejects needs that form a cycle or are not in the list", () => {
+    const needs: Feature[] = [];
+    const a = { ...feature("a"), needs };
+    const b = { ...feature("b"), needs: [a] };
+    expect(() => setUp(b)).to.throw("feature b needs a, which is not in the list");
+    needs.push(b);
+    expect(() => setUp(a, b)).to.throw("the features form a cycle: a needs b needs a");
+  });
+
+  it("runs a feature while it is in use or busy, and starts it for leftovers and on demand", async () => {
+    let [isInUse, isBusy] = [false, true];
+    let context!: FeatureContext;
+    const lazy: Feature = {
+      ...feature("a"),
+      isInUse: () => isInUse,
+      hasLeftovers: () => true,
+      async start(given) {
+        context = given;
+        return { isBusy: () => isBusy };
+      },
+    };
+    const runsWith = async (...values: [boolean, boolean]) => {
+      [isInUse, isBusy] = values;
+      context.notifyStateChanged();
+      await new Promise(setImmediate);
+      return context.find(lazy) !== undefined;
+    };
+    const { lifecycle } = setUp(lazy);
+    await lifecycle.start();
+    expect([await runsWith(false, true), await runsWith(false, false), await runsWith(true, false)]).to.deep.equal([
+      true,
+      false,
+      true,
+    ]);
+    expect([await runsWith(false, false), await runsWith(false, true)]).to.deep.equal([false, false]);
+    expect(await context.demand(lazy)).to.equal(context.get(lazy));
+    await lifecycle.stop("restart");
+    expect(await context.demand(lazy).catch(String)).to.include("the agent is stopping");
   });
 
   it("replays the overlay to features that start later, and does not notify stopped features", async () => {

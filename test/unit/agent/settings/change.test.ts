@@ -1,6 +1,7 @@
 import { expect } from "chai";
 import { type ChangeContext, changeSetting } from "../../../../agent/settings/change.ts";
 import { CHECK_SETTING } from "../../../../agent/settings/host-check.ts";
+import { FEATURES, SCHEMA } from "../../../../bin/features.ts";
 import { settingKind } from "../../../../cluster/definition/kinds/setting.ts";
 import { DEFINITION_FEATURE } from "../../../../cluster/definition/support.ts";
 import { RpcDispatcher } from "../../../../cluster/rpc/dispatcher.ts";
@@ -32,7 +33,13 @@ function createNode(peerStatus: MemberStatus, rejection?: typeof REMOVAL_NOTICE)
     ],
     trust: { commands: { rejection: () => rejection } },
   };
-  const context = { source, log: SILENT_LOG, isStatic: false } as unknown as ChangeContext;
+  const context = {
+    source,
+    log: SILENT_LOG,
+    isStatic: false,
+    features: FEATURES,
+    settings: { local: { schema: SCHEMA } },
+  } as unknown as ChangeContext;
   return {
     set: (force = false) =>
       changeSetting(context, { action: "set", key: "overlay_mtu", value: 1400, dryRun: false, force }),

@@ -5,7 +5,7 @@ import { requestApi } from "../../../../agent/http/client.ts";
 import type { NodeEntry } from "../../../../agent/http/nodes.ts";
 import { type Api, startApi } from "../../../../agent/http/server.ts";
 import { FEATURES } from "../../../../bin/features.ts";
-import type { DaemonHost } from "../../../../dcos/agent/state.ts";
+import { type DaemonHost, HOST_METADATA_STATE } from "../../../../dcos/agent/state.ts";
 import { REGISTRIES } from "../../../../dcos/api/dcos-metrics.ts";
 import { ANYONE, member, type SampleState, sampleState } from "../../../support/api-state.ts";
 import { dnsState } from "../../../support/dns-state.ts";
@@ -31,7 +31,7 @@ describe("the API for clients of the DC/OS daemon", () => {
     [owner, clusterId, daemonHosts] = [65_534, CLUSTER_ID, []];
     access = { ...ANYONE, adminRouter: { apiPort: 62_080 }, ownerOf: () => owner };
     const hostMetadata = { clusterId: () => clusterId, daemonHosts: async () => daemonHosts };
-    const state = { ...sample.state, hostMetadata };
+    const state = { ...sample.state, ...HOST_METADATA_STATE.provide(() => hostMetadata) };
     const options = { address: "127.0.0.1", port: 0, clock: fakeClock(), log: silentLog };
     api = await startApi({ ...options, extensions: FEATURES, state, access });
   });
