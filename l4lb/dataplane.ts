@@ -46,8 +46,8 @@ export interface PrepareResult {
 
 /**
  * Implements virtual IPs in one network namespace. All implementations pass the same test suite
- * (test/support/l4lb/vip-behaviour.ts). Changes are synchronous. Kernel state survives a restart, and a new instance adopts
- * it. Objects owned by other programs are never modified.
+ * (test/support/l4lb/vip-behaviour.ts). Changes are synchronous. Kernel state survives a restart, and a new instance
+ * adopts it. Objects owned by other programs are never modified.
  */
 export interface Dataplane {
   readonly kind: DataplaneKind;

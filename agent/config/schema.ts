@@ -1,4 +1,3 @@
-import { compareText } from "../../lib/compare-text.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
 import { CLUSTER_SETTINGS } from "./cluster.ts";
 import { MIGRATION_SETTINGS } from "./dcos.ts";
@@ -13,12 +12,14 @@ export interface Schema extends Readonly<typeof CORE_SETTINGS> {}
 
 export type Key = keyof Schema;
 
-/** Combines the settings of the agent and its features, in alphabetical order. */
+/** Combines the settings of the agent and its features. */
 export function buildSchema(features: readonly { readonly settings?: SettingGroup }[]): Schema {
   const entries = [CORE_SETTINGS, ...features.map(({ settings = {} }) => settings)].flatMap(Object.entries);
-  entries.sort(([a], [b]) => compareText(a, b));
-  const duplicate = entries.find(([key], index) => key === entries[index + 1]?.[0]);
-  if (duplicate !== undefined) throw new Error(`the setting ${duplicate[0]} is declared twice`);
+  const seen = new Set<string>();
+  for (const [key] of entries) {
+    if (seen.has(key)) throw new Error(`the setting ${key} is declared twice`);
+    seen.add(key);
+  }
   return Object.fromEntries(entries) as Schema;
 }
 

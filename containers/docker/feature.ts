@@ -4,7 +4,6 @@ import { keepsResources } from "../../agent/config/node.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bootId } from "../../agent/host/process.ts";
 import { formatIp } from "../../lib/address.ts";
-import { CONTAINER_ENGINE } from "../../overlay/agent/inputs.ts";
 import { NETWORKS_STATE } from "../../overlay/agent/state.ts";
 import { isOwner, recordOwnership, releaseOwnership } from "./ownership.ts";
 import { DOCKER_SETTINGS } from "./settings.ts";
@@ -19,13 +18,12 @@ export const dockerFeature: Feature<DockerService> = {
   async start(context) {
     const { startDocker } = await import("./start.ts");
     await context.retries.attempt("record that the Docker driver is enabled", () => recordOwnership(context));
-    const docker = await startDocker({
+    return startDocker({
       ...context,
       bootId: bootId(),
       createClusterNetwork: (request) => NETWORKS_STATE.get(context.state).change({ action: "ensure", ...request }),
       checkStaticAddress: (overlay, ip) => NETWORKS_STATE.get(context.state).checkStaticAddress(overlay, formatIp(ip)),
     });
-    return { ...docker, state: CONTAINER_ENGINE.provide(() => docker) };
   },
   async disable(context) {
     const { log } = context;

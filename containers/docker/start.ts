@@ -1,6 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import type { RunningFeature } from "../../agent/feature.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
+import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
@@ -20,7 +21,7 @@ import { type Loop, startLoop } from "../../lib/loop.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
-import type { ContainerEngine } from "../../overlay/agent/inputs.ts";
+import { CONTAINER_ENGINE, type ContainerEngine } from "../../overlay/agent/inputs.ts";
 import { listServiceRanges } from "../../overlay/agent/service-ranges.ts";
 import { createEngineRootFinder } from "./engine-root.ts";
 import { listHostListeners } from "./host-listeners.ts";
@@ -95,6 +96,7 @@ function describePortHolder(address: string, port: number): string | undefined {
 }
 
 class Service implements DockerService {
+  readonly state: SlotValues = CONTAINER_ENGINE.provide(() => this);
   readonly #driver: DockerDriver;
   readonly #socket: PluginSocket;
   readonly #reconciler: Reconciler;

@@ -38,7 +38,7 @@ class Node {
     this.address = address;
   }
 
-  async start(port: number, seeds: readonly string[], settings: Partial<Config>): Promise<void> {
+  async start(port: number, seeds: readonly string[], settings: Partial<Config>, size = 1): Promise<void> {
     const write = (line: string): void => void this.log.push(line);
     const log = createJsonLog("test", "info", () => new Date(), write);
     const endpoint = `${this.address}:${port}`;
@@ -61,7 +61,10 @@ class Node {
         log,
         source: {
           self: { id: member.id, addresses: [this.address] },
-          isSettled: true,
+          // Like an agent, a node must know its peers before it orders a certificate.
+          get isSettled() {
+            return member.view.snapshot().nodes.size >= size;
+          },
           facts: member,
           rpc: peers.rpc,
           legacyRpc: peers.legacyRpc,
@@ -116,17 +119,22 @@ describe("ACME certificates", () => {
     writeFileSync(`${nodes[0]?.directory}/cluster.crt`, cluster.root);
     for (const [index, node] of nodes.entries()) {
       const seeds = nodes.slice(0, index).map(({ address }) => `${address}:${gossip}`);
-      await node.start(gossip, seeds, {
-        l7: "off",
-        l7_admin_router: "on",
-        l7_admin_router_address: node.address,
-        l7_admin_router_port: port,
-        l7_admin_router_http_port: http,
-        l7_admin_router_authorities: `${nodes[0]?.directory}/cluster.crt`,
-        l7_acme: pebble.directory,
-        l7_acme_authorities: pebble.authorities,
-        l7_acme_names: `${NAME},no.example`,
-      });
+      await node.start(
+        gossip,
+        seeds,
+        {
+          l7: "off",
+          l7_admin_router: "on",
+          l7_admin_router_address: node.address,
+          l7_admin_router_port: port,
+          l7_admin_router_http_port: http,
+          l7_admin_router_authorities: `${nodes[0]?.directory}/cluster.crt`,
+          l7_acme: pebble.directory,
+          l7_acme_authorities: pebble.authorities,
+          l7_acme_names: `${NAME},no.example`,
+        },
+        nodes.length,
+      );
     }
   });
 

@@ -27,6 +27,9 @@ const FACT_HELPERS = /^facts\/(?:task|reach|drained)\.ts$/;
 const PAGE_TYPES = "web/api/shape.ts";
 const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;
 
+/** The flow cache is an optimization, and must stay easy to remove. */
+const FLOW_CACHE_USERS = /^(?:overlay\/flow-cache\/|diagnosis\/|bin\/features\.ts)/;
+
 const WIRING = /\/(?:agent|api|cli)\//;
 const APPLICATION =
   /^(?:agent|bin|containers|dcos|lab|diagnosis\/(?:trace|readiness|assess|preflight))\b|\/(?:agent|cli)\//;
@@ -46,7 +49,7 @@ export function checkLayers(files: readonly SourceFile[]): string[] {
       const { target, specifier } = found;
       if (target === undefined || mayImport(file.path, target, found)) return [];
       const [from, to] = [topDirectory(file.path), topDirectory(target) || "the root"];
-      return `${file.path} imports ${specifier}: ${from} may not import ${from === to ? "its wiring" : to}`;
+      return `${file.path} imports ${specifier}: ${from} may not import ${from === to ? "this file" : to}`;
     }),
   );
 }
@@ -56,6 +59,7 @@ function mayImport(path: string, target: string, { typeOnly }: Import): boolean 
   if (target === "package.json") return path === "lib/version.ts";
   if (target.startsWith("dist/ui/")) return path.startsWith("web/api/");
   if (LAYERS.indexOf(to) < LAYERS.indexOf(from)) return false;
+  if (target.startsWith("overlay/flow-cache/") && !FLOW_CACHE_USERS.test(path)) return false;
   const allowed = CORE_IMPORTS[from];
   if (allowed === undefined || WIRING.test(path)) return true;
   if (from === to) return !WIRING.test(target) || (target === PAGE_TYPES && typeOnly);

@@ -18,7 +18,7 @@ export const INSPECTIONS =
 /** A finding's kind, and the beginning of a command that it prints. */
 type Printed = readonly [kind: string, command: string];
 
-/** Commands that a fault in test/support/diagnosis/faults.ts takes from the finding and runs. The fault's test asserts this. */
+/** Commands that a fault in faults.ts takes from the finding and runs. The fault's test asserts this. */
 export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
   ["elsewhere", "nft insert", "another program's rule drops tunnel traffic"],
   ["dropped", "iptables -I", "a FORWARD rule drops container traffic"],

@@ -3,7 +3,6 @@ import { expect } from "chai";
 import fc from "fast-check";
 import { type Config, environmentVariable } from "../../../../agent/config/config.ts";
 import { KEYS, SCHEMA } from "../../../../bin/features.ts";
-import { compareText } from "../../../../lib/compare-text.ts";
 import { NetError } from "../../../../lib/error.ts";
 import { inspectConfig, readConfig } from "../../../support/settings.ts";
 
@@ -45,7 +44,7 @@ describe("the configuration", () => {
   it("is documented with every key, variable and default", () => {
     const manual = readFileSync(new URL("../../../../docs/reference/configuration.md", import.meta.url), "utf8");
     const rows = [...manual.matchAll(/^\| `(\w+)` \| `(DCOS_NET_\w+)` \| `?([^`|]*?)`? \|/gm)];
-    expect(rows.map(([, ...cells]) => cells).sort(([a = ""], [b = ""]) => compareText(a, b))).to.deep.equal(
+    expect(rows.map(([, ...cells]) => cells)).to.have.deep.members(
       KEYS.map((key) => [key, environmentVariable(key), key === "node" ? "host name" : String(SCHEMA[key].fallback)]),
     );
   });

@@ -43,7 +43,7 @@ describe("a list setting", () => {
   });
 
   it("rejects invalid entries and overlong lists", () => {
-    const { accept } = list("", "", 5);
+    const { accept } = list("", 5, "");
     for (const value of [[1], [""], [["a"]], ["abc", "de"], {}]) expect(accept(value)).to.equal(undefined);
   });
 });

@@ -7,6 +7,7 @@ import type { TaskPage } from "../../../../agent/http/tasks.ts";
 import { FEATURES } from "../../../../bin/features.ts";
 import type { MasterControl } from "../../../../cluster/allocation/operations.ts";
 import { buildRegistry } from "../../../../cluster/allocation/registry.ts";
+import { HOST_METADATA_STATE } from "../../../../dcos/agent/state.ts";
 import { EDGE_LB_ENDPOINTS } from "../../../../l7lb/edge-lb/operations.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -112,7 +113,10 @@ describe("the HTTP API on a loopback port", () => {
       allocatedNodes: () => new Map(),
     };
     Object.assign(sample.state, { masters: () => masters });
-    Object.assign(sample.state, { hostMetadata: { clusterId: () => "abc", daemonHosts: async () => [] } });
+    Object.assign(
+      sample.state,
+      HOST_METADATA_STATE.provide(() => ({ clusterId: () => "abc", daemonHosts: async () => [] })),
+    );
     // edge-lb.test.ts requests the routes that need a running pool or belong to Edge-LB's API.
     const isPoolRoute = (route: string) =>
       route.includes("/v1/pools/") || EDGE_LB_ENDPOINTS.some(({ name }) => name === route);

@@ -1,0 +1,74 @@
+import { listTable } from "../../agent/cleanup/feature-tables.ts";
+import { integer, since } from "../../agent/config/kinds.ts";
+import type { Feature, FeatureFindings } from "../../agent/feature.ts";
+import { getJson } from "../../agent/http/route-builders.ts";
+import { StateSlot } from "../../agent/http/state-slot.ts";
+import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import { every } from "../../lib/every.ts";
+
+const TABLE = "dcos_sample";
+
+const SETTINGS = since("0.4.0", {
+  blocked_port: integer(0, "port", 0, 65_535, { doc: "TCP port that this host refuses, or 0.", reload: "live" }),
+});
+
+declare module "../../agent/config/schema.ts" {
+  interface Schema extends Readonly<typeof SETTINGS> {}
+}
+
+declare module "../../agent/status/status-file.ts" {
+  interface AgentStatus {
+    readonly blockedPort?: number | undefined;
+  }
+}
+
+/** The port that the kernel refuses. */
+const BLOCKED_PORT = new StateSlot<number>("sample");
+
+const findings: FeatureFindings<{ readonly blockedPort: number | undefined }> = {
+  observe: (state) => ({ blockedPort: BLOCKED_PORT.read(state) }),
+  rules: [
+    {
+      kind: "ssh-blocked",
+      severity: "notice",
+      *find({ blockedPort }) {
+        if (blockedPort === 22) yield { object: "port 22", cause: "SSH is refused", remedy: "change blocked_port" };
+      },
+    },
+  ],
+};
+
+/** The example of the development guide. It refuses connections to one port. */
+export const sampleFeature: Feature = {
+  name: "sample",
+  since: "0.4.0",
+  needs: ["nftables"],
+  settings: SETTINGS,
+  isEnabled: (config) => config.blocked_port !== 0,
+  isOptional: true,
+  async start({ config, kernel, clock }) {
+    const table = new ManagedTable(kernel.nftables, TABLE);
+    let applied: number | undefined;
+    const apply = (): void => {
+      table.put([
+        `add table inet ${TABLE}`,
+        `add chain inet ${TABLE} input { type filter hook input priority 0; }`,
+        `add rule inet ${TABLE} input tcp dport ${config.blocked_port} reject with tcp reset`,
+      ]);
+      applied = config.blocked_port;
+    };
+    apply();
+    // The timer repairs the table, and ends with the feature.
+    every(clock, 2000, apply);
+    return { state: BLOCKED_PORT.provide(() => applied), reload: apply };
+  },
+  tables: [TABLE],
+  resources: async (host) => listTable(host, TABLE, { since: "0.4.0" }),
+  routes: (state) => [getJson("/v1/blocked", () => ({ port: BLOCKED_PORT.read(state) }))],
+  findings,
+  status: {
+    read: ({ state }) => ({ blockedPort: BLOCKED_PORT.read(state) }),
+    format: ({ blockedPort }) => (blockedPort === undefined ? [] : [`blocked port    ${blockedPort}`]),
+  },
+  commands: () => require("./commands.ts") as typeof import("./commands.ts"),
+};
