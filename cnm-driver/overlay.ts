@@ -1,12 +1,11 @@
 import { formatPrefix, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import { truncateList } from "../lib/log.ts";
+import { formatList } from "../lib/log.ts";
 import type { NetworkGuard } from "../lib/network-guard.ts";
 import type { NetworkRecord } from "./record.ts";
 
 /** The standard Ethernet MTU. */
 const ETHERNET_MTU = 1500;
-const MAX_NAMES_SHOWN = 10;
 
 /** An overlay's Docker configuration on this node. */
 export interface DockerOverlay {
@@ -49,10 +48,7 @@ export interface FlatPool {
 export function requireOverlay(overlays: readonly DockerOverlay[], name: string): DockerOverlay {
   const found = overlays.find((overlay) => overlay.name === name);
   if (found !== undefined) return found;
-  const names = truncateList(
-    overlays.map((overlay) => overlay.name),
-    MAX_NAMES_SHOWN,
-  ).join(", ");
+  const names = formatList(overlays.map((overlay) => overlay.name));
   throw new NetError("not-found", {
     tried: `find overlay ${JSON.stringify(name)} on this node`,
     said: names === "" ? "this node has no overlay" : `this node has only these overlays: ${names}`,

@@ -41,3 +41,8 @@ export function truncateList(objects: readonly string[], max: number): string[] 
   const shown = objects.slice(0, max);
   return objects.length > shown.length ? [...shown, `and ${objects.length - shown.length} more`] : shown;
 }
+
+/** Joins the first `max` items with commas and appends the number omitted. */
+export function formatList(items: readonly string[], max = 10): string {
+  return truncateList(items, max).join(", ");
+}

@@ -1,4 +1,4 @@
-import { truncateList } from "../lib/log.ts";
+import { formatList } from "../lib/log.ts";
 import { formatRule } from "./format.ts";
 import { type Decision, DIRECTIONS, type Direction, type Policy, type Verdict } from "./model.ts";
 
@@ -39,5 +39,5 @@ export function explainVerdict(policies: readonly Policy[], verdict: Verdict): s
 }
 
 function listPolicies(names: readonly string[]): string {
-  return `${names.length === 1 ? "policy" : "policies"} ${truncateList(names, MAX_NAMES_SHOWN).join(", ")}`;
+  return `${names.length === 1 ? "policy" : "policies"} ${formatList(names, MAX_NAMES_SHOWN)}`;
 }

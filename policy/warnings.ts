@@ -1,4 +1,4 @@
-import { truncateList } from "../lib/log.ts";
+import { formatList } from "../lib/log.ts";
 import { EXECUTOR_REMEDY } from "../lib/mesos-agent-port.ts";
 import { evaluate } from "./evaluate.ts";
 import { explainVerdict } from "./explain.ts";
@@ -227,5 +227,5 @@ function formatEnd(end: Endpoint): string {
 }
 
 function listNames(workloads: readonly Workload[]): string {
-  return truncateList([...new Set(workloads.map(formatWorkload))].sort(), MAX_NAMES_SHOWN).join(", ");
+  return formatList([...new Set(workloads.map(formatWorkload))].sort(), MAX_NAMES_SHOWN);
 }

@@ -8,7 +8,7 @@ import {
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { requireSupport, supportsDefinition } from "../../cluster/definition/support.ts";
 import { NetError } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList, truncateList } from "../../lib/log.ts";
 import { describeType, readConfigFromEnv } from "../config/config.ts";
 import type { SettingValue } from "../config/kinds.ts";
 import type { Key, Schema } from "../config/schema.ts";
@@ -98,7 +98,7 @@ function requireAllChecked(source: ChangeSource, checked: ReadonlySet<string>, t
     return status === "alive" && body !== undefined && supportsDefinition(body) && !checked.has(id) ? body.name : [];
   });
   if (names.length === 0) return;
-  const said = `these live nodes did not check the value: ${truncateList(names.sort(), MAX_PROBLEMS_SHOWN).join(", ")}`;
+  const said = `these live nodes did not check the value: ${formatList(names.sort(), MAX_PROBLEMS_SHOWN)}`;
   const remedy = "run `dcos-net status` on these nodes and try again, or pass --force";
   throw new NetError("unavailable", { tried, said, remedy });
 }

@@ -5,10 +5,8 @@ import { show } from "../../agent/cli/output.ts";
 import { listClusterKeys, requireClusterKey } from "../../agent/config/scope.ts";
 import type { App } from "../../agent/feature.ts";
 import type { SettingChange } from "../../agent/http/settings.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { SCHEMA } from "../features.ts";
-
-const MAX_NODES_SHOWN = 10;
 
 interface Options extends ApiOptions {
   readonly dryRun?: boolean;
@@ -41,7 +39,7 @@ async function change(app: App, request: object, options: Options): Promise<void
 
 function formatChange({ key, before, value, dryRun, overriddenOn, restartOn, pendingOn }: SettingChange): string[] {
   const listNodes = (text: string, names: readonly string[]) =>
-    names.length === 0 ? [] : [`${text}: ${truncateList(names, MAX_NODES_SHOWN).join(", ")}`];
+    names.length === 0 ? [] : [`${text}: ${formatList(names)}`];
   const [from, to] = [before, value].map((each) => (each === "" ? "(empty)" : each));
   return [
     before === value

@@ -1,7 +1,7 @@
 import { FactView, type Snapshot } from "../../facts/view.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import type { Services } from "../../lib/services.ts";
 import { restoreAllocations } from "../allocation/backup.ts";
 import { ClusterDefinition } from "../definition/definition.ts";
@@ -18,7 +18,6 @@ import { planRestore, type RestoreSummary } from "./restore.ts";
 
 /** Limits how long a restore waits for an unavailable ZooKeeper. */
 const RESTORE_LIMIT_MS = 30_000;
-const MAX_NAMES_SHOWN = 10;
 const WRITER = "dcos-net overlay restore";
 
 export interface OfflineRestoreOptions extends Pick<Services, "files" | "log" | "clock"> {
@@ -79,7 +78,7 @@ function requireEncryptingNodes({ nodes }: Snapshot, problem: { cause: string; r
   if (names.length === 0) return;
   throw new NetError("conflict", {
     tried,
-    said: `these nodes have no tunnel key or cannot encrypt: ${truncateList(names.sort(), MAX_NAMES_SHOWN).join(", ")}`,
+    said: `these nodes have no tunnel key or cannot encrypt: ${formatList(names.sort())}`,
     remedy: "start the agent, run `dcos-net encryption set required`, and then repeat the restore",
   });
 }

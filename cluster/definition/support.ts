@@ -1,11 +1,10 @@
 import type { NodeBody } from "../../facts/fact.ts";
 import type { NodeView } from "../../facts/view.ts";
 import { NetError } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 
 /** A node lists this feature in its node fact if it stores and replicates the cluster definition. */
 export const DEFINITION_FEATURE = "definition";
-const MAX_NAMES_SHOWN = 10;
 
 interface NodeList {
   readonly nodes: { values(): Iterable<NodeView> };
@@ -22,6 +21,6 @@ export function requireSupport(view: NodeList, tried: string): void {
 }
 
 export function olderReleaseError(names: readonly string[], tried: string, remedy: string): NetError {
-  const said = `these nodes run an older release: ${truncateList(names.toSorted(), MAX_NAMES_SHOWN).join(", ")}`;
+  const said = `these nodes run an older release: ${formatList(names.toSorted())}`;
   return new NetError("unsupported", { tried, said, remedy });
 }

@@ -1,6 +1,6 @@
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { NetError } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { identityKind } from "../definition/kinds/identity.ts";
@@ -11,8 +11,6 @@ import type { Keyring } from "./keyring.ts";
 import { findNodeBody, type Roster, runsOlderRelease } from "./roster.ts";
 import { subjectOf, union } from "./rotation.ts";
 import type { SecretRotator } from "./rotator.ts";
-
-const MAX_NAMES_SHOWN = 10;
 
 /** The body of `GET /v1/secrets`. Secrets appear only as fingerprints. */
 export interface SecretReport {
@@ -260,7 +258,7 @@ function describeRejection(verdict: Verdict, node: string, publicKey: string) {
 }
 
 export function nameNodes(nodes: readonly NodeSecrets[]): string {
-  return truncateList(nodes.map(displayName), MAX_NAMES_SHOWN).join(", ");
+  return formatList(nodes.map(displayName));
 }
 
 /** A node that has left or was forgotten is shown by ID, because its host may have rejoined under the same name. */

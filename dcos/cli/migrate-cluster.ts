@@ -6,14 +6,13 @@ import { readTolerantConfig } from "../../agent/cli/tolerant-config.ts";
 import type { App } from "../../agent/feature.ts";
 import { DCOS_ROLES } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import type { MigrationHost, MigrationStatus } from "../api/migration.ts";
 
 const PATH = "/v1/migration";
 /** Starting a publisher includes the DC/OS preparation steps. */
 const WAIT_MS = 90_000;
 const POLL_MS = 2000;
-const MAX_HOSTS_SHOWN = 10;
 
 interface FinishOptions extends ApiOptions {
   readonly force?: boolean;
@@ -108,7 +107,7 @@ function formatStatus({ publishers, hosts, problems, next }: MigrationStatus): s
 
 function formatFinish({ publishers, hosts, failedOn, pendingOn }: FinishResult): string[] {
   const listHosts = (text: string, addresses: readonly string[]) =>
-    addresses.length === 0 ? [] : [`${text}: ${truncateList(addresses, MAX_HOSTS_SHOWN).join(", ")}`];
+    addresses.length === 0 ? [] : [`${text}: ${formatList(addresses)}`];
   const unmigrated = hosts.flatMap(({ address, state }) => (state === "unmigrated" ? address : []));
   const verb = publishers === "on" ? "started" : "stopped";
   return [

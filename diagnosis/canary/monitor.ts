@@ -1,6 +1,6 @@
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { sleep } from "../../lib/poll.ts";
 import type { Explanation } from "../evidence/model.ts";
 import { type CanaryFailure, CHECK_KINDS, type CheckKind, type CheckReport, type CheckTarget } from "./report.ts";
@@ -120,8 +120,7 @@ export class CanaryMonitor {
       const verified = this.#verified.get(kind);
       const last = verified && { verifiedAt: new Date(verified.at).toISOString() };
       const names = failures.flatMap((failure) => (failure.kind === kind ? failure.name : []));
-      if (names.length > 0)
-        return { kind, state: "failing", ...last, detail: truncateList(names, MAX_LISTED).join(", ") };
+      if (names.length > 0) return { kind, state: "failing", ...last, detail: formatList(names, MAX_LISTED) };
       if (verified && this.#clock.monotonic() - verified.monotonic <= FRESH_MS)
         return { kind, state: "verified", ...last };
       return { kind, state: "not-checked", ...last, detail: this.#reasons.get(kind) ?? "no recent result" };

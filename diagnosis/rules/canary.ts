@@ -1,6 +1,6 @@
 import { type Finding, SEVERITIES, subjectsOf } from "../../agent/health/finding.ts";
 import type { DiagnosisRule, RuleMatch } from "../../agent/health/rule.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import {
   type CanaryFailure,
   type CanaryReport,
@@ -140,7 +140,7 @@ function rankVip({ traits }: ClientFailure): number {
 
 function describeClientFailure(first: ClientFailure, others: readonly ClientFailure[]): RuleMatch {
   const { client, name, node, subjects, severity, explanation, traits } = first;
-  const clients = truncateList([...new Set([client, ...others.map((other) => other.client)])], MAX_LISTED).join(", ");
+  const clients = formatList([...new Set([client, ...others.map((other) => other.client)])], MAX_LISTED);
   const remedy = explanation.remedy ?? "run `dcos-net trace --from CONTAINER DESTINATION` for the affected client";
   const isRule = explanation.kind === "rule";
   return {
@@ -176,7 +176,7 @@ function hasEvidence(explanation: Explanation | undefined): boolean {
 function describeFailure(first: CanaryFailure, others: readonly CanaryFailure[], self: string | undefined): RuleMatch {
   const all = [first, ...others];
   const { kind, name, node, symptom, explanation } = first;
-  const names = truncateList([name, ...others.map((other) => other.name)], MAX_LISTED).join(", ");
+  const names = formatList([name, ...others.map((other) => other.name)], MAX_LISTED);
   const isExplained = isConclusive(explanation);
   const evidence = hasEvidence(explanation);
   const subjects = all.flatMap((each) => each.subjects ?? subjectsOf("node", ...[each.node ?? self ?? []].flat()));

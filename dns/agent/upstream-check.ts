@@ -3,7 +3,7 @@ import type { SettingCheck, SettingChecks } from "../../agent/settings/checks.ts
 import type { Clock } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { asNetError } from "../../lib/error.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { TYPE } from "../codes.ts";
 import type { Endpoint } from "../endpoint.ts";
 import { systemNetwork, type UpstreamNetwork } from "../forward/network.ts";
@@ -62,7 +62,7 @@ export async function findUpstreamProblem(
     }
     return `the DNS upstream ${text} does not respond (${failure})`;
   });
-  return truncateList((await Promise.all(probes)).flat(), MAX_PROBLEMS_SHOWN).join(", ") || undefined;
+  return formatList((await Promise.all(probes)).flat(), MAX_PROBLEMS_SHOWN) || undefined;
 }
 
 function listZones(config: Config): ForwardZone[] {

@@ -1,6 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { ADMIN_ROUTER } from "../admin-router.ts";
 import { L7_STATE } from "../agent/state.ts";
@@ -18,8 +18,6 @@ import {
 import { isDocumentReport } from "../edge-lb/report.ts";
 import type { Listener, Pool } from "../pool.ts";
 import { findPlacementProblem, findPublishedPorts, isAssigned, toPoolNode } from "./pool-nodes.ts";
-
-const MAX_NAMES_SHOWN = 10;
 
 export type PlanState = Pick<ApiState, "pools" | "facts" | "self">;
 
@@ -205,5 +203,5 @@ export function listUsedFrontends({ frontends, routes, applications }: Pool): Li
 
 function formatNames(nodes: readonly PoolNode[]): string {
   const names = nodes.map(({ name }) => name);
-  return truncateList(names, MAX_NAMES_SHOWN).join(", ");
+  return formatList(names);
 }

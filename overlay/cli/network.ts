@@ -4,10 +4,9 @@ import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import type { NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";
 
-const MAX_NODES_SHOWN = 10;
 const SPEC_OPTIONS = [
   "subnet",
   "prefix",
@@ -120,12 +119,12 @@ async function change(app: App, action: keyof typeof VERBS, name: string, option
     ...(unsupportedOn === undefined
       ? []
       : [
-          `These nodes run an older release, and cannot use the network until you upgrade them: ${truncateList(unsupportedOn, MAX_NODES_SHOWN).join(", ")}`,
+          `These nodes run an older release, and cannot use the network until you upgrade them: ${formatList(unsupportedOn)}`,
         ]),
     ...(pendingOn.length === 0
       ? []
       : [
-          `These nodes have not confirmed the change, and will apply it automatically: ${truncateList(pendingOn, MAX_NODES_SHOWN).join(", ")}`,
+          `These nodes have not confirmed the change, and will apply it automatically: ${formatList(pendingOn)}`,
           ...(action === "delete" ? [] : [`For details, run: dcos-net network inspect ${network.name}`]),
         ]),
   ]);

@@ -9,7 +9,7 @@ import type { Enforcement } from "../../facts/kinds/node.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
@@ -233,7 +233,7 @@ export class PolicyReconciler {
 
 function describeUnenforced(workloads: readonly Workload[]): Enforcement["problem"] {
   if (workloads.length === 0) return undefined;
-  const names = truncateList(workloads.map(({ name, id }) => name ?? id).sort(), MAX_LISTED_TASKS).join(", ");
+  const names = formatList(workloads.map(({ name, id }) => name ?? id).sort(), MAX_LISTED_TASKS);
   return {
     cause: `policies are enforced only on overlays, and these selected tasks are on another network: ${names}`,
     remedy: "move the tasks to an overlay, or add `network` to the selectors of the policies",

@@ -3,7 +3,7 @@ import { DNS_STATE } from "../../dns/agent/state.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { L7_STATE, TLS_STATE } from "../../l7lb/agent/state.ts";
 import type { CertificateReport } from "../../l7lb/tls/report.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import { OVERLAY_STATE } from "../../overlay/agent/state.ts";
 import type { Change } from "./history.ts";
 
@@ -67,7 +67,7 @@ export class LocalChanges {
     const before = this.#certificates;
     this.#certificates = this.#indexCertificates();
     const describe = ({ file, names }: CertificateReport, verb: string, condition: Change["condition"]): Change => {
-      const text = `${verb} (${truncateList(names, MAX_LISTED_OBJECTS).join(", ") || "no hostname"})`;
+      const text = `${verb} (${formatList(names, MAX_LISTED_OBJECTS) || "no hostname"})`;
       return { kind: "certificate", object: `Certificate ${file}`, text, link: "l7", where: this.#where, condition };
     };
     for (const [file, certificate] of this.#certificates) {

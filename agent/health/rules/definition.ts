@@ -1,4 +1,4 @@
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const MAX_SHOWN = 5;
@@ -51,7 +51,7 @@ export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] 
       if (records.length === 0) return;
       yield {
         object: "cluster definition",
-        cause: `this release cannot interpret these records: ${truncateList(records, MAX_SHOWN).join(", ")}`,
+        cause: `this release cannot interpret these records: ${formatList(records, MAX_SHOWN)}`,
         remedy: "upgrade this node to the newest release in the cluster",
       };
     },

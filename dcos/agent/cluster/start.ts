@@ -13,7 +13,7 @@ import { formatIp } from "../../../lib/address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import type { MigrationRequest, MigrationStatus } from "../../api/migration.ts";
 import { describeRefreshFailure } from "../findings.ts";
@@ -23,7 +23,6 @@ import { LIST_HOSTS, readAgents, readInventory } from "./inventory.ts";
 import { buildMigrationStatus } from "./status.ts";
 
 const POLL_MS = 2000;
-const MAX_HOSTS_SHOWN = 10;
 
 export type MigrationOptions = Pick<FeatureContext, "config" | "state" | "clock" | "log" | "retries"> & {
   readonly source: ClusterSource;
@@ -124,7 +123,7 @@ export class Migration implements RunningFeature {
     if (publisher !== undefined) source.dcos?.publishPublisherState(publisher.state);
     const failure = MIGRATION_STATE.read(state)?.refreshFailure;
     source.dcos?.publishRefreshFailure(failure && describeRefreshFailure(failure));
-    const hosts = truncateList(this.#listCutOffHosts(), MAX_HOSTS_SHOWN).join(", ");
+    const hosts = formatList(this.#listCutOffHosts());
     const problem =
       `the DC/OS daemon started on ${hosts} after \`dcos-net migrate finish\`, so these hosts have no overlay routes and their ` +
       "overlay tasks are not used; run `dcos-net migrate apply` on each of them";
@@ -151,7 +150,7 @@ export function storeEarlyHosts(definition: ClusterDefinition, { hosts }: Pick<M
 
 function requireMigrated({ hosts, problems }: MigrationStatus, tried: string): void {
   const blocking = hosts.flatMap(({ address, state, blocksFinish }) => (blocksFinish ? `${address} (${state})` : []));
-  const list = truncateList(blocking, MAX_HOSTS_SHOWN).join(", ");
+  const list = formatList(blocking);
   const reasons = [...problems, ...(list === "" ? [] : [`these hosts may still need the publishers: ${list}`])];
   if (reasons.length === 0) return;
   const remedy = "follow the steps in `dcos-net migrate status`, or pass --force; nothing was changed";

@@ -1,5 +1,5 @@
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import { EXECUTOR_REMEDY } from "../../../lib/mesos-agent-port.ts";
 
 const MAX_NAMES_SHOWN = 5;
@@ -28,7 +28,7 @@ export const MESOS_EXECUTOR_RULES: readonly DiagnosisRule<MesosContainerObservat
       }
       if (deniedExecutors.length > 0) {
         yield {
-          object: `executor of ${truncateList(deniedExecutors, MAX_NAMES_SHOWN).join(", ")}`,
+          object: `executor of ${formatList(deniedExecutors, MAX_NAMES_SHOWN)}`,
           cause: "an egress policy recently refused a connection to the Mesos agent",
           remedy: EXECUTOR_REMEDY,
           impact: "an executor that cannot reach its Mesos agent can neither report nor stop its task",

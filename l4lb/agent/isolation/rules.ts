@@ -1,8 +1,6 @@
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
-import { truncateList } from "../../../lib/log.ts";
-
-const MAX_NAMES_SHOWN = 10;
+import { formatList } from "../../../lib/log.ts";
 
 /** The state of isolation in a cluster that has an isolated overlay. */
 export interface IsolationObservation {
@@ -39,7 +37,7 @@ export interface IsolationObservations {
   readonly isolation?: IsolationObservation | undefined;
 }
 
-const formatNames = (names: readonly string[]): string => truncateList(names, MAX_NAMES_SHOWN).join(", ");
+const formatNames = (names: readonly string[]): string => formatList(names);
 
 export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = [
   {

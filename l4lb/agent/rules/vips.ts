@@ -1,7 +1,7 @@
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule, RuleMatch } from "../../../agent/health/rule.ts";
 import { isHostUp, type ReachObservations, type UnreachableNode } from "../../../agent/health/unreachable.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 
 const MAX_NODES_SHOWN = 3;
 
@@ -128,10 +128,10 @@ function diagnoseKeptBackends(
   missing: readonly UnreachableNode[],
 ): Omit<RuleMatch, "object"> {
   const observed = nodes.map((id) => missing.find(({ node }) => node === id));
-  const names = truncateList(
+  const names = formatList(
     nodes.map((id, index) => observed[index]?.name ?? id),
     MAX_NODES_SHOWN,
-  ).join(", ");
+  );
   const [noun, verb] = nodes.length === 1 ? ["node", "does"] : ["nodes", "do"];
   const remedy = `see the findings for ${noun} ${names}, or start a task on another node`;
   if (observed.every((node) => node !== undefined && (node.isUnprobed || isHostUp(node) === false)))

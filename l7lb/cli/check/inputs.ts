@@ -3,7 +3,7 @@ import { join } from "node:path";
 import { parseFileContent, syntaxForPath } from "../../../lib/document.ts";
 import { decodeText } from "../../../lib/encoding.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import { readWhole } from "../../../lib/stream.ts";
 import { readTextFile } from "../../../lib/text-file.ts";
 import { type FoundDefinition, findDefinitions } from "../../check/definitions.ts";
@@ -90,7 +90,7 @@ function parseInput(bytes: Uint8Array, source: string, mayBeUnrelated: boolean):
   if (unrecognized.length === 0) return { definitions, errors: [], ignored: [] };
   const isRelated = definitions.length > 0 || RELATED.test(decodeText(bytes));
   if (mayBeUnrelated && !isRelated) return { definitions, errors: [], ignored: [source] };
-  const places = truncateList(unrecognized, 5).join(", ");
+  const places = formatList(unrecognized, 5);
   const expected = 'expected a Marathon application, pod or group with an "id", or an Edge-LB pool with a "name"';
   return {
     definitions,

@@ -12,7 +12,7 @@ import { ignoresOverlay, publishedContainers } from "../../../cluster/published-
 import { type Family, formatPrefix, hostPrefix, parseIp, parsePrefix, tryParseIp } from "../../../lib/address.ts";
 import { formatCount } from "../../../lib/count.ts";
 import { NetError } from "../../../lib/error.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import { pollUntil } from "../../../lib/poll.ts";
 import { splitWords } from "../../../lib/words.ts";
 import type { EnsureRequest, NetworkRequest, NetworkResult } from "../../api/networks.ts";
@@ -27,7 +27,6 @@ import { requireUnusedAddresses } from "./static-addresses.ts";
 const STEP_TIMEOUT_MS = 6000;
 /** A request that has waited this long is rejected, so that it cannot take effect after its client has given up. */
 const MAX_QUEUE_MS = 12_000;
-const MAX_NODES_SHOWN = 10;
 const VERBS = { create: "create", ensure: "create", update: "update", delete: "remove" } as const;
 const DCOS_REMEDY =
   "change dcos_overlay_network in the DC/OS config.yaml; the cluster applies the change automatically";
@@ -247,7 +246,7 @@ export class NetworkChanges {
     });
     if (obstacles.length > 0) {
       const remedy = "remove the containers first; if a node is permanently gone, run `dcos-net node forget NODE`";
-      throw new NetError("busy", { tried, said: truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", "), remedy });
+      throw new NetError("busy", { tried, said: formatList(obstacles.sort()), remedy });
     }
     // The agents do not manage a project's Docker networks, which may have stopped containers.
     const project = this.#registry(tried).network.overlays.find((overlay) => overlay.name === name)?.project;
@@ -255,7 +254,7 @@ export class NetworkChanges {
     if (project === undefined || hosts.length === 0 || force === true) return new Set(counts.keys());
     throw new NetError("busy", {
       tried,
-      said: `project ${project} still has its Docker network on ${truncateList(hosts.sort(), MAX_NODES_SHOWN).join(", ")}`,
+      said: `project ${project} still has its Docker network on ${formatList(hosts.sort())}`,
       remedy: "run `docker compose down` on these nodes first, or pass --force",
     });
   }
@@ -270,7 +269,7 @@ export class NetworkChanges {
     if (obstacles.length === 0) return;
     throw new NetError("busy", {
       tried,
-      said: `Docker cannot add an address family to a network that is in use: ${truncateList(obstacles.sort(), MAX_NODES_SHOWN).join(", ")}`,
+      said: `Docker cannot add an address family to a network that is in use: ${formatList(obstacles.sort())}`,
       remedy: "stop the containers first, or pass --force to delay the change on each node until its containers stop",
     });
   }

@@ -1,8 +1,6 @@
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
-import { truncateList } from "../../../lib/log.ts";
-
-const MAX_NODES_SHOWN = 10;
+import { formatList } from "../../../lib/log.ts";
 
 export interface NetworkObservation {
   /** The entries of overlay_network_file that are not in effect. `problem` is set if the leader rejected them. */
@@ -49,7 +47,7 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
       if (names.length === 0) return;
       yield {
         object: "closed networks",
-        cause: `these nodes run an older release and cannot use closed networks: ${truncateList(names, MAX_NODES_SHOWN).join(", ")}`,
+        cause: `these nodes run an older release and cannot use closed networks: ${formatList(names)}`,
         remedy: "upgrade the nodes",
       };
     },
@@ -61,7 +59,7 @@ export const NETWORK_RULES: readonly DiagnosisRule<NetworkObservations>[] = [
       for (const { address, holders } of networks?.duplicates ?? []) {
         yield {
           object: `address ${address}`,
-          cause: `several containers have this static address: ${truncateList(holders, MAX_NODES_SHOWN).join(", ")}; these nodes reach their own container, and other nodes reach the first one`,
+          cause: `several containers have this static address: ${formatList(holders)}; these nodes reach their own container, and other nodes reach the first one`,
           remedy: "stop all but one of the containers",
         };
       }

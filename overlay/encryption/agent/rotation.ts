@@ -1,7 +1,7 @@
 import * as v from "valibot";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { NetError } from "../../../lib/error.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import { sleep } from "../../../lib/poll.ts";
 import type { KeyRotation, KeyRotationRequest } from "../api/encryption.ts";
 import type { EncryptionStatus } from "../status.ts";
@@ -11,7 +11,6 @@ import type { OwnKey } from "./own-key.ts";
 
 const HANDSHAKE_WAIT_MS = 20_000;
 const POLL_INTERVAL_MS = 200;
-const MAX_NAMES_SHOWN = 10;
 
 export const ROTATE_KEY = defineMethod({
   name: "encryption.rotate",
@@ -35,7 +34,7 @@ export async function requestRotation(
   // A host whose agent is stopped still carries traffic, but does not receive the new key.
   const absent = nodes.flatMap(({ name, alive, publicKey }) => (alive || publicKey === undefined ? [] : name));
   if (absent.length > 0 && !force) {
-    const names = truncateList(absent, MAX_NAMES_SHOWN).join(", ");
+    const names = formatList(absent);
     const said = `these nodes are unreachable, and could not use the new key until their agents return: ${names}`;
     throw new NetError("unavailable", { tried, said, remedy: "start these nodes, or pass --force" });
   }

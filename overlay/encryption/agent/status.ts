@@ -4,7 +4,7 @@ import type { KeyRefusal, VerifiedKeys } from "../../../cluster/encryption/peer-
 import { supportsEncryption } from "../../../cluster/encryption/support.ts";
 import type { NodeBody } from "../../../facts/fact.ts";
 import { compareText } from "../../../lib/compare-text.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import type { EncryptionProblem, EncryptionReport, PeerReport } from "../model.ts";
 import type { EncryptionStatus, NodeEncryptionStatus, PeerEncryption, PeerReason } from "../status.ts";
 import type { EncryptionContext } from "./context.ts";
@@ -125,7 +125,7 @@ function findObstacle(
     return { cause: `${name} has not set up WireGuard yet`, remedy, isLasting: !alive };
   }
   if (!alive || unencrypted.length === 0) return undefined;
-  const peers = truncateList(unencrypted.map(nameOf), MAX_NAMES_SHOWN).join(", ");
+  const peers = formatList(unencrypted.map(nameOf), MAX_NAMES_SHOWN);
   return { cause: `${name} does not reach ${peers} through WireGuard`, remedy: allowPort(setting), isLasting: false };
 }
 

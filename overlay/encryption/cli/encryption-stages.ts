@@ -1,7 +1,7 @@
 import type { EncryptionMode } from "../../../cluster/definition/kinds/encryption.ts";
 import type { Clock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList, truncateList } from "../../../lib/log.ts";
 import type { ModeRequest } from "../api/encryption.ts";
 import { type EncryptionStatus, type NodeEncryptionStatus, requireNoObstacles } from "../status.ts";
 
@@ -122,5 +122,5 @@ export function describeExceptions({ mode, nodes }: EncryptionStatus): string[] 
 
 function listNames(nodes: readonly NodeEncryptionStatus[]): string {
   const names = nodes.map(({ name }) => name);
-  return truncateList(names, MAX_NAMES_SHOWN).join(", ");
+  return formatList(names);
 }

@@ -11,7 +11,7 @@ import { leasesForInterface } from "../../../ipam/lease.ts";
 import type { Link } from "../../../kernel/kernel.ts";
 import { readPeerMac } from "../../../kernel/link-netns.ts";
 import { isCanaryLink } from "../../../lib/canary.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 import type { NetworkGuard } from "../../../lib/network-guard.ts";
 import { isOverlayBridge } from "../bridges.ts";
 
@@ -78,7 +78,7 @@ export class PortGuard {
       "bind the addresses of running containers",
       unbound.length === 0
         ? undefined
-        : `the addresses behind bridge port ${truncateList(unbound, MAX_LISTED).join(", ")} are unknown: restart those containers`,
+        : `the addresses behind bridge port ${formatList(unbound, MAX_LISTED)} are unknown: restart those containers`,
       "those containers can use the addresses of their neighbors",
     );
   }

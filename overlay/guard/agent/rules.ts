@@ -1,6 +1,6 @@
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
 import { StateSlot } from "../../../agent/http/state-slot.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 
 const MAX_LISTED = 5;
 
@@ -17,7 +17,7 @@ export const TUNNEL_FILTER_RULES: readonly DiagnosisRule<TunnelFilterObservation
       if (sources.length === 0) return;
       yield {
         object: "VXLAN filter",
-        cause: `this node recently dropped VXLAN packets from addresses of no known member: ${truncateList(sources, MAX_LISTED).join(", ")}`,
+        cause: `this node recently dropped VXLAN packets from addresses of no known member: ${formatList(sources, MAX_LISTED)}`,
         remedy: "if a member sends from such an address, add the address to the setting vxlan_extra_sources",
       };
     },

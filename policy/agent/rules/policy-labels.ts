@@ -1,6 +1,6 @@
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
-import { truncateList } from "../../../lib/log.ts";
+import { formatList } from "../../../lib/log.ts";
 
 const MAX_SHOWN = 5;
 
@@ -17,7 +17,7 @@ export const POLICY_LABEL_RULES: readonly DiagnosisRule<PolicyLabelObservations>
     *find({ truncatedLabels: tasks = [] }) {
       if (tasks.length === 0) return;
       yield {
-        object: `${tasks.length === 1 ? "task" : "tasks"} ${truncateList(tasks, MAX_SHOWN).join(", ")}`,
+        object: `${tasks.length === 1 ? "task" : "tasks"} ${formatList(tasks, MAX_SHOWN)}`,
         subjects: subjectsOf("task", ...tasks.slice(0, MAX_SHOWN)),
         cause: "some labels or groups exceed the limits, so network policies cannot select by them",
         remedy:
