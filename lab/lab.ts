@@ -1,7 +1,7 @@
 import { readdirSync } from "node:fs";
 import type { Output } from "../agent/cli/output.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { NetError } from "../lib/error.ts";
+import { NetError, tryOr } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { readText } from "../lib/text-file.ts";
 import { type LabLayout, labLayout, type NodeLayout, nodeLayout } from "./layout.ts";
@@ -34,11 +34,7 @@ export interface Lab {
 
 /** Returns the sorted names of all labs, including partially created labs. */
 export function listLabNames(root: string): string[] {
-  try {
-    return readdirSync(root).sort();
-  } catch {
-    return [];
-  }
+  return tryOr(() => readdirSync(root).sort(), []);
 }
 
 /** Opens a lab. Throws `not-found` with a list of existing labs, or `unavailable` if its startup is incomplete. */
@@ -64,11 +60,7 @@ export function openLab(root: string, name: string): Lab {
 }
 
 function readRecord(layout: LabLayout): LabRecord | undefined {
-  try {
-    return JSON.parse(readText(layout.record) ?? "") as LabRecord;
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => JSON.parse(readText(layout.record) ?? "") as LabRecord, undefined);
 }
 
 /** Finds a host by number (`2`) or name (`n2`). Throws `not-found`. */

@@ -70,3 +70,12 @@ export function asNetError(error: unknown): NetError {
   if (error instanceof NetError) return error;
   throw error;
 }
+
+/** Returns the result of a synchronous `action`, or `fallback` if the action throws. */
+export function tryOr<T, F = T>(action: () => T, fallback: F): T | F {
+  try {
+    return action();
+  } catch {
+    return fallback;
+  }
+}

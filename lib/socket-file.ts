@@ -1,5 +1,5 @@
 import { chmodSync, renameSync, rmSync, statSync } from "node:fs";
-import { messageOf, NetError } from "./error.ts";
+import { messageOf, NetError, tryOr } from "./error.ts";
 
 /** A server that listens on a Unix socket. */
 export interface SocketFile<Server> {
@@ -42,9 +42,5 @@ export function listenAt<Server extends { stop(closeActive: boolean): unknown }>
 }
 
 function inodeOf(path: string): bigint | undefined {
-  try {
-    return statSync(path, { bigint: true }).ino;
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => statSync(path, { bigint: true }).ino, undefined);
 }

@@ -1,6 +1,7 @@
 import { randomInt } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { join } from "node:path";
+import { tryOr } from "../lib/error.ts";
 import { dockerProblem, listCgroups, withImage } from "./demo-docker.ts";
 import { showL7 } from "./demo-l7.ts";
 import { type DemoTools, showVip } from "./demo-vip.ts";
@@ -287,11 +288,7 @@ const namespaces = new Map<number, string | undefined>();
 const linksBefore = ownLinks();
 
 function namespaceOf(pid: number): string | undefined {
-  try {
-    return readlinkSync(`/proc/${pid}/ns/net`);
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => readlinkSync(`/proc/${pid}/ns/net`), undefined);
 }
 
 function ownLinks(): string[] {

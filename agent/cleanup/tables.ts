@@ -5,6 +5,7 @@ import { CONTAINER_TABLES } from "../../firewall/tables.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import { tryOr } from "../../lib/error.ts";
 import { formatCount } from "../cli/output.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
@@ -50,9 +51,5 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
 
 /** Returns a table's structure, or undefined if the table does not exist or nftables is unavailable. */
 export function readTableOutline(kernel: Kernel, family: string, table: string): NftOutline | undefined {
-  try {
-    return kernel.nftables.outline(family, table);
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => kernel.nftables.outline(family, table), undefined);
 }

@@ -1,5 +1,6 @@
 import { readdirSync, readFileSync, readlinkSync } from "node:fs";
 import { formatIp, tryParseIp } from "../../lib/address.ts";
+import { tryOr } from "../../lib/error.ts";
 import { parseSocketTable } from "./socket-table.ts";
 
 /**
@@ -27,20 +28,12 @@ function findSocketInodes(table: string, address: string, port: number): string[
 function hasSocket(pid: string, inodes: ReadonlySet<string>): boolean {
   try {
     return readdirSync(`/proc/${pid}/fd`).some((fd) => {
-      const [, inode = ""] = /^socket:\[(\d+)\]$/.exec(tryReadLink(`/proc/${pid}/fd/${fd}`)) ?? [];
+      const [, inode = ""] = /^socket:\[(\d+)\]$/.exec(tryOr(() => readlinkSync(`/proc/${pid}/fd/${fd}`), "")) ?? [];
       return inodes.has(inode);
     });
   } catch {
     // The process has exited, or access was denied.
     return false;
-  }
-}
-
-function tryReadLink(path: string): string {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return "";
   }
 }
 
@@ -59,11 +52,7 @@ export function parseSystemdUnit(cgroups: string): string | undefined {
 }
 
 function readLines(path: string): string[] {
-  try {
-    return readFileSync(path, "utf8").split("\n").slice(0, 65_536);
-  } catch {
-    return [];
-  }
+  return tryOr(() => readFileSync(path, "utf8").split("\n").slice(0, 65_536), []);
 }
 
 /** The process that is bound to a port. */

@@ -1,5 +1,6 @@
 import { closeSync, readlinkSync } from "node:fs";
 import { openHeartbeat } from "../../kernel/heartbeat.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { executable } from "./self.ts";
 import { listBoundSockets } from "./socket-table.ts";
@@ -86,10 +87,6 @@ export function findOwnSockets(files: Files, ports: readonly number[]): OwnSocke
 }
 
 function readDescriptorLink(name: string): string {
-  try {
-    return readlinkSync(`/proc/self/fd/${name}`);
-  } catch {
-    // The descriptor has been closed since the directory was listed.
-    return "";
-  }
+  // The descriptor may have been closed since the directory was listed.
+  return tryOr(() => readlinkSync(`/proc/self/fd/${name}`), "");
 }

@@ -1,5 +1,6 @@
 import * as v from "valibot";
 import { formatCount } from "../../lib/count.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { encodeRecord, hashText, recordSchema } from "./record.ts";
 import { type DefinitionReader, RecordSet } from "./record-set.ts";
@@ -63,9 +64,5 @@ export function formatDefinitionFile({ records, hasSynced }: DefinitionFile): st
 }
 
 function parseLine<T>(schema: v.GenericSchema<unknown, T>, line: string): T | undefined {
-  try {
-    return v.parse(schema, JSON.parse(line));
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => v.parse(schema, JSON.parse(line)), undefined);
 }

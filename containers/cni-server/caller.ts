@@ -1,4 +1,5 @@
 import { readFileSync, readlinkSync } from "node:fs";
+import { tryOr } from "../../lib/error.ts";
 
 /** The /proc/PID entries that determine how a process resolves interface names, paths and PIDs. */
 const NAMESPACE_LINKS = ["ns/net", "ns/mnt", "ns/pid", "root"];
@@ -8,11 +9,7 @@ const NAMESPACE_LINKS = ["ns/net", "ns/mnt", "ns/pid", "root"];
  * namespace.
  */
 export function readNamespaces(pid: number): readonly string[] | undefined {
-  try {
-    return NAMESPACE_LINKS.map((name) => readlinkSync(`/proc/${pid}/${name}`));
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => NAMESPACE_LINKS.map((name) => readlinkSync(`/proc/${pid}/${name}`)), undefined);
 }
 
 /**
@@ -29,9 +26,8 @@ export function compareNamespaces(pid: number, own: readonly string[] | undefine
 
 /** Returns the cgroup path of a process, which contains the name of its systemd unit. */
 export function readCgroup(pid: number): string {
-  try {
-    return /^\d+:(?:name=systemd)?:([!-~]{1,200})/m.exec(readFileSync(`/proc/${pid}/cgroup`, "utf8"))?.[1] ?? "unknown";
-  } catch {
-    return "unknown";
-  }
+  return tryOr(
+    () => /^\d+:(?:name=systemd)?:([!-~]{1,200})/m.exec(readFileSync(`/proc/${pid}/cgroup`, "utf8"))?.[1] ?? "unknown",
+    "unknown",
+  );
 }

@@ -4,6 +4,7 @@ import type { Config } from "../../agent/config/config.ts";
 import { executable } from "../../agent/host/self.ts";
 import { SERVER_NAME } from "../../cni/names.ts";
 import { RELAY_SOCKET } from "../../cni/relay/wire.ts";
+import { tryOr } from "../../lib/error.ts";
 import { builtInRelay } from "../cni-install.ts";
 import type { CniServerStatus } from "./rules.ts";
 import type { ServerProcess } from "./supervisor.ts";
@@ -61,9 +62,5 @@ export function spawnCniServer(onStatus: (status: CniServerStatus) => void): Ser
 }
 
 function isSuspended(pid: number): boolean {
-  try {
-    return /\) T [^)]*$/.test(readFileSync(`/proc/${pid}/stat`, "latin1"));
-  } catch {
-    return false;
-  }
+  return tryOr(() => /\) T [^)]*$/.test(readFileSync(`/proc/${pid}/stat`, "latin1")), false);
 }

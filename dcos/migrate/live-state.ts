@@ -3,6 +3,7 @@ import type { OverlayNetwork } from "../../cluster/allocation/network.ts";
 import { bridgeName } from "../../cluster/networks/subnet.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatPrefix, tryParseIp } from "../../lib/address.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { readTextFile } from "./dcos-files.ts";
 
@@ -93,10 +94,6 @@ function countHostPorts(kernel: Kernel, bridges: readonly string[]): number {
 }
 
 function countServices(kernel: Kernel): number {
-  try {
-    return kernel.ipvs.services().length;
-  } catch {
-    // The kernel does not support IPVS.
-    return 0;
-  }
+  // The kernel may not support IPVS.
+  return tryOr(() => kernel.ipvs.services().length, 0);
 }

@@ -3,6 +3,7 @@ import { parseDocument } from "yaml";
 import { readConfig } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { readDocument, syntaxForPath } from "../../lib/document.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { readTextFile } from "./dcos-files.ts";
 import { type Journal, type JournalNotes, readPermissions, type SettingValues, writeFile } from "./journal.ts";
@@ -82,7 +83,7 @@ export async function restoreSettings(
   const [original, current] = [journal.original(target), readTextFile(files, target)];
   if (original === undefined || current === undefined || current === original) return;
   const { derived = {}, unverified = {} } = journal.notes;
-  const present = tryParseSettings(current, path);
+  const present = tryOr(() => parseSettings(current, path), undefined);
   if (present === undefined) {
     await journal.backUp(target, report);
     return journal.revert(target);
@@ -126,12 +127,4 @@ function hasPassword(settings: GivenSettings): boolean {
 
 function parseSettings(text: string | undefined, path: string): SettingValues {
   return text === undefined ? {} : { ...(readDocument(text, syntaxForPath(path)).value as SettingValues) };
-}
-
-function tryParseSettings(text: string, path: string): SettingValues | undefined {
-  try {
-    return parseSettings(text, path);
-  } catch {
-    return undefined;
-  }
 }

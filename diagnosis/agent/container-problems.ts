@@ -5,6 +5,7 @@ import type { Task } from "../../facts/task.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
+import { tryOr } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { readText } from "../../lib/text-file.ts";
 import { diagnoseListener, type ExpectedEndpoint } from "../listening.ts";
@@ -165,9 +166,5 @@ const MAX_LEASE_BYTES = 4096;
 
 /** Reads the container ID from the first line of a lease file. */
 function readLeaseHolder(path: string): string | undefined {
-  try {
-    return readText(path, MAX_LEASE_BYTES)?.split(/\r?\n/, 1)[0];
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => readText(path, MAX_LEASE_BYTES)?.split(/\r?\n/, 1)[0], undefined);
 }

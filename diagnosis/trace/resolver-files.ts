@@ -1,6 +1,7 @@
 import { readlinkSync } from "node:fs";
 import { basename, dirname, join } from "node:path";
 import { listActiveNetns, netnsIdentity } from "../../agent/host/process.ts";
+import { tryOr } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";
 
 const MAX_FILE_BYTES = 4 << 20;
@@ -64,19 +65,11 @@ export function resolveInRoot(root: string, path: string): string {
   let links = 0;
   for (let part = pending.shift(); part !== undefined; part = pending.shift()) {
     const next = join(resolved, part);
-    const target = next === "/" ? undefined : tryReadLink(join(root, next));
+    const target = next === "/" ? undefined : tryOr(() => readlinkSync(join(root, next)), undefined);
     if (target === undefined) resolved = next;
     else if (++links > MAX_SYMLINKS) return "";
     else pending.unshift(...target.split("/"));
     if (target?.startsWith("/")) resolved = "/";
   }
   return join(root, resolved);
-}
-
-function tryReadLink(path: string): string | undefined {
-  try {
-    return readlinkSync(path);
-  } catch {
-    return undefined;
-  }
 }

@@ -1,3 +1,4 @@
+import { tryOr } from "../../lib/error.ts";
 import { redactPasswords } from "../../lib/zookeeper-url.ts";
 import { type MesosDnsConfig, redactConfig } from "./config.ts";
 import type { MesosRecord, MesosRecords, TaskRecords } from "./records.ts";
@@ -108,11 +109,7 @@ function normalizeName(requestedName: string): string {
 
 /** Percent-decodes a path segment. Returns malformed input unchanged. */
 function decodePathSegment(text: string): string {
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return tryOr(() => decodeURIComponent(text), text);
 }
 
 function buildEnumeration(tasks: readonly TaskRecords[]): unknown {

@@ -2,6 +2,7 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { ScratchNamespaces } from "../../kernel/scratch-namespaces.ts";
 import { SERVER, SERVER_PORT, TrialNetwork } from "../../kernel/trial-network.ts";
 import { parseIp } from "../../lib/address.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";
 import type { Dataplane } from "../dataplane.ts";
 
@@ -44,9 +45,5 @@ export function tryDataplane(network: TrialNetwork, open: (kernel: Kernel) => Da
  * still work.
  */
 function tryCreateNetwork(scratch: ScratchNamespaces): TrialNetwork | undefined {
-  try {
-    return new TrialNetwork(scratch);
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => new TrialNetwork(scratch), undefined);
 }

@@ -1,5 +1,5 @@
 import { type Dirent, readdirSync, type Stats, statSync } from "node:fs";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { hasCertificateExtension } from "../tls/file-names.ts";
@@ -91,11 +91,7 @@ function statSignature(stat: Stats | undefined): string {
 
 /** Returns undefined for a missing file, or a dangling or circular symlink. Reading the file reports the cause. */
 function tryStat(path: string): Stats | undefined {
-  try {
-    return statSync(path, { throwIfNoEntry: false });
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => statSync(path, { throwIfNoEntry: false }), undefined);
 }
 
 export function readContent(path: string): FileContent {

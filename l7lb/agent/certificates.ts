@@ -1,7 +1,7 @@
 import { readFileSync } from "node:fs";
 import { watchDirectory } from "../../facts/sources/file-watch.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { messageOf, NetError, tryOr } from "../../lib/error.ts";
 import type { IgnoredInputs } from "../../lib/l7-inputs.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Services } from "../../lib/services.ts";
@@ -76,7 +76,9 @@ export class RunningCertificates {
       clock,
       check: (file) => checkConfigFile(haproxy, file),
       isUsed: (path) =>
-        files.list(stateDir).some((pool) => readTextOrEmpty(`${stateDir}/${pool}/haproxy.cfg`).includes(path)),
+        files
+          .list(stateDir)
+          .some((pool) => tryOr(() => readFileSync(`${stateDir}/${pool}/haproxy.cfg`, "utf8"), "").includes(path)),
     });
     this.#loop = startLoop({
       run: () => this.#load(),
@@ -192,13 +194,5 @@ export class RunningCertificates {
       else this.#options.log.warn("certificate with a problem", { file, problem, remedy });
     }
     this.#loggedProblems = texts;
-  }
-}
-
-function readTextOrEmpty(path: string): string {
-  try {
-    return readFileSync(path, "utf8");
-  } catch {
-    return "";
   }
 }

@@ -4,6 +4,7 @@ import type { FeatureContext } from "../../agent/feature.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { BindingSource } from "../../lib/bindings.ts";
 import type { Clock } from "../../lib/clock.ts";
+import { tryOr } from "../../lib/error.ts";
 import { Balancer } from "../balancer.ts";
 import { Control } from "../control.ts";
 import { createSocketSender } from "../control-socket.ts";
@@ -131,9 +132,5 @@ export async function checkPool(options: EnvironmentOptions, pool: Pool): Promis
 }
 
 function hasIpv6(): boolean {
-  try {
-    return readdirSync("/proc/sys/net/ipv6/conf").length > 0;
-  } catch {
-    return false;
-  }
+  return tryOr(() => readdirSync("/proc/sys/net/ipv6/conf").length > 0, false);
 }
