@@ -10,6 +10,7 @@ import type { ViewDelta } from "../facts/view.ts";
 import type { Cancel } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
+import { ProblemRegistry } from "../lib/problems.ts";
 import type { Services } from "../lib/services.ts";
 import { MesosAuthority } from "./mesos-authority.ts";
 import type { NodeFacts } from "./node-facts.ts";
@@ -79,7 +80,7 @@ export class TaskSources {
   #scannedAt = Number.NEGATIVE_INFINITY;
   /** True if a source has delivered a full task list since the last scan for stale facts. */
   #hasFullList = false;
-  #lastPublishError: string | undefined;
+  readonly #lastPublishError = new ProblemRegistry();
 
   constructor(options: TaskSourcesOptions) {
     this.#options = options;
@@ -207,10 +208,9 @@ export class TaskSources {
     this.#onUpdate(false);
     this.#mesos?.review();
     const problem = publisher.problem?.message;
-    if (problem !== undefined && problem !== this.#lastPublishError) {
+    if (this.#lastPublishError.note(problem)) {
       this.#options.log.error("facts not published", { waiting: publisher.waiting, problem });
     }
-    this.#lastPublishError = problem;
   }
 
   /** Returns this node's authority. No task list is declared complete while writes are pending. */

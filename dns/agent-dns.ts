@@ -6,6 +6,7 @@ import { formatEndpoint } from "../lib/endpoint.ts";
 import { messageOf } from "../lib/error.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import { ProblemRegistry } from "../lib/problems.ts";
 import type { Services } from "../lib/services.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import { type Alias, resolveLocalRecords } from "./answer.ts";
@@ -109,7 +110,7 @@ export class AgentDns {
   readonly #loop: Loop;
   readonly #unsubscribe: () => void;
   /** Current errors by operation. */
-  readonly #problems = new Map<string, string>();
+  readonly #problems = new ProblemRegistry();
   #appliedZones: readonly ForwardZone[] | undefined;
   #hasReconciled = false;
   #repairs: readonly DnsRepair[] = [];
@@ -257,16 +258,14 @@ export class AgentDns {
 
   /** Records a DNS problem, or clears it if `problem` is undefined. */
   noteProblem(operation: string, problem: string | undefined): void {
-    if (problem === undefined) this.#problems.delete(operation);
-    else this.#problems.set(operation, problem);
+    this.#problems.note(problem, operation);
   }
 
   /** Records and logs a failed operation. A repeated error is logged only once. */
   noteFailure(operation: string, error: unknown): void {
     const problem = messageOf(error);
-    if (problem !== this.#problems.get(operation))
+    if (this.#problems.note(problem, operation))
       this.#log.error("DNS not as it should be", { what: operation, problem });
-    this.#problems.set(operation, problem);
   }
 
   /** Serves reverse zones for these overlay ranges in addition to the virtual IP pools. */
@@ -368,7 +367,7 @@ export class AgentDns {
     return {
       listening: bound,
       waiting: this.#listUnbound().map(formatEndpoint),
-      problems: [...this.#problems.values()],
+      problems: this.#problems.list(),
       workers,
       fastNames: names,
       fastBytes: bytes,
@@ -443,7 +442,7 @@ export class AgentDns {
   #attempt(operation: string, action: () => void): boolean {
     try {
       action();
-      this.#problems.delete(operation);
+      this.#problems.clear(operation);
       return true;
     } catch (error) {
       this.noteFailure(operation, error);

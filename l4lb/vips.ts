@@ -10,6 +10,7 @@ import { every, scheduleWithin, WAKE_UP_MS } from "../lib/every.ts";
 import { truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
+import { ProblemRegistry } from "../lib/problems.ts";
 import type { Services } from "../lib/services.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import { combineRejections, VipReconciler } from "./apply.ts";
@@ -98,7 +99,7 @@ export class Vips implements VipReport {
   #isStopped = false;
   /** True if services may be waiting for `allowsCreation`. */
   #hasDeferredCreation = false;
-  #failure: string | undefined;
+  readonly #failure = new ProblemRegistry();
   #repairs: readonly VipRepair[] = [];
   #cancelNextPass: Cancel | undefined;
   /** Forces a full pass even if the data plane reports no drift. */
@@ -155,7 +156,7 @@ export class Vips implements VipReport {
 
   /** The current reconciliation error, if any. */
   get failure(): string | undefined {
-    return this.#failure;
+    return this.#failure.get();
   }
 
   get repairs(): readonly VipRepair[] {
@@ -244,7 +245,7 @@ export class Vips implements VipReport {
     const { created } = dataplane.prepare();
     const services = new Map(dataplane.read().map((service) => [serviceName(service), service]));
     this.request();
-    return { problem: this.#failure, missing: created, services };
+    return { problem: this.#failure.get(), missing: created, services };
   }
 
   /** Requests a full reconciliation pass. */
@@ -354,7 +355,7 @@ export class Vips implements VipReport {
     if (!this.#isSettled && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
       return runSliced(this.#loadInSteps(), clock);
     const startedAt = clock.monotonic();
-    if (this.#isPassRequested || this.#failure !== undefined || !this.#reconciler.isQuiet()) this.#reconcile();
+    if (this.#isPassRequested || this.#failure.get() !== undefined || !this.#reconciler.isQuiet()) this.#reconcile();
     else this.#scheduleNextPass(clock.monotonic() - startedAt);
   }
 
@@ -415,7 +416,7 @@ export class Vips implements VipReport {
     }
     const error = combineRejections(refused);
     if (error !== undefined) throw error;
-    this.#failure = undefined;
+    this.#failure.clear();
     this.#isPassRequested = !complete;
     const wasIdle = repaired.length === 0 && this.metrics.changes === changes;
     this.#scheduleNextPass(wasIdle ? this.metrics.lastPassMs : 0);
@@ -443,8 +444,7 @@ export class Vips implements VipReport {
   #handleFailure(error: unknown): void {
     const failure = messageOf(error);
     // Log each error once, not on every retry.
-    if (failure !== this.#failure) this.#options.log.error("virtual IPs not as they should be", { problem: failure });
-    this.#failure = failure;
+    if (this.#failure.note(failure)) this.#options.log.error("virtual IPs not as they should be", { problem: failure });
     this.#options.onChange();
   }
 

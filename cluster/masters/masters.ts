@@ -3,6 +3,7 @@ import type { OverlayRequest } from "../../facts/fact.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import { assignmentFromBody } from "../allocation/fact-body.ts";
 import type { OverlayLeader } from "../allocation/leader.ts";
 import type { MasterControl, MastersReport } from "../allocation/operations.ts";
@@ -56,7 +57,7 @@ export class Masters implements MasterControl {
   #state: "created" | "starting" | "running" | "stopped" = "created";
   #lastPass: Promise<void> = Promise.resolve();
   #cancelPass: Cancel | undefined;
-  #passProblem: string | undefined;
+  readonly #passProblem = new ProblemRegistry();
   #cancelPause: Cancel | undefined;
   /** Monotonic time since which this master has been waiting for election while no live node is the leader. */
   #leaderlessSince: number | undefined;
@@ -109,7 +110,7 @@ export class Masters implements MasterControl {
   problem(): string | undefined {
     const competingLeader = this.#leadership?.competingLeader();
     if (competingLeader === undefined)
-      return this.#leadership?.problem() ?? this.#passProblem ?? this.#electionProblem();
+      return this.#leadership?.problem() ?? this.#passProblem.get() ?? this.#electionProblem();
     return `${nodeName(this.#context.member, competingLeader)} has also acted as the leader; if this persists, select one master with \`dcos-net node promote NODE\``;
   }
 
@@ -151,9 +152,7 @@ export class Masters implements MasterControl {
     this.#lastPass = pass
       .then(() => undefined, messageOf)
       .then((problem) => {
-        if (problem !== undefined && problem !== this.#passProblem)
-          this.#context.log.error("allocations not synchronized", { problem });
-        this.#passProblem = problem;
+        if (this.#passProblem.note(problem)) this.#context.log.error("allocations not synchronized", { problem });
         if (this.#state !== "stopped") this.#onChange();
       });
     return pass;

@@ -2,6 +2,7 @@ import type { RunningFeature } from "../../agent/feature.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import type { Services } from "../../lib/services.ts";
 
 const POLL_INTERVAL_MS = 100;
@@ -33,7 +34,7 @@ export class SystemdNotifier implements RunningFeature {
   readonly #options: NotifierOptions;
   #stopPolling: Cancel | undefined;
   #stopPinging: Cancel | undefined;
-  #lastProblem: string | undefined;
+  readonly #lastProblem = new ProblemRegistry();
 
   constructor(options: NotifierOptions) {
     this.#options = options;
@@ -71,8 +72,7 @@ export class SystemdNotifier implements RunningFeature {
       return true;
     } catch (error) {
       const problem = messageOf(error);
-      if (problem !== this.#lastProblem) this.#options.log.warn("systemd notification failed", { problem });
-      this.#lastProblem = problem;
+      if (this.#lastProblem.note(problem)) this.#options.log.warn("systemd notification failed", { problem });
       return false;
     }
   }

@@ -4,6 +4,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import type { AgentDns, Handover } from "../agent-dns.ts";
 import { failoverEnvironment } from "./failover.ts";
 import { writeHandover } from "./handover.ts";
@@ -48,7 +49,7 @@ export class CrashStandby {
   #saved: readonly unknown[] | undefined = [];
   /** Identifies the guard's settings. */
   #guarded = "";
-  #problem: string | undefined;
+  readonly #problem = new ProblemRegistry();
 
   /** Call this once the agent is listening. */
   constructor(options: CrashStandbyOptions) {
@@ -98,11 +99,10 @@ export class CrashStandby {
         await this.#renewGuard(revision === undefined ? 0 : HANG_SECONDS);
       }
       this.#savedRevision = revision;
-      this.#problem = undefined;
+      this.#problem.clear();
     } catch (error) {
       const problem = messageOf(error);
-      if (problem !== this.#problem) log.warn("cannot prepare the DNS standby responder for a crash", { problem });
-      this.#problem = problem;
+      if (this.#problem.note(problem)) log.warn("cannot prepare the DNS standby responder for a crash", { problem });
     }
   }
 

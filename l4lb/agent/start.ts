@@ -15,6 +15,7 @@ import type { BindingSource } from "../../lib/bindings.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { type Log, truncateList } from "../../lib/log.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import { poolHas } from "../address.ts";
 import { chooseDataplane } from "../choose-dataplane.ts";
 import type { Dataplane, DataplaneKind } from "../dataplane.ts";
@@ -67,7 +68,7 @@ export class RunningVips implements VipState {
   readonly #cancelBindings: Cancel;
   #vips: Vips | undefined;
   #localService: Service | undefined;
-  #problem: string | undefined;
+  readonly #problem = new ProblemRegistry();
   #cancelRetry: Cancel | undefined;
   readonly #cancelWatch: Cancel | undefined;
   readonly #namesPublished = Promise.withResolvers<void>();
@@ -116,7 +117,7 @@ export class RunningVips implements VipState {
   }
 
   problem(): string | undefined {
-    return this.#vips === undefined ? this.#problem : this.#vips.failure;
+    return this.#vips === undefined ? this.#problem.get() : this.#vips.failure;
   }
 
   stopped(): ReadonlyMap<string, string> {
@@ -175,11 +176,10 @@ export class RunningVips implements VipState {
     try {
       this.#vips = this.#start();
       this.#vips.setLocalService(this.#localService);
-      this.#problem = undefined;
+      this.#problem.clear();
     } catch (error) {
       const problem = messageOf(error);
-      if (problem !== this.#problem) log.error("no virtual IPs", { problem });
-      this.#problem = problem;
+      if (this.#problem.note(problem)) log.error("no virtual IPs", { problem });
       this.#namesPublished.resolve();
       this.#cancelRetry = clock.schedule(RETRY_MS, () => this.#tryStart());
     }

@@ -8,6 +8,7 @@ import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf } from "../../lib/error.ts";
 import { readIgnoredInputs } from "../../lib/l7-inputs.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import type { Balancer } from "../balancer.ts";
 import { type CompileOptions, compile } from "../edge-lb/compile.ts";
 import { readDocument } from "../edge-lb/document.ts";
@@ -76,11 +77,11 @@ export class DocumentPool {
   /** True if the table may have missed a task update. */
   #isStale = false;
   /** The reason why the latest definition is not in effect. */
-  #rejection: string | undefined;
+  readonly #rejection = new ProblemRegistry();
   #certificateProblem: string | undefined;
   #refreshes = 0;
   /** The error of the last pass, which the loop retries. */
-  #failure: string | undefined;
+  readonly #failure = new ProblemRegistry();
 
   /** Calls `onRemoved` once the pool is deleted and its HAProxy has stopped. The object is then no longer usable. */
   constructor(name: string, dependencies: DocumentDependencies, onRemoved: () => void) {
@@ -118,7 +119,7 @@ export class DocumentPool {
 
   /** True if the pool is placed on this node, or if its HAProxy may still be running. */
   get isPresent(): boolean {
-    return this.#isPlaced || this.#serving !== undefined || this.#failure !== undefined;
+    return this.#isPlaced || this.#serving !== undefined || this.#failure.get() !== undefined;
   }
 
   update(stored: StoredPool): void {
@@ -188,7 +189,7 @@ export class DocumentPool {
     }
     await this.#save();
     this.#handled = stored;
-    this.#failure = undefined;
+    this.#failure.clear();
     if (stored?.document === undefined && stored === this.#latest) {
       void this.#loop.stop();
       this.#onRemoved();
@@ -197,11 +198,10 @@ export class DocumentPool {
 
   #handleFailure(error: unknown): void {
     const problem = messageOf(error);
-    if (problem !== this.#failure) {
+    if (this.#failure.note(problem)) {
       const fields = { name: this.#name, problem };
       this.#dependencies.log.error(this.#isPlaced ? "pool not served" : "balancer of a deleted pool not ended", fields);
     }
-    this.#failure = problem;
   }
 
   /** Serves the definition if it is placed on this node, and otherwise stops the pool. */
@@ -263,11 +263,10 @@ export class DocumentPool {
   }
 
   #setRejection(problem: string | undefined): void {
-    if (problem !== undefined && problem !== this.#rejection) {
+    if (this.#rejection.note(problem)) {
       const fields = { name: this.#name, problem };
       this.#dependencies.log.error(this.#serving === undefined ? "pool not served" : "pool update rejected", fields);
     }
-    this.#rejection = problem;
   }
 
   /** Returns a table that has no tasks yet. Throws if the definition is invalid. */
@@ -325,7 +324,7 @@ export class DocumentPool {
   async #close(): Promise<void> {
     const { files, log, reservedNames } = this.#dependencies;
     this.#isPlaced = false;
-    this.#rejection = undefined;
+    this.#rejection.clear();
     this.#certificateProblem = undefined;
     if (!this.#isClosed && !reservedNames.includes(this.#name)) {
       await this.#stopBalancer();
@@ -353,19 +352,20 @@ export class DocumentPool {
   #getState(): DefinitionState {
     // Read the store, because its change notifications are asynchronous.
     if (!Bun.deepEquals(this.#handled, this.#dependencies.source.pools.latest().get(this.#name))) return "pending";
-    if (this.#rejection !== undefined) return "rejected";
+    if (this.#rejection.get() !== undefined) return "rejected";
     return this.#balancer?.isApplied === true ? "applied" : "pending";
   }
 
   *#listProblems(): Generator<PoolProblem> {
     const object = `pool ${this.#name}`;
-    if (this.#failure !== undefined) {
-      yield { object, problem: this.#failure, remedy: "check the agent log; the agent retries automatically" };
+    const failure = this.#failure.get();
+    if (failure !== undefined) {
+      yield { object, problem: failure, remedy: "check the agent log; the agent retries automatically" };
     }
-    if (this.#rejection !== undefined) {
+    if (this.#rejection.get() !== undefined) {
       const isFallback = this.#serving !== undefined && this.#serving.document !== this.#handled?.document;
       const prefix = isFallback ? "the update was rejected, and the previous definition remains in effect: " : "";
-      yield { object, problem: `${prefix}${this.#rejection}`, remedy: DEFINITION_REMEDY };
+      yield { object, problem: `${prefix}${this.#rejection.get()}`, remedy: DEFINITION_REMEDY };
     }
     if (this.#certificateProblem !== undefined) {
       yield { object, problem: this.#certificateProblem, remedy: `restore the certificate, or ${DEFINITION_REMEDY}` };

@@ -12,6 +12,7 @@ import { Deferred } from "../../../lib/deferred.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
+import { ProblemRegistry } from "../../../lib/problems.ts";
 import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
@@ -44,7 +45,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
   readonly #addresses = new Set<string>();
   #overlay: AppliedOverlay | undefined;
   #current: { site: CanarySite; readonly checks: CanaryChecks } | undefined;
-  #problem: string | undefined;
+  readonly #problem = new ProblemRegistry();
   readonly #extraRound = new Deferred(() => this.#runRound());
   #mayHaveLeftovers = true;
 
@@ -112,7 +113,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
   }
 
   problem(): string | undefined {
-    return this.#problem;
+    return this.#problem.get();
   }
 
   stop(): void {
@@ -130,7 +131,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
     try {
       const wasAttached = this.#current;
       this.#reconcile();
-      this.#problem = undefined;
+      this.#problem.clear();
       if (this.#current === undefined) return;
       // The new link and the virtual IP need a moment.
       if (this.#current !== wasAttached) this.#requestRound();
@@ -138,8 +139,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
         this.#current.checks.runRound(this.#current.site, Math.floor(clock.now() / ROUND_MS));
     } catch (error) {
       const problem = messageOf(error);
-      if (problem !== this.#problem) log.warn("canary failed", { problem });
-      this.#problem = problem;
+      if (this.#problem.note(problem)) log.warn("canary failed", { problem });
       this.#monitor.reset(problem);
     }
   }

@@ -4,6 +4,7 @@ import { readTimedSet } from "../../../kernel/nft/timed-set.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf, NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
+import { ProblemRegistry } from "../../../lib/problems.ts";
 import { DENIAL_LISTENERS } from "../../api/policies.ts";
 import type { AuditObservation } from "../../api/policy-audit.ts";
 import { DenialLog } from "../../denials/log.ts";
@@ -35,7 +36,7 @@ export class DenialRecorder {
   #recent: readonly (readonly Policy[])[] = [];
   #savedVersion = 0;
   #saving: Promise<void> = Promise.resolve();
-  #lastProblem: string | undefined;
+  readonly #lastProblem = new ProblemRegistry();
 
   constructor(context: FeatureContext, source: ClusterSource, lease: WorkloadLease) {
     const { clock } = context;
@@ -96,8 +97,7 @@ export class DenialRecorder {
   async #collectQuietly(): Promise<void> {
     if (!this.#lease.index.isComplete) return;
     const problem = await this.read().then(() => undefined, messageOf);
-    if (problem !== undefined && problem !== this.#lastProblem) this.#context.log.warn("denials not read", { problem });
-    this.#lastProblem = problem;
+    if (this.#lastProblem.note(problem)) this.#context.log.warn("denials not read", { problem });
   }
 
   async #restore(): Promise<SavedLog> {
