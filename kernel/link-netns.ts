@@ -48,7 +48,7 @@ export function listPeerNetnsIds(): { readonly link: Link; readonly netnsId: num
 
 /** Returns the MAC address of a veth's peer in any namespace, or undefined if the pair is gone. */
 export function readPeerMac(index: number): Mac | undefined {
-  const socket = Netlink.open(NETLINK_ROUTE);
+  using socket = Netlink.open(NETLINK_ROUTE);
   const tried = () => "read the MAC address of a link's peer";
   try {
     const { peer, nsid } = socket.get({ message: encodeLinkGet(index), tried }, (message) => ({
@@ -60,8 +60,6 @@ export function readPeerMac(index: number): Mac | undefined {
     // EINVAL means that the peer's namespace is being deleted.
     if (hasErrno(error, "ENODEV") || hasErrno(error, "EINVAL")) return undefined;
     throw error;
-  } finally {
-    socket.close();
   }
 }
 

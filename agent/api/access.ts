@@ -71,15 +71,12 @@ function identifyClient({ address, port }: Peer, apiPort: number, kernel: Pick<K
 }
 
 function findSocketOwners(source: Destination, peerPort: number): number[] {
-  let diag: SocketDiag | undefined;
   try {
-    diag = SocketDiag.open();
+    using diag = SocketDiag.open();
     return diag.owners(source, peerPort);
   } catch {
     // Fall back to /proc if the kernel lacks inet_diag or module loading is disabled.
     return (["tcp", "tcp6"] as const).flatMap((table) => findOwnersInTable(readSocketTable(table), source, peerPort));
-  } finally {
-    diag?.close();
   }
 }
 

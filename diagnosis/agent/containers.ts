@@ -43,14 +43,10 @@ export function* inspectContainers(
   const ports = listBridgePorts(kernel, bridges);
   if (ports.size === 0) return;
   const hostIdentity = netnsIdentity("/proc/self/ns/net");
-  const hostNetns = kernel.netns();
+  using hostNetns = kernel.netns();
   const inspected = new Set<string>();
-  try {
-    for (const { identity, path, pid } of listActiveNetns()) {
-      if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports, inspected });
-    }
-  } finally {
-    hostNetns.close();
+  for (const { identity, path, pid } of listActiveNetns()) {
+    if (identity !== hostIdentity) yield inspectNamespace(kernel, hostNetns, { path, pid, ports, inspected });
   }
 }
 

@@ -67,21 +67,16 @@ export class ConnectionTerminator {
 /** Terminates the sockets in all namespaces and returns the cookies of the sockets that were found. */
 function terminateInAllNamespaces(sockets: readonly OrphanedSocket[]): bigint[] {
   const found: bigint[] = [];
-  for (const netns of openAllNetns()) {
-    try {
-      const cookie = netnsCookie(netns);
-      const namespaceSockets = cookie === undefined ? sockets : sockets.filter((socket) => socket.netns === cookie);
-      if (namespaceSockets.length > 0)
-        found.push(...inNetns(netns, () => terminateInCurrentNamespace(namespaceSockets)));
-    } finally {
-      netns.close();
-    }
+  for (using netns of openAllNetns()) {
+    const cookie = netnsCookie(netns);
+    const namespaceSockets = cookie === undefined ? sockets : sockets.filter((socket) => socket.netns === cookie);
+    if (namespaceSockets.length > 0) found.push(...inNetns(netns, () => terminateInCurrentNamespace(namespaceSockets)));
   }
   return found;
 }
 
 function terminateInCurrentNamespace(sockets: readonly OrphanedSocket[]): bigint[] {
-  const diag = SocketDiag.open();
+  using diag = SocketDiag.open();
   try {
     const found = findConnectedSockets(diag, sockets);
     diag.destroy(found);
@@ -89,8 +84,6 @@ function terminateInCurrentNamespace(sockets: readonly OrphanedSocket[]): bigint
   } catch (error) {
     if (hasErrno(error, "EOPNOTSUPP") || hasErrno(error, "ENOENT")) return [];
     throw error;
-  } finally {
-    diag.close();
   }
 }
 

@@ -99,7 +99,7 @@ export class ContainerRouter {
     const describe = (ports: Ports) => `the container behind ${ports.map(({ name }) => name).join(" and ")}`;
     for (const id of pending.keys()) this.#routed.delete(id);
     for (const path of listNamespacePaths(this.#dependencies.files)) {
-      const netns = kernel.openNetns(path);
+      using netns = kernel.openNetns(path);
       if (netns === undefined) continue;
       let ports: Ports | undefined;
       try {
@@ -109,8 +109,6 @@ export class ContainerRouter {
         if (ports !== undefined) this.#route(id, netns, ports);
       } catch (error) {
         if (ports !== undefined && ports.length > 0) problems.push(`${describe(ports)}: ${messageOf(error)}`);
-      } finally {
-        netns.close();
       }
       if (pending.size === 0) break;
     }
