@@ -41,7 +41,7 @@ export function addNetwork(program: Command, app: App): void {
     .description("list the overlay networks")
     .action(async (options: ApiOptions) => {
       const entries = (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[];
-      show(app.out, options.json === true, entries, formatList);
+      show(app.out, options.json === true, entries, formatNetworks);
     });
   withApi(network.command("inspect"))
     .description("show a network and each node's subnets")
@@ -140,7 +140,7 @@ function describeAccess({ isolated, closed, internal }: NetworkSpec): string {
   return isolated ? "isolated" : "open";
 }
 
-function formatList(entries: readonly NetworkEntry[]): string[] {
+function formatNetworks(entries: readonly NetworkEntry[]): string[] {
   const rows = entries.map((entry) => {
     const { name, subnet = "-", subnet6 = "-", state, project = "-", nodeCount, containers } = entry;
     return [name, subnet, subnet6, state, describeAccess(entry), project, String(nodeCount), String(containers)];

@@ -37,8 +37,6 @@ export interface IsolationObservations {
   readonly isolation?: IsolationObservation | undefined;
 }
 
-const formatNames = (names: readonly string[]): string => formatList(names);
-
 export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = [
   {
     kind: "isolation-unenforced",
@@ -48,7 +46,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
       if (olderNodes.length > 0) {
         yield {
           object: "isolated overlays",
-          cause: `these nodes run an older release and do not fully enforce isolation: ${formatNames(olderNodes)}`,
+          cause: `these nodes run an older release and do not fully enforce isolation: ${formatList(olderNodes)}`,
           remedy: "upgrade the nodes",
           impact: "other networks can reach isolated containers through these nodes, and their tasks cannot be shared",
         };
@@ -56,7 +54,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
       if (dcosNodes.length > 0) {
         yield {
           object: "isolated overlays on DC/OS hosts",
-          cause: `these nodes are in the DC/OS mode and do not enforce isolation: ${formatNames(dcosNodes)}`,
+          cause: `these nodes are in the DC/OS mode and do not enforce isolation: ${formatList(dcosNodes)}`,
           remedy: "switch the nodes to the full mode, or remove the isolated key from the overlays",
           impact: "other networks can reach isolated containers through these nodes",
         };
@@ -73,7 +71,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
       const accept = "if this is intended, set blocked_services to ignore";
       for (const { server, overlay, vips } of services) {
         yield {
-          object: vips.length === 0 ? server : `${server}, a backend of virtual IP ${formatNames(vips)}`,
+          object: vips.length === 0 ? server : `${server}, a backend of virtual IP ${formatList(vips)}`,
           cause: `isolated overlay ${overlay} recently refused a client from another network`,
           remedy: `use a virtual IP with the label L4LB_SHARED=true, publish the port, or attach the client to the overlay; ${accept}`,
           impact: `clients outside overlay ${overlay} cannot reach ${server}`,
@@ -82,7 +80,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
       for (const { name, overlay, addresses } of containers) {
         yield {
           object: name,
-          cause: `the container has ${formatNames(addresses)}, but isolated overlay ${overlay} allows only leased addresses`,
+          cause: `the container has ${formatList(addresses)}, but isolated overlay ${overlay} allows only leased addresses`,
           remedy: `replace the additional address with a virtual IP, or move the container to another network; ${accept}`,
           impact: "the container's additional addresses are unreachable",
         };
@@ -92,7 +90,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
           object: `gateway ${name}`,
           cause: `isolated overlay ${overlay} drops the packets that the container forwards`,
           remedy: `move the gateway and its clients to a network that is not isolated; ${accept}`,
-          impact: `${formatNames(gatewayFor)} cannot be reached through the container`,
+          impact: `${formatList(gatewayFor)} cannot be reached through the container`,
         };
       }
       for (const { name, overlay } of bridges) {
@@ -114,7 +112,7 @@ export const ISOLATION_RULES: readonly DiagnosisRule<IsolationObservations>[] = 
         yield {
           object: `virtual IP ${vip}`,
           subjects: subjectsOf("vip", vip),
-          cause: `its backends on isolated overlay ${formatNames(overlays)} are not shared, and other backends admit other clients`,
+          cause: `its backends on isolated overlay ${formatList(overlays)} are not shared, and other backends admit other clients`,
           remedy: "set the label L4LB_SHARED=true on all of its tasks, or use a separate virtual IP for each network",
           impact: "clients on other networks are refused whenever an unshared backend is selected",
         };
