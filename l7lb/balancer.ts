@@ -2,6 +2,7 @@ import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import type { Services } from "../lib/services.ts";
+import { waitAtMost } from "../lib/time-limit.ts";
 import type { Config } from "./config.ts";
 import type { Worker } from "./control.ts";
 import { DesiredState, type PoolSource } from "./desired.ts";
@@ -175,11 +176,8 @@ export class Balancer {
     if (isRecent && this.isApplied) return;
     this.#drift.isRequested ||= !isRecent;
     this.#nextPass ??= Promise.withResolvers();
-    const timeout = Promise.withResolvers<void>();
-    const cancel = clock.schedule(MAX_REFRESH_WAIT_MS, timeout.resolve);
     this.#loop.request();
-    await Promise.race([this.#nextPass.promise, timeout.promise]);
-    cancel();
+    await waitAtMost(MAX_REFRESH_WAIT_MS, this.#nextPass.promise, clock);
   }
 
   /** Stops reconciling and leaves HAProxy running. */

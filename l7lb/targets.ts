@@ -2,6 +2,7 @@ import { formatIp, tryParseIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
+import { waitAtMost } from "../lib/time-limit.ts";
 import type { PoolSource } from "./desired.ts";
 import { type Backend, endpointOf, type Pool, type Server } from "./pool.ts";
 import type { Refusal } from "./refusal.ts";
@@ -60,10 +61,8 @@ export class ResolvedSource implements PoolSource {
     }
     if (this.#users.size === 0) return this.stop();
     this.#stopPolling ??= every(clock, LOOKUP_INTERVAL_MS, () => void this.#resolve([...this.#users.keys()]));
-    const timeout = Promise.withResolvers<void>();
-    const cancel = clock.schedule(FIRST_LOOKUP_WAIT_MS, timeout.resolve);
-    await Promise.race([this.#resolve([...this.#users.keys()].filter((host) => !previous.has(host))), timeout.promise]);
-    cancel();
+    const added = [...this.#users.keys()].filter((host) => !previous.has(host));
+    await waitAtMost(FIRST_LOOKUP_WAIT_MS, this.#resolve(added), clock);
   }
 
   refusals(): Refusal[] {

@@ -5,18 +5,24 @@ const MAX_INTERVAL_MS = 100;
 /** Most changes take a few milliseconds, so the interval starts short and grows to this share of the elapsed time. */
 const INTERVAL_RATIO = 0.1;
 
-/** Waits until the condition is true. Returns false on timeout. */
+/**
+ * Waits until the condition is true. Returns false on timeout. `interval` is the initial polling interval in
+ * milliseconds, or a fixed interval.
+ */
 export async function pollUntil(
   clock: Clock,
   timeoutMs: number,
   condition: () => boolean | Promise<boolean>,
-  minIntervalMs = MIN_INTERVAL_MS,
+  interval: number | { readonly fixedMs: number } = MIN_INTERVAL_MS,
 ): Promise<boolean> {
   const startedAt = clock.monotonic();
   while (!(await condition())) {
     const elapsedMs = clock.monotonic() - startedAt;
     if (elapsedMs >= timeoutMs) return false;
-    const intervalMs = Math.min(MAX_INTERVAL_MS, Math.max(minIntervalMs, elapsedMs * INTERVAL_RATIO));
+    const intervalMs =
+      typeof interval === "number"
+        ? Math.min(MAX_INTERVAL_MS, Math.max(interval, elapsedMs * INTERVAL_RATIO))
+        : interval.fixedMs;
     await sleep(clock, Math.min(intervalMs, timeoutMs - elapsedMs));
   }
   return true;

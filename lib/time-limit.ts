@@ -16,6 +16,6 @@ export function withTimeLimit<T>(
 }
 
 /** Waits for `work`, but no longer than `limitMs`. */
-export async function waitAtMost(limitMs: number, work: Promise<unknown>): Promise<void> {
-  await withTimeLimit(limitMs, work, systemClock, () => Promise.resolve());
+export async function waitAtMost(limitMs: number, work: Promise<unknown>, clock: Clock = systemClock): Promise<void> {
+  await withTimeLimit(limitMs, work, clock, () => Promise.resolve());
 }

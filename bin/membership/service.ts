@@ -7,7 +7,9 @@ import { executable } from "../../agent/host/self.ts";
 import { runSystemProgram } from "../../agent/host/system-program.ts";
 import { isSystemdHost } from "../../agent/host/systemd.ts";
 import { DCOS_UNIT } from "../../dcos/host/migration.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { pollUntil } from "../../lib/poll.ts";
 
 const UNIT = "dcos-net-agent";
 /** Exists only if systemd is the init system; see sd_booted(3). */
@@ -102,14 +104,10 @@ async function findUnit(configFile: string, agent: ProcessId | undefined): Promi
 }
 
 async function waitForExit(agent: ProcessId | undefined): Promise<void> {
-  const start = performance.now();
-  while (agent !== undefined && isAlive(agent)) {
-    if (performance.now() - start > STOP_TIMEOUT_MS) {
-      const remedy = `kill the process, then repeat this command: kill -KILL ${agent.pid}`;
-      throw new NetError("busy", { tried: "stop the agent", said: `process ${agent.pid} did not exit`, remedy });
-    }
-    await Bun.sleep(POLL_MS);
-  }
+  if (agent === undefined) return;
+  if (await pollUntil(systemClock, STOP_TIMEOUT_MS, () => !isAlive(agent), { fixedMs: POLL_MS })) return;
+  const remedy = `kill the process, then repeat this command: kill -KILL ${agent.pid}`;
+  throw new NetError("busy", { tried: "stop the agent", said: `process ${agent.pid} did not exit`, remedy });
 }
 
 async function hasUnit(): Promise<boolean> {

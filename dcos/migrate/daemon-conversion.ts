@@ -1,7 +1,9 @@
 import { dirname } from "node:path";
 import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import { identifyProcess, isAlive, type ProcessId } from "../../agent/host/process.ts";
+import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { DCOS_UNIT } from "../host/migration.ts";
 import { PUBLISHER_API_PORT } from "../host/publisher.ts";
 import type { UndoContext } from "./step.ts";
@@ -80,9 +82,8 @@ export function prepareConversion({ files, units }: UndoContext["host"]): Conver
   files.replace(DROP_IN, `[Service]\nExecStop=-/bin/sh ${SCRIPT}\nKillMode=none\n`, 0o644);
   return {
     async finished() {
-      const deadline = performance.now() + WAIT_MS;
       const isPending = (): boolean => isAlive(daemon) && files.stat(DONE_FILE) === undefined;
-      while (isPending() && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
+      await pollUntil(systemClock, WAIT_MS, () => !isPending(), { fixedMs: POLL_INTERVAL_MS });
       if (isPending()) process.kill(daemon.pid, "SIGKILL");
     },
   };

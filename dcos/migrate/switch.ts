@@ -3,7 +3,9 @@ import { identifyProcess, isAlive, terminateProcesses } from "../../agent/host/p
 import { executable } from "../../agent/host/self.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { dcosNodeId } from "../../cluster/allocation/dcos-id.ts";
+import { systemClock } from "../../lib/clock.ts";
 import type { Files } from "../../lib/files.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { AGENT_UNIT, DCOS_UNIT, UNIT_DIRECTORY } from "../host/migration.ts";
 import { PUBLISHER_UNIT, PUBLISHER_UNIT_FILE, publisherOffPath } from "../host/publisher.ts";
 import { findConvertedDaemon, prepareConversion, prepareReversal, removeConversion } from "./daemon-conversion.ts";
@@ -240,7 +242,6 @@ async function stopAgent({ host: { files }, config }: UndoContext): Promise<void
   const agent = pid === undefined ? undefined : identifyProcess(pid);
   if (agent === undefined) return;
   process.kill(agent.pid, "SIGUSR1");
-  const deadline = performance.now() + LEAVE_TIMEOUT_MS;
-  while (isAlive(agent) && performance.now() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
+  await pollUntil(systemClock, LEAVE_TIMEOUT_MS, () => !isAlive(agent), { fixedMs: POLL_INTERVAL_MS });
   await terminateProcesses(() => (isAlive(agent) ? [agent] : []), KILL_GRACE_MS);
 }

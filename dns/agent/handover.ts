@@ -2,10 +2,12 @@ import type { FeatureContext } from "../../agent/feature.ts";
 import { executable } from "../../agent/host/self.ts";
 import { findNotifySocket, moveToScope } from "../../agent/host/systemd.ts";
 import { isLocked } from "../../agent/run-dir.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import type { Handover } from "../agent-dns.ts";
 import { tryParseUpstream } from "../endpoint.ts";
 import type { DnsRecord } from "../record.ts";
@@ -89,9 +91,8 @@ async function detachFromUnit(pid: number, log: Log): Promise<void> {
 
 /** Waits while `dcos-net migrate` answers DNS queries. That command decides when the agent has enough names. */
 export async function waitForDnsBridge(files: Files, runDir: string, isStopped: () => boolean): Promise<void> {
-  const deadline = performance.now() + MAX_BRIDGE_WAIT_MS;
-  while (isLocked(files, dnsBridgeLockPath(runDir)) && !isStopped() && performance.now() < deadline)
-    await Bun.sleep(BRIDGE_POLL_MS);
+  const isOver = () => !isLocked(files, dnsBridgeLockPath(runDir)) || isStopped();
+  await pollUntil(systemClock, MAX_BRIDGE_WAIT_MS, isOver, { fixedMs: BRIDGE_POLL_MS });
 }
 
 /** Writes a handover as JSON lines, in batches. */

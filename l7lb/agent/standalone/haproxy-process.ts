@@ -1,6 +1,7 @@
 import type { Config } from "../../../agent/config/config.ts";
 import { identifyProcess, isAlive } from "../../../agent/host/process.ts";
 import { systemClock } from "../../../lib/clock.ts";
+import { pollUntil } from "../../../lib/poll.ts";
 import { readText } from "../../../lib/text-file.ts";
 import { createSocketSender } from "../../control-socket.ts";
 import { balancerResources } from "../resources.ts";
@@ -36,8 +37,7 @@ export class HaproxyProcess {
     const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? identifyProcess(pid) : undefined;
     if (master !== undefined) {
       process.kill(master.pid, "SIGUSR1");
-      const deadline = systemClock.monotonic() + DRAIN_MS;
-      while (isAlive(master) && systemClock.monotonic() < deadline) await Bun.sleep(POLL_INTERVAL_MS);
+      await pollUntil(systemClock, DRAIN_MS, () => !isAlive(master), { fixedMs: POLL_INTERVAL_MS });
     }
     // Remove only this pool, because an agent may also run load balancers on this host.
     for (const { pool, remove } of balancerResources({ config: this.#config })) if (pool === this.#pool) await remove();

@@ -16,6 +16,7 @@ import type { Files } from "../../../lib/files.ts";
 import type { Log } from "../../../lib/log.ts";
 import { startLoop } from "../../../lib/loop.ts";
 import { memoUntilChange } from "../../../lib/memo.ts";
+import { waitAtMost } from "../../../lib/time-limit.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
 
@@ -108,9 +109,7 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
     whenOpen() {
       // A failing firewall is reported, and must not delay every container until the next retry.
       if (pending === undefined || loop.status().failuresInARow > 0) return Promise.resolve();
-      const { promise, resolve } = Promise.withResolvers<void>();
-      const cancel = clock.schedule(MAX_WAIT_MS, resolve);
-      return Promise.race([pending.promise, promise]).finally(cancel);
+      return waitAtMost(MAX_WAIT_MS, pending.promise, clock);
     },
     stop: () => loop.stop(),
   };

@@ -2,7 +2,7 @@ import * as v from "valibot";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { NetError } from "../../../lib/error.ts";
 import { formatList } from "../../../lib/log.ts";
-import { sleep } from "../../../lib/poll.ts";
+import { pollUntil } from "../../../lib/poll.ts";
 import type { KeyRotation, KeyRotationRequest } from "../api/encryption.ts";
 import type { EncryptionStatus } from "../status.ts";
 import { requireManageable } from "./change.ts";
@@ -54,10 +54,8 @@ export async function rotateOwnKey({ clock, log }: EncryptionContext, key: OwnKe
       const isDone = tunnel?.state === "encrypted" && Date.parse(tunnel.lastHandshake ?? "") >= replacedAt;
       return peers.has(id) && !isDone ? name : [];
     });
-  const deadline = clock.monotonic() + HANDSHAKE_WAIT_MS;
-  while (listPending().length > 0 && clock.monotonic() < deadline && !key.isStopped) {
-    await sleep(clock, POLL_INTERVAL_MS);
-  }
+  const isOver = () => listPending().length === 0 || key.isStopped;
+  await pollUntil(clock, HANDSHAKE_WAIT_MS, isOver, { fixedMs: POLL_INTERVAL_MS });
   return { publicKey, pendingOn: listPending() };
 }
 
