@@ -1,7 +1,7 @@
 import { cString } from "../../lib/bytes.ts";
 import { MessageWriter } from "../attribute.ts";
 import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
-import { LIST_ELEMENT, NESTED, u32, type Write } from "./expression.ts";
+import { LIST_ELEMENT, NESTED, textAttribute, u32, type Write } from "./expression.ts";
 import { concatenationNumber, type FieldType, parseFieldTypes, parseValue, valueLength } from "./fields.ts";
 import { compileRule, VERDICT_CODE, verdict } from "./rule.ts";
 
@@ -117,10 +117,6 @@ function encodeTableCommand(type: number, ref: ObjectRef, extraAttributes: reado
 function encodeChainCommand(type: number, ref: ObjectRef, rest: string, nameAttribute: number): Uint8Array | undefined {
   if (ref.name === "" || rest !== "") return undefined;
   return message(type, 0, ref, [textAttribute(1, ref.table), textAttribute(nameAttribute, ref.name)]);
-}
-
-function textAttribute(type: number, value: string): Write {
-  return (writer) => writer.attributeText(type, value);
 }
 
 const CHAIN_BODY = /^\{ type (\w+) hook (\w+) priority (-?\d+); \}$/;

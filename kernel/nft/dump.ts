@@ -1,18 +1,11 @@
 import { fromCString } from "../../lib/bytes.ts";
-import {
-  type Attributes,
-  forEachAttribute,
-  MessageWriter,
-  malformedReplyError,
-  readAttributes,
-  readU8,
-  readU16Network,
-} from "../attribute.ts";
+import { forEachAttribute, MessageWriter, malformedReplyError, readAttributes, readU8 } from "../attribute.ts";
 import { type Message, type Netlink, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import type { SetTypes } from "./batch.ts";
 import { readRawElements } from "./elements.ts";
 import { decodeFieldTypes, formatValue, valueLength } from "./fields.ts";
 import type { NftElement, NftRawElement } from "./nftables.ts";
+import { messageAttributes, numberAt } from "./outline.ts";
 
 /** Constants from linux/netfilter/nfnetlink.h and linux/netfilter/nf_tables.h. */
 const SUBSYSTEM = 10 << 8;
@@ -38,8 +31,6 @@ const NFTA_VERDICT_CODE = 1;
 const NFTA_VERDICT_CHAIN = 2;
 const NFT_SET_INTERVAL = 0x4;
 const NFT_DATA_VERDICT = 0xffffff00;
-/** struct nfgenmsg: family, version, resource id. */
-const FAMILY_HEADER = 4;
 
 const FAMILY: Readonly<Record<string, number>> = { inet: 1, ip: 2, arp: 3, netdev: 5, bridge: 7, ip6: 10 };
 const VERDICT: Readonly<Record<number, string>> = {
@@ -60,10 +51,10 @@ export function readSetTypes(socket: Netlink, family: string, table: string, set
   const message = encodeSetRequest(NFT_MSG_GETSET, family, table, set);
   return socket.get({ message, tried: () => `list set ${family} ${table} ${set}` }, (reply) => {
     const description = messageAttributes(reply);
-    const key = decodeFieldTypes(readU32Attribute(description, NFTA_SET_KEY_TYPE) ?? 0);
-    const dataNumber = readU32Attribute(description, NFTA_SET_DATA_TYPE);
+    const key = decodeFieldTypes(numberAt(description, NFTA_SET_KEY_TYPE) ?? 0);
+    const dataNumber = numberAt(description, NFTA_SET_DATA_TYPE);
     const data = dataNumber === NFT_DATA_VERDICT ? "verdict" : dataNumber && decodeFieldTypes(dataNumber);
-    const interval = ((readU32Attribute(description, NFTA_SET_FLAGS) ?? 0) & NFT_SET_INTERVAL) !== 0;
+    const interval = ((numberAt(description, NFTA_SET_FLAGS) ?? 0) & NFT_SET_INTERVAL) !== 0;
     if (key === undefined || interval || (dataNumber !== undefined && data === undefined)) return undefined;
     return { key, data: data === 0 ? undefined : data };
   });
@@ -147,16 +138,6 @@ function encodeSetRequest(type: number, family: string, table: string, set: stri
   return request(type, family).attributeText(NFTA_SET_TABLE, table).attributeText(NFTA_SET_NAME, set).finish();
 }
 
-function messageAttributes(message: Message): Attributes {
-  return readAttributes(message.payload, FAMILY_HEADER);
-}
-
-/** nf_tables numbers are in network byte order. */
-function readU32Attribute(attributes: Attributes, type: number): number | undefined {
-  const bytes = attributes.get(type);
-  return bytes === undefined ? undefined : readU16Network(bytes) * 0x10000 + readU16Network(bytes, 2);
-}
-
 /** Decodes the elements in one dump message. Exported for the fuzz test. */
 export function decodeElements(message: Message, types: SetTypes): NftElement[] {
   const elements: NftElement[] = [];
@@ -195,7 +176,7 @@ function decodeValueFields(bytes: Uint8Array, types: SetTypes["key"] | undefined
 
 function decodeVerdict(bytes: Uint8Array): string {
   const attributes = readAttributes(readAttributes(bytes).get(NFTA_DATA_VERDICT) ?? EMPTY);
-  const word = VERDICT[(readU32Attribute(attributes, NFTA_VERDICT_CODE) ?? 0) | 0] ?? "unknown";
+  const word = VERDICT[(numberAt(attributes, NFTA_VERDICT_CODE) ?? 0) | 0] ?? "unknown";
   const chain = attributes.get(NFTA_VERDICT_CHAIN);
   return chain === undefined ? word : `${word} ${fromCString(chain)}`;
 }

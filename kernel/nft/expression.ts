@@ -36,3 +36,7 @@ export function integerExpression(name: string, values: readonly number[]): Writ
 export function u32(type: number, value: number): Write {
   return (writer) => writer.attribute(type, new Uint8Array([value >>> 24, value >>> 16, value >>> 8, value]));
 }
+
+export function textAttribute(type: number, value: string): Write {
+  return (writer) => writer.attributeText(type, value);
+}

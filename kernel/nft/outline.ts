@@ -135,7 +135,7 @@ export function ruleComment(rule: Attributes): string | undefined {
   return comment && fromCString(comment.subarray(2));
 }
 
-function messageAttributes(message: Message): Attributes {
+export function messageAttributes(message: Message): Attributes {
   return readAttributes(message.payload, FAMILY_HEADER);
 }
 

@@ -3,7 +3,7 @@ import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../../ker
 import { encodeCommands, encodeRule } from "../../kernel/nft/batch.ts";
 import { familyNumber } from "../../kernel/nft/dump.ts";
 import { buildElementRequests } from "../../kernel/nft/elements.ts";
-import { LIST_ELEMENT, NESTED, u32, type Write } from "../../kernel/nft/expression.ts";
+import { LIST_ELEMENT, NESTED, textAttribute, u32, type Write } from "../../kernel/nft/expression.ts";
 import { concatenationNumber, parseFieldTypes, valueLength } from "../../kernel/nft/fields.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
 import { verdict } from "../../kernel/nft/rule.ts";
@@ -55,7 +55,7 @@ export function encodeClearing({ chains, sets }: NftOutline, next: TableChange):
   // The kernel removes an anonymous set together with its rule.
   const removedSets = sets.filter((name) => (kinds.get(name) ?? "set") === "set" && !name.startsWith("__"));
   const removedChains = chains.filter(({ name, dropping }) => dropping || !wanted.has(name));
-  const flush = (name: string) => request(MESSAGE.deleteElements, 0, `flush map ${name}`, [text(2, name)]);
+  const flush = (name: string) => request(MESSAGE.deleteElements, 0, `flush map ${name}`, [textAttribute(2, name)]);
   return [
     ...encode([`flush table ${TABLE}`]),
     ...sets.filter((name) => kinds.get(name) === "map").map(flush),
@@ -86,7 +86,7 @@ function encodeSet({ name, type, kind }: TableSet): Request {
   const timeout = new Uint8Array(8);
   new DataView(timeout.buffer).setBigUint64(0, BigInt(DENIAL_TIMEOUT_MS));
   return request(MESSAGE.newSet, NLM_F_CREATE, `add set ${name}`, [
-    text(2, name),
+    textAttribute(2, name),
     u32(3, SET_FLAG.timeout | SET_FLAG.dynamic),
     u32(4, concatenationNumber(key)),
     u32(5, valueLength(key)),
@@ -97,7 +97,7 @@ function encodeSet({ name, type, kind }: TableSet): Request {
 }
 
 function encodeSetRemoval(name: string): Request {
-  return request(MESSAGE.deleteSet, 0, `delete set ${name}`, [text(2, name)]);
+  return request(MESSAGE.deleteSet, 0, `delete set ${name}`, [textAttribute(2, name)]);
 }
 
 function encodeElements({ set: { name, kind }, removed, added }: ElementChanges): Request[] {
@@ -111,7 +111,7 @@ function encodeElements({ set: { name, kind }, removed, added }: ElementChanges)
     const writeList: Write = (list) => {
       for (const element of added.slice(start, start + MAP_ELEMENTS_PER_MESSAGE)) writeMapElement(list, element);
     };
-    const attributes: Write[] = [text(2, name), (writer) => writer.nest(3 | NESTED, writeList)];
+    const attributes: Write[] = [textAttribute(2, name), (writer) => writer.nest(3 | NESTED, writeList)];
     requests.push(request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to map ${name}`, attributes));
   }
   return requests;
@@ -124,12 +124,8 @@ function writeMapElement(list: MessageWriter, [key, target]: ElementChanges["add
   });
 }
 
-function text(type: number, value: string): Write {
-  return (writer) => writer.attributeText(type, value);
-}
-
 function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {
   const writer = new MessageWriter(SUBSYSTEM | type, NLM_F_REQUEST | flags).u8(familyNumber("inet")).u8(0).u16(0);
-  for (const write of [text(1, POLICY_TABLE), ...attributes]) write(writer);
+  for (const write of [textAttribute(1, POLICY_TABLE), ...attributes]) write(writer);
   return { message: writer.finish(), tried: () => `${action} in table ${TABLE}` };
 }
