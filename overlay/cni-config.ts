@@ -1,5 +1,6 @@
 import type { LocalNetwork } from "../cluster/networks/applied.ts";
 import { formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
+import { formatJson } from "../lib/json-file.ts";
 import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
 
 /** The node's services that containers use. */
@@ -128,8 +129,4 @@ function buildPluginConfig(network: LocalNetwork, dataDir: string | undefined, s
     },
     ...(guard && { dcosNet: { guard } }),
   };
-}
-
-function formatJson(value: object): string {
-  return `${JSON.stringify(value, null, 2)}\n`;
 }

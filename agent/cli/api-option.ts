@@ -13,6 +13,11 @@ export interface ApiOptions {
   readonly json?: boolean;
 }
 
+export interface WriteOptions extends ApiOptions {
+  readonly dryRun?: boolean;
+  readonly force?: boolean;
+}
+
 export function withApi(command: Command): Command {
   return command
     .option(

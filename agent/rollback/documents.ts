@@ -2,11 +2,12 @@ import { statSync } from "node:fs";
 import { isTaskFileName } from "../../facts/sources/file.ts";
 import { PORT_KEY_RELEASES, TASK_KEY_RELEASES } from "../../facts/sources/file-definition.ts";
 import type { Files } from "../../lib/files.ts";
+import { formatJson } from "../../lib/json-file.ts";
 import { isObject } from "../../lib/object.ts";
 import { isBefore, type Release } from "../../lib/releases.ts";
 import type { Config } from "../config/config.ts";
 import { isKey, type Schema } from "../config/schema.ts";
-import { type FileEdit, formatJson, readContent, tryParseObject } from "./journal.ts";
+import { type FileEdit, readContent, tryParseObject } from "./journal.ts";
 
 // Converts the operator's files for an earlier release. The result is always JSON, which is also valid YAML.
 
@@ -29,7 +30,7 @@ export function planEdit(
   const content = before === undefined ? {} : tryParseObject(before, path);
   if (content === undefined) return [];
   const changes = [...new Set(convert(content, before?.toString() ?? "{}"))];
-  return changes.length === 0 ? [] : [{ path, before, after: formatJson(content), changes }];
+  return changes.length === 0 ? [] : [{ path, before, after: Buffer.from(formatJson(content)), changes }];
 }
 
 /** The first release reads YAML only in task files. */

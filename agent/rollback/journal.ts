@@ -5,6 +5,7 @@ import { parseFileContent } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { formatJson } from "../../lib/json-file.ts";
 import type { Log } from "../../lib/log.ts";
 import { isObject } from "../../lib/object.ts";
 import { RELEASE_NAMES, type Release } from "../../lib/releases.ts";
@@ -64,7 +65,8 @@ export async function recordEdits(
     before: before?.toString(ENCODING),
     after: after.toString(ENCODING),
   }));
-  await replaceDurably(files, rollbackJournalPath(stateDir), formatJson({ version: 1, release, edits: all }));
+  const content = Buffer.from(formatJson({ version: 1, release, edits: all }));
+  await replaceDurably(files, rollbackJournalPath(stateDir), content);
 }
 
 export async function applyEdit(files: Files, { path, before, after }: FileEdit): Promise<void> {
@@ -99,7 +101,7 @@ function mergeKeys(path: string, ...versions: [before: Buffer, after: Buffer, cu
   if (before === undefined || after === undefined || current === undefined) return undefined;
   const untouched = Object.keys({ ...before, ...after }).filter((key) => Bun.deepEquals(current[key], after[key]));
   const merged = { ...current, ...Object.fromEntries(untouched.map((key) => [key, before[key]])) };
-  return Bun.deepEquals(merged, current) ? undefined : formatJson(merged);
+  return Bun.deepEquals(merged, current) ? undefined : Buffer.from(formatJson(merged));
 }
 
 /** Returns undefined unless the content is a JSON or YAML object, or is empty. */
@@ -118,10 +120,6 @@ export function tryParseObject(bytes: Buffer, path: string): Record<string, unkn
 export function readContent(files: Files, path: string): Buffer | undefined {
   const bytes = files.read(path, MAX_BYTES);
   return bytes && Buffer.from(bytes);
-}
-
-export function formatJson(value: object): Buffer {
-  return Buffer.from(`${JSON.stringify(value, null, 2)}\n`);
 }
 
 /** Follows a symbolic link, and keeps the file's mode and, if possible, its owner. */

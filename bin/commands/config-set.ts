@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
 import { withUsageErrors } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
 import { listClusterKeys, requireClusterKey } from "../../agent/config/scope.ts";
@@ -8,19 +8,14 @@ import type { SettingChange } from "../../agent/http/settings.ts";
 import { formatList } from "../../lib/log.ts";
 import { SCHEMA } from "../features.ts";
 
-interface Options extends ApiOptions {
-  readonly dryRun?: boolean;
-  readonly force?: boolean;
-}
-
 export function addConfigSet(config: Command, app: App): void {
   withChangeOptions(config.command("set"))
     .description("change a cluster-wide setting on all nodes")
     .argument("<value>", "the new value")
-    .action((key: string, value: string, options: Options) => change(app, { action: "set", key, value }, options));
+    .action((key: string, value: string, options: WriteOptions) => change(app, { action: "set", key, value }, options));
   withChangeOptions(config.command("unset"))
     .description("restore the default of a cluster-wide setting on all nodes")
-    .action((key: string, options: Options) => change(app, { action: "unset", key }, options));
+    .action((key: string, options: WriteOptions) => change(app, { action: "unset", key }, options));
 }
 
 function withChangeOptions(command: Command): Command {
@@ -31,7 +26,7 @@ function withChangeOptions(command: Command): Command {
     .option("--force", "apply the value even if a node reports a conflict or fails to check the value");
 }
 
-async function change(app: App, request: object, options: Options): Promise<void> {
+async function change(app: App, request: object, options: WriteOptions): Promise<void> {
   const { dryRun, force } = options;
   const result = (await queryAgent(app, options, "/v1/settings", { ...request, dryRun, force })) as SettingChange;
   show(app.out, options.json === true, result, formatChange);

@@ -6,6 +6,7 @@ import { parseFileContent, syntaxForPath } from "../../lib/document.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { formatJson } from "../../lib/json-file.ts";
 import { SCHEMA } from "../features.ts";
 
 export type Settings = Readonly<Partial<Record<Key, string | number>>>;
@@ -191,8 +192,4 @@ function readSettings(files: Files, path: string): Settings {
   }
   const text = files.read(path);
   return text === undefined ? {} : (parseFileContent(text, path) as Settings);
-}
-
-function formatJson(value: object): string {
-  return `${JSON.stringify(value, null, 2)}\n`;
 }

@@ -1,5 +1,5 @@
 import type { Command } from "commander";
-import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { type ApiOptions, queryAgent, type WriteOptions, withApi } from "../../agent/cli/api-option.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
@@ -12,11 +12,6 @@ import type { DocumentEntry, WrittenPool } from "../api/pools.ts";
 import { RELOAD_EFFECT } from "../edge-lb/difference.ts";
 import { unwrapDefinitions } from "../edge-lb/document.ts";
 import { formatNodeResults, isFailing } from "./pool-results.ts";
-
-interface WriteOptions extends ApiOptions {
-  readonly dryRun?: boolean;
-  readonly force?: boolean;
-}
 
 /** An agent of an older release returns only the required fields. */
 type WriteResult = Pick<WrittenPool, "name" | "did" | "live" | "reload"> &
