@@ -4,10 +4,9 @@ import { integerInRange, UsageError } from "../../agent/cli/checked.ts";
 import { fields, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
-import { truncateList } from "../../lib/log.ts";
+import { formatList } from "../../lib/log.ts";
 import type { NetworkDetails, NetworkEntry, NetworkResult, NetworkSpec } from "../api/networks.ts";
 
-const MAX_NODES_SHOWN = 10;
 const SPEC_OPTIONS = [
   "subnet",
   "prefix",
@@ -42,7 +41,7 @@ export function addNetwork(program: Command, app: App): void {
     .description("list the overlay networks")
     .action(async (options: ApiOptions) => {
       const entries = (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[];
-      show(app.out, options.json === true, entries, formatList);
+      show(app.out, options.json === true, entries, formatNetworks);
     });
   withApi(network.command("inspect"))
     .description("show a network and each node's subnets")
@@ -120,12 +119,12 @@ async function change(app: App, action: keyof typeof VERBS, name: string, option
     ...(unsupportedOn === undefined
       ? []
       : [
-          `These nodes run an older release, and cannot use the network until you upgrade them: ${truncateList(unsupportedOn, MAX_NODES_SHOWN).join(", ")}`,
+          `These nodes run an older release, and cannot use the network until you upgrade them: ${formatList(unsupportedOn)}`,
         ]),
     ...(pendingOn.length === 0
       ? []
       : [
-          `These nodes have not confirmed the change, and will apply it automatically: ${truncateList(pendingOn, MAX_NODES_SHOWN).join(", ")}`,
+          `These nodes have not confirmed the change, and will apply it automatically: ${formatList(pendingOn)}`,
           ...(action === "delete" ? [] : [`For details, run: dcos-net network inspect ${network.name}`]),
         ]),
   ]);
@@ -141,7 +140,7 @@ function describeAccess({ isolated, closed, internal }: NetworkSpec): string {
   return isolated ? "isolated" : "open";
 }
 
-function formatList(entries: readonly NetworkEntry[]): string[] {
+function formatNetworks(entries: readonly NetworkEntry[]): string[] {
   const rows = entries.map((entry) => {
     const { name, subnet = "-", subnet6 = "-", state, project = "-", nodeCount, containers } = entry;
     return [name, subnet, subnet6, state, describeAccess(entry), project, String(nodeCount), String(containers)];

@@ -1,8 +1,8 @@
 import * as v from "valibot";
 import { defineMethod } from "../../../cluster/rpc/rpc.ts";
 import { NetError } from "../../../lib/error.ts";
-import { truncateList } from "../../../lib/log.ts";
-import { sleep } from "../../../lib/poll.ts";
+import { formatList } from "../../../lib/log.ts";
+import { pollUntil } from "../../../lib/poll.ts";
 import type { KeyRotation, KeyRotationRequest } from "../api/encryption.ts";
 import type { EncryptionStatus } from "../status.ts";
 import { requireManageable } from "./change.ts";
@@ -11,7 +11,6 @@ import type { OwnKey } from "./own-key.ts";
 
 const HANDSHAKE_WAIT_MS = 20_000;
 const POLL_INTERVAL_MS = 200;
-const MAX_NAMES_SHOWN = 10;
 
 export const ROTATE_KEY = defineMethod({
   name: "encryption.rotate",
@@ -35,7 +34,7 @@ export async function requestRotation(
   // A host whose agent is stopped still carries traffic, but does not receive the new key.
   const absent = nodes.flatMap(({ name, alive, publicKey }) => (alive || publicKey === undefined ? [] : name));
   if (absent.length > 0 && !force) {
-    const names = truncateList(absent, MAX_NAMES_SHOWN).join(", ");
+    const names = formatList(absent);
     const said = `these nodes are unreachable, and could not use the new key until their agents return: ${names}`;
     throw new NetError("unavailable", { tried, said, remedy: "start these nodes, or pass --force" });
   }
@@ -55,10 +54,8 @@ export async function rotateOwnKey({ clock, log }: EncryptionContext, key: OwnKe
       const isDone = tunnel?.state === "encrypted" && Date.parse(tunnel.lastHandshake ?? "") >= replacedAt;
       return peers.has(id) && !isDone ? name : [];
     });
-  const deadline = clock.monotonic() + HANDSHAKE_WAIT_MS;
-  while (listPending().length > 0 && clock.monotonic() < deadline && !key.isStopped) {
-    await sleep(clock, POLL_INTERVAL_MS);
-  }
+  const isOver = () => listPending().length === 0 || key.isStopped;
+  await pollUntil(clock, HANDSHAKE_WAIT_MS, isOver, { fixedMs: POLL_INTERVAL_MS });
   return { publicKey, pendingOn: listPending() };
 }
 
