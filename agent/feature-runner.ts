@@ -31,6 +31,7 @@ export class FeatureRunner {
   readonly #context: FeatureContext;
   readonly #links: RunnerLinks;
   readonly #dependents: FeatureRunner[] = [];
+  readonly #subscriptions: Cancel[] = [];
   #run: Run | undefined;
   #isRemoved = false;
   #isClosed = false;
@@ -41,9 +42,9 @@ export class FeatureRunner {
   /** Resolves when the last transition has ended. */
   #transitions: Promise<void> = Promise.resolve();
 
-  constructor(feature: Feature, context: FeatureContext, links: RunnerLinks) {
+  constructor(feature: Feature, context: Omit<FeatureContext, "own">, links: RunnerLinks) {
     this.#feature = feature;
-    this.#context = context;
+    this.#context = { ...context, own: (...cancels) => void this.#subscriptions.push(...cancels) };
     this.#links = links;
     for (const need of links.needs) need.#dependents.push(this);
   }
@@ -167,6 +168,7 @@ export class FeatureRunner {
   }
 
   async #stop(reason: StopReason): Promise<void> {
+    for (const cancel of this.#subscriptions.splice(0)) cancel();
     const run = this.#run;
     if (run === undefined) return;
     // A feature must not receive notifications once it begins to stop.

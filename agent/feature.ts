@@ -1,6 +1,7 @@
 import type { Command } from "commander";
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import type { Cancel } from "../lib/clock.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import type { Release } from "../lib/releases.ts";
@@ -108,7 +109,7 @@ export interface RunningFeature {
   /** Called when any feature reports a change of its state. */
   stateChanged?(): void;
   /**
-   * Releases sockets and subscriptions. Periodic work on the context's clock ends afterward. Managed resources stay in
+   * Releases sockets and other handles. Periodic work on the context's clock ends afterward. Managed resources stay in
    * place, so that traffic continues.
    */
   stop?(reason: StopReason): void | Promise<void>;
@@ -121,7 +122,7 @@ export interface RunningFeature {
 export type StopReason = "restart" | "leave" | "failed" | "disabled";
 
 /** The dependencies that the agent receives from its caller. */
-export interface AgentEnvironment extends Host, Pick<Services, "log" | "clock" | "random" | "retries"> {
+export interface AgentEnvironment extends Host, Services {
   /** Owns the `config` object, and updates it in place when a setting changes that needs no restart. */
   readonly settings: RunningSettings;
   /** True if the nodes file defines the cluster, false if gossip does. */
@@ -141,6 +142,8 @@ export interface FeatureContext extends AgentEnvironment {
   get<Running extends RunningFeature>(feature: Feature<Running>): Running;
   /** Starts a feature that is not in use, for a command. The feature then runs while it `isBusy`. */
   demand<Running extends RunningFeature>(feature: Feature<Running>): Promise<Running>;
+  /** Ends these subscriptions when the feature begins to stop, or fails to start. */
+  own(...cancels: readonly Cancel[]): void;
   notifyOverlayApplied(overlay: AppliedOverlay): void;
   notifyStateChanged(): void;
   /** Reloads, starts and stops the features according to the current settings. */

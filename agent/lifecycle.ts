@@ -10,7 +10,7 @@ import { startTableSweeper } from "./table-sweeper.ts";
 
 /** Starts, disables, reloads and stops features. They start in the given order, except that `needs` come first. */
 export class Lifecycle {
-  readonly #context: FeatureContext;
+  readonly #context: Omit<FeatureContext, "own">;
   /** In start order. */
   readonly #runners = new Map<Feature, FeatureRunner>();
   #isReady = false;

@@ -1,6 +1,5 @@
 import type { Host } from "../agent/cleanup/host.ts";
 import type { ManagedResource } from "../agent/cleanup/resource.ts";
-import { tableResources } from "../agent/cleanup/tables.ts";
 import type { Config, Settings } from "../agent/config/config.ts";
 import { isDcosMode } from "../agent/config/dcos-mode.ts";
 import { INHERITED_ORIGIN } from "../agent/config/inherited.ts";
@@ -12,6 +11,7 @@ import { convertSettings, convertTaskFiles, type PlannedEdit } from "../agent/ro
 import type { RollbackContext, RollbackEffect } from "../agent/rollback/effects.ts";
 import { readJournal } from "../agent/rollback/journal.ts";
 import { readSecret } from "../cluster/secret.ts";
+import { tableResources } from "../containers/cleanup/tables.ts";
 import { isPassphrase } from "../gossip/key.ts";
 import type { Log } from "../lib/log.ts";
 import { isBefore, type Release } from "../lib/releases.ts";

@@ -1,5 +1,8 @@
 import type { ErrorSummary } from "../agent/health/error-summary.ts";
 import type { UnreachableNode } from "../agent/health/unreachable.ts";
+import type { MasterControl } from "../cluster/allocation/operations.ts";
+import type { NodeProblem } from "../facts/kinds/node.ts";
+import type { ListeningSocket } from "../kernel/socket-diag.ts";
 import type { PendingRetry } from "../lib/retries.ts";
 import type { DnsDrop } from "./firewall/dns.ts";
 import type { DropRule } from "./firewall/ruleset.ts";
@@ -102,17 +105,7 @@ export interface ClusterObservation {
    */
   readonly leadership?: string;
   /** Omitted in a static cluster. */
-  readonly masters?: {
-    readonly hasMaster: boolean;
-    readonly replacedMasters: readonly string[];
-    readonly conflicts: readonly {
-      readonly node: string;
-      readonly name: string;
-      readonly isAlive: boolean;
-      readonly holder: string;
-      readonly addresses: readonly string[];
-    }[];
-  };
+  readonly masters?: ReturnType<MasterControl["report"]>;
   /** True if another node uses this node's ID. */
   readonly hasDuplicateNodeId: boolean;
   /** Set if the other nodes reject this node's identity. */
@@ -241,19 +234,9 @@ export interface SourceObservation {
   readonly problem?: string;
 }
 
-export interface RemoteFinding {
+export interface RemoteFinding extends NodeProblem {
   readonly node: string;
   readonly name: string;
-  readonly object: string;
-  readonly cause: string;
-  readonly remedy: string;
-  /** Unix time in milliseconds. */
-  readonly since: number;
-  /** Older releases omit this field and the following ones. */
-  readonly area?: string;
-  /** The ID of the task that has the problem. */
-  readonly task?: string;
-  readonly blocks?: string;
 }
 
 export interface ListenerMismatch {
@@ -270,14 +253,7 @@ export interface OverflowingListener extends Pick<ListenerMismatch, "task" | "ad
   readonly backlog: number;
 }
 
-/** A listening socket in a container's network namespace. */
-export interface ListenerObservation {
-  readonly protocol: "tcp" | "udp";
-  readonly ip: string;
-  readonly port: number;
-  /** True for an IPv6 socket that also accepts IPv4. */
-  readonly isDual: boolean;
-}
+export type ListenerObservation = Pick<ListeningSocket, "protocol" | "port" | "isDual"> & { readonly ip: string };
 
 export interface DuplicateAddress {
   readonly address: string;

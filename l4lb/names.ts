@@ -2,15 +2,13 @@ import type { VipPools } from "../cluster/networks/vip-pools.ts";
 import type { Changes } from "../facts/delta.ts";
 import type { VipFact } from "../facts/fact.ts";
 import type { NodeView } from "../facts/view.ts";
-import { type Family, type Ip, parseIp } from "../lib/address.ts";
+import { FAMILIES, type Family, type Ip, parseIp } from "../lib/address.ts";
 import { type NameAssignment, VipAddressTable } from "./address-table.ts";
 
 export interface NameKey {
   readonly name: string;
   readonly family: Family;
 }
-
-export const FAMILIES: readonly Family[] = [4, 6];
 
 /** Assigns IPv4 and IPv6 addresses to named virtual IPs, based on the claims of all nodes. */
 export class VipNames {

@@ -1,7 +1,7 @@
 import type { VipPools, VipSettings } from "../cluster/networks/vip-pools.ts";
 import type { VipFact } from "../facts/fact.ts";
 import type { FactView } from "../facts/view.ts";
-import { equalIp, type Ip, parseIp } from "../lib/address.ts";
+import { equalIp, FAMILIES, type Ip, parseIp } from "../lib/address.ts";
 import type { SharedClaim } from "../lib/bindings.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { Deferred } from "../lib/deferred.ts";
@@ -19,7 +19,7 @@ import { CounterCache } from "./counter-cache.ts";
 import type { ServiceCounters } from "./dataplane.ts";
 import type { LabelRules } from "./label-rules.ts";
 import { newVipMetrics, type VipMetrics } from "./metric.ts";
-import { FAMILIES, type NameKey } from "./names.ts";
+import type { NameKey } from "./names.ts";
 import { type ClaimUpdate, OwnClaims } from "./own-claims.ts";
 import { equalServices } from "./plan.ts";
 import { type PublishedName, PublishedNames } from "./published.ts";

@@ -1,4 +1,3 @@
-import { closeSync, openSync } from "node:fs";
 import * as v from "valibot";
 import { identifyProcess, isAlive, type ProcessId } from "../agent/host/process.ts";
 import { DNS_SETTINGS } from "../dns/agent/settings.ts";
@@ -7,6 +6,7 @@ import { fetchText } from "../lib/http.ts";
 import { validateJson } from "../lib/schema.ts";
 import { readLastLines } from "../lib/text-file.ts";
 import { cgroupName } from "./cgroup.ts";
+import { spawnDaemon } from "./daemon.ts";
 import { inNamespace, type LabContext } from "./lab.ts";
 import { type LabLayout, type NodeLayout, nodeLayout } from "./layout.ts";
 import { MAX_STEP_MS } from "./limit.ts";
@@ -107,33 +107,17 @@ async function startEngine(
 ): Promise<void> {
   const { kernel, files } = context;
   files.makeDirectory(paths.docker);
-  const log = openSync(`${paths.docker}/dockerd.log`, "a", 0o644);
   const options = [
     ...["--host=unix:///run/host/engine.sock", "--data-root=/run/host/data"],
     ...["--exec-opt=native.cgroupdriver=cgroupfs", `--cgroup-parent=${cgroupName(layout, paths.name)}`],
   ];
-  try {
-    const child = await inNamespace(kernel, paths.netns, (host) =>
-      host.enter(() =>
-        Bun.spawn(
-          [
-            ...["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"],
-            ...["sh", "-c", DOCKER_HOST_SCRIPT, "docker-host", paths.docker, RESOLVER, ...options],
-          ],
-          {
-            cwd: "/",
-            env: { PATH: process.env["PATH"] ?? "/usr/sbin:/usr/bin:/sbin:/bin" },
-            stdio: ["ignore", log, log],
-            detached: true,
-          },
-        ),
-      ),
-    );
-    child.unref();
-    await waitForEngine(paths, identifyProcess(child.pid), networks, signal);
-  } finally {
-    closeSync(log);
-  }
+  const command = [
+    ...["unshare", "--mount", "--pid", "--fork", "--mount-proc", "--kill-child"],
+    ...["sh", "-c", DOCKER_HOST_SCRIPT, "docker-host", paths.docker, RESOLVER, ...options],
+  ];
+  const log = `${paths.docker}/dockerd.log`;
+  const pid = await inNamespace(kernel, paths.netns, (host) => spawnDaemon(host, command, log));
+  await waitForEngine(paths, identifyProcess(pid), networks, signal);
 }
 
 async function waitForEngine(

@@ -1,6 +1,7 @@
 import { NetError } from "./error.ts";
 
 export type Family = 4 | 6;
+export const FAMILIES = [4, 6] as const;
 
 /** An IPv4 or IPv6 address, stored as an integer to simplify address arithmetic. */
 export interface Ip {

@@ -1,6 +1,6 @@
 import type { Nftables } from "../kernel/nft/nftables.ts";
-import { type Ip, parseIp } from "../lib/address.ts";
-import { ADDRESS_TYPE, FAMILIES, ISOLATION_TABLE, perFamily } from "./filter-commands.ts";
+import { FAMILIES, type Ip, parseIp } from "../lib/address.ts";
+import { ADDRESS_TYPE, ISOLATION_TABLE, perFamily } from "./filter-commands.ts";
 
 /** The sets in which the isolation rules record the servers of refused connections. */
 const BLOCKED_SETS = FAMILIES.map((family) => `blocked${family}`);

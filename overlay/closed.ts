@@ -1,10 +1,10 @@
+import { FAMILIES } from "../lib/address.ts";
 import {
   ACCEPT_ICMP_ERRORS,
   ADDRESS_TYPE,
   addChain,
   addSet,
   type Direction,
-  FAMILIES,
   type FilteredOverlay,
   listBridges,
   listRanges,

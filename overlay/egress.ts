@@ -1,21 +1,14 @@
-import type { Cluster } from "../cluster/networks/cluster.ts";
+import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import { listRanges } from "../cluster/networks/ranges.ts";
-import type { Route } from "../kernel/kernel.ts";
-import { formatPrefix, type Prefix } from "../lib/address.ts";
+import { FAMILIES, formatPrefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/address-runs.ts";
-import { FAMILIES, forAddressFamily } from "./filter-commands.ts";
+import { forAddressFamily } from "./filter-commands.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 
 export const EGRESS_TABLE = "dcos_egress";
 
-export interface EgressInput {
-  readonly cluster: Cluster;
-  readonly node: string;
-  readonly claimed: readonly Prefix[];
-  /** The routes in the main table. */
-  readonly routes: readonly Route[];
-}
+type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed">;
 
 /**
  * Returns the commands that replace the egress table, or an empty list if the node needs none.

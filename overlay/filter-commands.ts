@@ -1,11 +1,10 @@
 import type { Overlay } from "../cluster/networks/cluster.ts";
 import { bridgeName, overlayRange } from "../cluster/networks/subnet.ts";
-import { type Family, formatPrefix, type Prefix } from "../lib/address.ts";
+import { FAMILIES, type Family, formatPrefix, type Prefix } from "../lib/address.ts";
 
 /** The overlay's nftables table. dcos-net owns all of its contents. */
 export const ISOLATION_TABLE = "dcos_overlay";
 
-export const FAMILIES = [4, 6] as const;
 export const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
 
 /** Returns the quoted names of an overlay's two bridges: the Mesos and CNI bridge, and the Docker bridge. */

@@ -1,6 +1,6 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
 import { overlayRange } from "../cluster/networks/subnet.ts";
-import { type Family, formatIp, formatPrefix, networkPrefix } from "../lib/address.ts";
+import { FAMILIES, type Family, formatIp, formatPrefix, networkPrefix } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
 import { recordBlocked } from "./blocked-services.ts";
 import {
@@ -9,7 +9,6 @@ import {
   addChain,
   addSet,
   type Direction,
-  FAMILIES,
   type FilteredOverlay,
   listBridges,
   listRanges,

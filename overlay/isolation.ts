@@ -1,5 +1,5 @@
 import type { ClusterNode } from "../cluster/networks/cluster.ts";
-import { type Family, formatIp, parseIp } from "../lib/address.ts";
+import { FAMILIES, type Family, formatIp, parseIp } from "../lib/address.ts";
 import type { MesosAgentPort } from "../lib/mesos-agent-port.ts";
 import { buildBlockedSets, recordBlocked } from "./blocked-services.ts";
 import { buildClosedCommands } from "./closed.ts";
@@ -7,7 +7,6 @@ import {
   ADDRESS_TYPE,
   addChain,
   addSet,
-  FAMILIES,
   type FilteredOverlay,
   forAddressFamily,
   ISOLATION_TABLE,

@@ -1,7 +1,7 @@
 import type { Overlay } from "../cluster/networks/cluster.ts";
 import type { Nftables } from "../kernel/nft/nftables.ts";
-import { formatIp, type Ip } from "../lib/address.ts";
-import { ADDRESS_TYPE, addSet, FAMILIES, ISOLATION_TABLE } from "./filter-commands.ts";
+import { FAMILIES, formatIp, type Ip } from "../lib/address.ts";
+import { ADDRESS_TYPE, addSet, ISOLATION_TABLE } from "./filter-commands.ts";
 
 /**
  * The sets of the isolation table whose elements change with the tasks. Each has an IPv4 and an IPv6 variant.

@@ -1,6 +1,6 @@
 import type { Conntrack } from "../kernel/conntrack.ts";
-import { type Ip, parseIp } from "../lib/address.ts";
-import { FAMILIES, PROTOCOL_NUMBER } from "./table/keys.ts";
+import { FAMILIES, type Ip, parseIp } from "../lib/address.ts";
+import { PROTOCOL_NUMBER } from "./table/keys.ts";
 import type { WorkloadDelta } from "./workload-holders.ts";
 
 /**

@@ -1,4 +1,7 @@
+import type { Kernel } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
+import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import { tryOr } from "../../lib/error.ts";
 import { isDcosMode } from "../config/dcos-mode.ts";
 import type { Host } from "./host.ts";
 import type { ManagedResource } from "./resource.ts";
@@ -18,4 +21,9 @@ export function listTable(
 ): ManagedResource[] {
   const remove = (): void => new ManagedTable(host.kernel.nftables, name).remove();
   return hasTable(host, name) ? [{ ...traits, what: `table inet ${name}`, remove }] : [];
+}
+
+/** Returns a table's structure, or undefined if the table does not exist or nftables is unavailable. */
+export function readTableOutline(kernel: Kernel, family: string, table: string): NftOutline | undefined {
+  return tryOr(() => kernel.nftables.outline(family, table), undefined);
 }

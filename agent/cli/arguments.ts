@@ -22,9 +22,7 @@ export function resolveNodeId(selector: string, nodes: readonly Pick<NodeEntry, 
 }
 
 export const HOUR_MS = 3_600_000;
-
 const MAX_LIFETIME_MS = 30 * 24 * HOUR_MS;
-
 const UNITS: Readonly<Record<string, number>> = { s: 1000, m: 60_000, h: HOUR_MS, d: 24 * HOUR_MS };
 
 /** Converts a duration such as `30m`, `2h` or `1d` to milliseconds. */

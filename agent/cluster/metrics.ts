@@ -1,7 +1,8 @@
+import type { GossipReport } from "../../cluster/source.ts";
 import { KINDS, type TaskFact } from "../../facts/fact.ts";
 import { TrieMap } from "../../facts/trie.ts";
 import { countBy, counter, gauge, labelled, type Metric } from "../http/metric.ts";
-import type { ApiState, GossipState } from "../http/state.ts";
+import type { ApiState } from "../http/state.ts";
 
 const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;
@@ -95,7 +96,7 @@ export const FACT_METRICS: readonly Metric[] = [
 /** Returns pairs of label value and sample value, or an empty list in a static cluster. */
 function gossipPairs(
   { gossip }: ApiState,
-  valuesOf: (gossip: GossipState) => Readonly<Record<string, number>>,
+  valuesOf: (gossip: GossipReport) => Readonly<Record<string, number>>,
 ): [string, number][] {
   const report = gossip();
   return report === undefined ? [] : Object.entries(valuesOf(report));

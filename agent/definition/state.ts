@@ -1,15 +1,7 @@
+import type { DefinitionReport } from "../../cluster/definition/definition.ts";
 import type { DefinitionRecord } from "../../cluster/definition/record.ts";
 import { ExtensionPoint } from "../extension-point.ts";
-import type { ObservedDefinition } from "../health/rules/definition.ts";
 import { StateSlot } from "../http/state-slot.ts";
-
-/** This node's copy of the cluster definition. */
-export interface DefinitionState extends ObservedDefinition {
-  readonly records: number;
-  readonly bytes: number;
-  readonly digest: number;
-  readonly exchanges: { readonly succeeded: number; readonly failed: number };
-}
 
 export interface BackupOperations {
   /** Returns the content of a backup file. */
@@ -23,6 +15,5 @@ export const RESTORE_CHECKS = new ExtensionPoint<
   (state: object, records: readonly DefinitionRecord[]) => Promise<void>
 >();
 
-export const DEFINITION_STATE = new StateSlot<DefinitionState>("definition");
-
+export const DEFINITION_STATE = new StateSlot<DefinitionReport>("definition");
 export const BACKUP_STATE = new StateSlot<BackupOperations>("definition");

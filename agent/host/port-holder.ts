@@ -3,6 +3,14 @@ import { formatIp, tryParseIp } from "../../lib/address.ts";
 import { tryOr } from "../../lib/error.ts";
 import { parseSocketTable } from "./socket-table.ts";
 
+/** The process that is bound to a port. */
+export interface BoundProcess {
+  readonly pid: number;
+  readonly program: string;
+  /** The systemd unit, such as `dnsmasq.service`. */
+  readonly unit?: string;
+}
+
 /**
  * Finds another process in this network namespace that has bound the UDP or TCP port on this address or the wildcard
  * address (proc_net(5)). This function scans all processes, so call it sparingly.
@@ -53,12 +61,4 @@ export function parseSystemdUnit(cgroups: string): string | undefined {
 
 function readLines(path: string): string[] {
   return tryOr(() => readFileSync(path, "utf8").split("\n").slice(0, 65_536), []);
-}
-
-/** The process that is bound to a port. */
-export interface BoundProcess {
-  readonly pid: number;
-  readonly program: string;
-  /** The systemd unit, such as `dnsmasq.service`. */
-  readonly unit?: string;
 }

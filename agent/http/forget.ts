@@ -8,11 +8,8 @@ import { mayBeAlive } from "./nodes.ts";
 import type { ApiState } from "./state.ts";
 
 const NAMES_SHOWN = 5;
-
 const MAX_FORGOTTEN = 1000;
-
 const nodeId = v.pipe(v.string(), v.check(isNodeId, "expected a node ID"));
-
 const forgetRequest = strictObject({ nodes: v.pipe(v.array(nodeId), v.nonEmpty(), v.maxLength(MAX_FORGOTTEN)) });
 
 /** Handles `POST /v1/nodes/forget`, which removes nodes by ID. */

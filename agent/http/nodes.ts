@@ -1,4 +1,5 @@
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
+import type { KnownMember } from "../../cluster/member.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
@@ -6,7 +7,7 @@ import type { MemberStatus } from "../../gossip/membership.ts";
 import { contains, formatIp, parseIp, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { ExtensionPoint } from "../extension-point.ts";
-import type { ApiState, MemberState } from "./state.ts";
+import type { ApiState } from "./state.ts";
 
 /** An entry of `GET /v1/nodes`. `private_ip`, `public_ips`, `hostname` and `updated` are compatible with DC/OS. */
 export interface NodeEntry {
@@ -65,7 +66,7 @@ export async function listClusterHosts(state: ApiState): Promise<NodeEntry[]> {
 /** Returns all known nodes, sorted by hostname and ID. */
 export function listNodeEntries(state: ApiState): NodeEntry[] {
   const { nodes, assignments } = state.facts();
-  const members = new Map<string, MemberState>();
+  const members = new Map<string, KnownMember>();
   for (const member of state.members()) if (member.status !== "forgotten") members.set(member.id, member);
   const leader = findLeader(state)?.id;
   const fields = NODE_FIELDS.list(state.features).map((prepare) => prepare(state));
@@ -149,7 +150,7 @@ function factFields(fact: NodeFact | undefined, known: string | undefined) {
   return { private_ip: addresses[0] ?? "", public_ips, hostname: name, updated, role, addresses, versions };
 }
 
-function statusFields(member: MemberState | undefined, now: number) {
+function statusFields(member: KnownMember | undefined, now: number) {
   if (member === undefined) return { status: "unknown" } as const;
   const { status, since } = member;
   return { status, since: new Date(since).toISOString(), age: Math.max(0, Math.round((now - since) / 1000)) };

@@ -1,7 +1,6 @@
 import { isSynced } from "../../cluster/change-support.ts";
 import { listClusterValues, settingKind } from "../../cluster/definition/kinds/setting.ts";
 import { LocalEdits } from "../../cluster/local-edits.ts";
-import type { Cancel } from "../../lib/clock.ts";
 import type { Config } from "../config/config.ts";
 import type { Key } from "../config/schema.ts";
 import { isSetLocally, listClusterKeys } from "../config/scope.ts";
@@ -13,7 +12,7 @@ import { type ChangeContext, changeSetting } from "./change.ts";
 import { CHECK_SETTING, checkOnHost } from "./host-check.ts";
 
 export type SharedSettingsOptions = ChangeContext &
-  Pick<FeatureContext, "kernel" | "files" | "clock" | "retries" | "notifySettingsChanged">;
+  Pick<FeatureContext, "own" | "kernel" | "files" | "clock" | "retries" | "notifySettingsChanged">;
 
 /** Applies the cluster-wide settings to this node. On the leader, also imports edits of the local settings. */
 export class SharedSettings implements RunningFeature {
@@ -22,7 +21,6 @@ export class SharedSettings implements RunningFeature {
   /** Undefined in a static cluster, whose nodes share no settings. */
   readonly #edits: LocalEdits | undefined;
   readonly #uniformKeys: readonly Key[];
-  readonly #cancels: Cancel[] = [];
   #ignored: NonNullable<SettingsObservation["ignored"]> = [];
 
   constructor(options: SharedSettingsOptions) {
@@ -42,7 +40,7 @@ export class SharedSettings implements RunningFeature {
     for (const feature of options.features)
       if (feature.isEnabled?.(settings.config) !== false) feature.parseSettings?.(settings.local.config);
     this.#edits = new LocalEdits({ ...options, definition, path: `${settings.config.state_dir}/local-settings.json` });
-    this.#cancels.push(
+    options.own(
       definition.subscribe(settingKind, () => this.#applyClusterValues()),
       definition.onSyncState(() => this.stateChanged()),
       rpc.handle(CHECK_SETTING, (request) => checkOnHost(options, request)),
@@ -57,7 +55,6 @@ export class SharedSettings implements RunningFeature {
   }
 
   async stop(): Promise<void> {
-    for (const cancel of this.#cancels) cancel();
     await this.#edits?.flush();
   }
 

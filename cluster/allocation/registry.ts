@@ -1,9 +1,10 @@
+import type { OverlayRequest } from "../../facts/kinds/node.ts";
 import { formatIp, type Ip, type Prefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NodeSubnets } from "../networks/cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
 import { createEmptyPools, endpointBlock, type Pool, poolKey, reserve } from "./pool.ts";
-import type { AllocationRequest, Refusal } from "./types.ts";
+import type { Refusal } from "./types.ts";
 
 /** A node's stored allocations. */
 export interface NodeRecord {
@@ -18,7 +19,7 @@ export interface NodeRecord {
    * such a record.
    */
   readonly restored?: true;
-  readonly allocationRequest: AllocationRequest;
+  readonly allocationRequest: OverlayRequest;
   /** The tunnel endpoint. The prefix lengths of its addresses come from the endpoint pools. */
   readonly vtep: { readonly ip: Ip; readonly ip6: Ip | undefined; readonly mac: string };
   /** By overlay name. */

@@ -1,16 +1,7 @@
+import type { OverlayRequest } from "../../facts/kinds/node.ts";
 import type { Ip } from "../../lib/address.ts";
 import type { NodeSubnets, Vtep } from "../networks/cluster.ts";
 import type { OverlayNetwork } from "./network.ts";
-
-/** A node's allocation request, with the fields of the DC/OS `AgentNetworkConfig`. */
-export interface AllocationRequest {
-  /** Requests a subnet in each enabled overlay. By default, masters request only a tunnel endpoint. */
-  readonly allocateSubnet: boolean;
-  /** The lower half of each subnet is for Mesos and CNI. */
-  readonly mesosBridge: boolean;
-  /** The upper half is for Docker. The split is fixed even if only one half is requested. */
-  readonly dockerBridge: boolean;
-}
 
 /** The node data that the leader needs for registration. */
 export interface NodeRequest {
@@ -19,7 +10,7 @@ export interface NodeRequest {
   /** Underlay address. */
   readonly address: Ip;
   readonly address6: Ip | undefined;
-  readonly allocationRequest: AllocationRequest;
+  readonly allocationRequest: OverlayRequest;
 }
 
 /** The reason that all or part of a request was denied. */
@@ -45,7 +36,7 @@ export interface Assignment {
   readonly vtep: Vtep | undefined;
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;
-  readonly allocationRequest: AllocationRequest;
+  readonly allocationRequest: OverlayRequest;
   readonly refused: readonly Refusal[];
 }
 
@@ -66,7 +57,7 @@ export interface OverlayStatus {
 }
 
 /** By default, agents request subnets and both bridges, and masters request only a tunnel endpoint. */
-export function defaultAllocationRequest(role: "agent" | "master"): AllocationRequest {
+export function defaultAllocationRequest(role: "agent" | "master"): OverlayRequest {
   const agent = role === "agent";
   return { allocateSubnet: agent, mesosBridge: agent, dockerBridge: agent };
 }

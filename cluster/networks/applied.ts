@@ -3,6 +3,12 @@ import type { Ip, Prefix } from "../../lib/address.ts";
 import type { NetworkGuard } from "../../lib/network-guard.ts";
 import type { Cluster } from "./cluster.ts";
 
+/**
+ * `standby` accepts both tunnels and sends through VXLAN. `preferred` accepts both and sends through WireGuard where it
+ * works. `required` has no VXLAN device.
+ */
+export type TunnelMode = "standby" | "preferred" | "required";
+
 /** The parameters for attaching local containers to an overlay. */
 export interface LocalNetwork {
   readonly name: string;
@@ -53,9 +59,3 @@ export interface AppliedOverlay {
   /** Absent if the node has only the VXLAN tunnel. */
   readonly encryption?: EncryptionSetup;
 }
-
-/**
- * `standby` accepts both tunnels and sends through VXLAN. `preferred` accepts both and sends through WireGuard where it
- * works. `required` has no VXLAN device.
- */
-export type TunnelMode = "standby" | "preferred" | "required";

@@ -1,6 +1,15 @@
 import { type Family, type Ip, type Prefix, prefixesBetween, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 
+/** The inclusive address range for named virtual IPs of one family. */
+export interface VipPool {
+  readonly min: Ip;
+  readonly max: Ip;
+}
+
+/** Pools by address family. Names get no address in a family that has no pool. */
+export type VipPools = Readonly<Record<Family, VipPool | undefined>>;
+
 /** The raw agent settings. */
 interface RawSettings {
   readonly l4lb_pool: string;
@@ -37,12 +46,3 @@ function parsePool(setting: string, text: string, family: Family): VipPool | und
     remedy: `specify a range such as ${family === 4 ? "11.0.0.0-11.255.255.255" : "fd01:c::-fd01:c::ffff:ffff:ffff:ffff"}`,
   });
 }
-
-/** The inclusive address range for named virtual IPs of one family. */
-export interface VipPool {
-  readonly min: Ip;
-  readonly max: Ip;
-}
-
-/** Pools by address family. Names get no address in a family that has no pool. */
-export type VipPools = Readonly<Record<Family, VipPool | undefined>>;

@@ -7,12 +7,12 @@ import {
   type ManagedResource,
   PROTECTS_CONTAINERS,
 } from "../../agent/cleanup/resource.ts";
-import { tableResources } from "../../agent/cleanup/tables.ts";
 import type { Feature } from "../../agent/feature.ts";
 import type { Log } from "../../lib/log.ts";
 import { containerResources, hasOverlayContainers, pluginResources } from "./containers.ts";
 import { stateResources } from "./files.ts";
 import { trackUnmanagedRoutes } from "./routes.ts";
+import { tableResources } from "./tables.ts";
 
 export interface HostCleanup extends CleanupOptions {
   /** Also remove the node's persistent state. */

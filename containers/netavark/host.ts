@@ -1,6 +1,6 @@
 import { type Config, inspectConfig } from "../../agent/config/config.ts";
 import { readConfigSources } from "../../agent/config/config-sources.ts";
-import { buildSchema, CORE_SETTINGS } from "../../agent/config/schema.ts";
+import { buildSchema, type CORE_SETTINGS } from "../../agent/config/schema.ts";
 import type { App } from "../../agent/feature.ts";
 import { DNS_SETTINGS } from "../../dns/agent/settings.ts";
 import { linuxFiles, writeAll } from "../../kernel/file.ts";

@@ -18,10 +18,7 @@ export interface DaemonHost {
 }
 
 export const HOST_METADATA_STATE = new StateSlot<HostMetadataState>("host-metadata");
-
 export const DCOS_CLUSTER_STATE = new StateSlot<MigrationOperations>("dcos-cluster");
-
 /** The DC/OS daemon that publishes this host's tasks. */
 export const PUBLISHER_STATE = new StateSlot<PublisherReport>("dcos_units");
-
 export const MIGRATION_STATE = new StateSlot<MigrationReport>("dcos_units");

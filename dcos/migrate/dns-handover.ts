@@ -1,6 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
-import { findOwnSockets, type SocketGuard } from "../../agent/host/socket-guard.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
+import { findOwnSockets, type SocketGuard } from "../../dns/agent/socket-guard.ts";
 import { dnsBridgeLockPath, findStandby } from "../../dns/agent/standby.ts";
 import type { Endpoint } from "../../dns/endpoint.ts";
 import { parseResolvConf } from "../../dns/resolv-conf.ts";

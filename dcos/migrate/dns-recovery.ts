@@ -1,7 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
 import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../../agent/host/process.ts";
-import { type SocketGuard, startSocketGuard } from "../../agent/host/socket-guard.ts";
 import { readHandover } from "../../dns/agent/handover.ts";
+import { type SocketGuard, startSocketGuard } from "../../dns/agent/socket-guard.ts";
 import { crashRecordsPath, dnsBridgeLockPath, findStandby } from "../../dns/agent/standby.ts";
 import { type Endpoint, tryParseUpstream } from "../../dns/endpoint.ts";
 import type { DnsRecord } from "../../dns/record.ts";

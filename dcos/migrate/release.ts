@@ -1,10 +1,11 @@
 import * as v from "valibot";
+import { readTableOutline } from "../../agent/cleanup/feature-tables.ts";
 import { cleanUp, formatCleanupSteps, type ManagedResource } from "../../agent/cleanup/resource.ts";
-import { readTableOutline, tableResources } from "../../agent/cleanup/tables.ts";
 import { discardSavedView } from "../../agent/cluster/saved-view.ts";
 import { statusPath } from "../../agent/status/status-file.ts";
 import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
 import { planCniFileChanges } from "../../cni/managed-files.ts";
+import { tableResources } from "../../containers/cleanup/tables.ts";
 import { dnsResources } from "../../dns/agent/resources.ts";
 import { crashRecordsPath } from "../../dns/agent/standby.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";

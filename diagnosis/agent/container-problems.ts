@@ -1,4 +1,5 @@
 import type { Config } from "../../agent/config/config.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import type { Task } from "../../facts/task.ts";
@@ -15,7 +16,6 @@ import type { ContainerChanges } from "./container-changes.ts";
 import type { ContainerFaults } from "./container-faults.ts";
 import type { ContainerInspector } from "./container-inspector.ts";
 import type { ContainerInspection } from "./containers.ts";
-import type { Observed } from "./observe.ts";
 
 /** Grace period for a new task to start listening. */
 const LISTEN_GRACE_MS = 10_000;
@@ -33,7 +33,7 @@ interface ContainerMonitors {
 export async function findContainerProblems(
   kernel: Kernel,
   cluster: Cluster,
-  state: Observed,
+  state: ApiState,
   { data_dir: leaseDir, migration_mode }: Pick<Config, "data_dir" | "migration_mode">,
   { checks, changes, faults, inspector }: ContainerMonitors,
   hadProblems: boolean,
@@ -87,7 +87,7 @@ export function toListenerObservations({ sockets }: ContainerInspection): Listen
 }
 
 /** Lists the sockets of running tasks that have overflowed at some time. */
-function listOverflowedSockets(inspections: readonly ContainerInspection[], { facts }: Observed): TaskSocket[] {
+function listOverflowedSockets(inspections: readonly ContainerInspection[], { facts }: ApiState): TaskSocket[] {
   const byAddress = new Map(
     inspections.flatMap(({ addresses, sockets }) => {
       const overflowed = sockets.flatMap(({ port, overflow }) => (overflow === undefined ? [] : { port, overflow }));
@@ -106,7 +106,7 @@ function listOverflowedSockets(inspections: readonly ContainerInspection[], { fa
 /** Finds virtual IP backends on which no process listens. */
 function findMissingListeners(
   inspections: readonly ContainerInspection[],
-  { facts, now }: Observed,
+  { facts, now }: ApiState,
 ): ListenerMismatch[] {
   if (inspections.length === 0) return [];
   const byAddress = new Map(

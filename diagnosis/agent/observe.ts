@@ -1,16 +1,14 @@
 import type { Feature, HostObservations } from "../../agent/feature.ts";
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
-import type { ApiState, MemberState } from "../../agent/http/state.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
+import type { KnownMember } from "../../cluster/member.ts";
 import { listTroubledNodes } from "../../facts/node-queries.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { OVERLAY_STATE } from "../../overlay/agent/state.ts";
 import type { ClusterObservation, Observations, OverlayObservation, RemoteFinding } from "../observations.ts";
 import { CORE_RULES } from "../table.ts";
-
-/** The agent's state, excluding diagnosis results. */
-export type Observed = Omit<ApiState, "findings">;
 
 /** Time window in which repeated repairs are counted. */
 const REPAIR_WINDOW_MS = 120_000;
@@ -34,7 +32,7 @@ export function observe(
   );
 }
 
-function observeCore(state: Observed, problem: string | undefined, addressProblem: string | undefined): Observations {
+function observeCore(state: ApiState, problem: string | undefined, addressProblem: string | undefined): Observations {
   const reported = listPeerProblems(state.facts().nodes, state.self.id);
   return {
     self: state.self.id,
@@ -52,7 +50,7 @@ function observeCore(state: Observed, problem: string | undefined, addressProble
   };
 }
 
-function observeOverlay(state: Observed): OverlayObservation {
+function observeOverlay(state: ApiState): OverlayObservation {
   const { facts, self, now } = state;
   const { loop, failure, warnings, repaired, repairedSysctls } = OVERLAY_STATE.get(state);
   const body = facts().assignments.get(self.id)?.body;
@@ -81,7 +79,7 @@ function observeOverlay(state: Observed): OverlayObservation {
 }
 
 function observeCluster(
-  { isSettled, facts, self, master, masters, gossip, members, trust }: Observed,
+  { isSettled, facts, self, master, masters, gossip, members, trust }: ApiState,
   problem: string | undefined,
 ): ClusterObservation {
   const rejection = trust?.rejection();
@@ -102,12 +100,12 @@ function observeCluster(
 }
 
 const countOthers = memoLast(
-  (members: Iterable<MemberState>, self: string) =>
+  (members: Iterable<KnownMember>, self: string) =>
     [...members].filter(({ id, status }) => id !== self && isCurrentMember(status)).length,
 );
 
 /** Returns true unless the member has left or was forgotten. */
-export function isCurrentMember(status: MemberState["status"]): boolean {
+export function isCurrentMember(status: KnownMember["status"]): boolean {
   return status !== "left" && status !== "forgotten";
 }
 

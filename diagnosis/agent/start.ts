@@ -4,7 +4,8 @@ import type { Finding } from "../../agent/health/finding.ts";
 import { FindingTracker } from "../../agent/health/journal.ts";
 import type { UnreachableNode } from "../../agent/health/unreachable.ts";
 import { type BoundProcess, findPortHolder } from "../../agent/host/port-holder.ts";
-import type { ApiState, MemberState } from "../../agent/http/state.ts";
+import type { ApiState } from "../../agent/http/state.ts";
+import type { KnownMember } from "../../cluster/member.ts";
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
 import { type Cluster, vtepName } from "../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
@@ -37,7 +38,7 @@ import { ForeignRules } from "./foreign-rules.ts";
 import { findUnwritableDirectories, readDescriptorUsage, readUplinkState } from "./host.ts";
 import { KernelTables } from "./kernel-tables.ts";
 import { countBatches, findMisroutedSubnets } from "./misrouted-subnets.ts";
-import { collectDiagnosisRules, isCurrentMember, type Observed, observe } from "./observe.ts";
+import { collectDiagnosisRules, isCurrentMember, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findLocalPeerAddresses } from "./peer-addresses.ts";
 import { ReceptionCheck } from "./reception.ts";
@@ -97,7 +98,6 @@ export class RunningDiagnosis {
   /** Endpoints that the agent could not bind. The next host check looks up the process that holds each endpoint. */
   readonly #unboundEndpoints = new Set<string>();
   readonly #findingTracker: FindingTracker;
-  readonly #stopPolling: () => void;
   /** These checks run only after a change of the kernel's state or of an argument. */
   readonly #inspectUplink;
   readonly #inspectReception;
@@ -152,11 +152,10 @@ export class RunningDiagnosis {
       clock,
       collectDiagnosisRules(features),
     );
-    this.#stopPolling = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
+    every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
   }
 
   stop(): void {
-    this.#stopPolling();
     this.#tunnelPings.stop();
     this.#underlayPings.stop();
   }
@@ -213,7 +212,7 @@ export class RunningDiagnosis {
     };
   }
 
-  #poll(state: Observed): void {
+  #poll(state: ApiState): void {
     const { source, kernel, config } = this.#dependencies;
     const cluster = source.current()?.cluster;
     const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
@@ -259,7 +258,7 @@ export class RunningDiagnosis {
   }
 
   /** Checks every node once after each change, and continues while any subnet is misrouted. */
-  #inspectRoutes(cluster: Cluster, state: Observed): void {
+  #inspectRoutes(cluster: Cluster, state: ApiState): void {
     const { kernel, source } = this.#dependencies;
     const hasWireguard = this.#hasWireguard();
     const round = this.#startRouteRound(cluster, hasWireguard);
@@ -317,7 +316,7 @@ export class RunningDiagnosis {
   }
 
   /** Checks the local containers in the background, because a node can have many containers. */
-  async #inspectContainers(cluster: Cluster, state: Observed): Promise<void> {
+  async #inspectContainers(cluster: Cluster, state: ApiState): Promise<void> {
     if (this.#isInspectingContainers) return;
     this.#isInspectingContainers = true;
     try {
@@ -345,7 +344,7 @@ export class RunningDiagnosis {
     }
   }
 
-  #updateTunnelProbes(cluster: Cluster, state: Observed): void {
+  #updateTunnelProbes(cluster: Cluster, state: ApiState): void {
     const { source, config } = this.#dependencies;
     const members = state.gossip() === undefined ? undefined : state.members();
     const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
@@ -356,14 +355,14 @@ export class RunningDiagnosis {
   }
 
   /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
-  #probeMissing(state: Observed): void {
+  #probeMissing(state: ApiState): void {
     const own = tryParseIp(state.self.address);
     const targets = selectProbedHosts(state);
     if (own === undefined || targets.length === 0) this.#underlayPings.stop();
     else this.#underlayPings.follow(own, PING_BYTES, targets);
   }
 
-  #describeUnreachableNodes(state: Observed): UnreachableNode[] {
+  #describeUnreachableNodes(state: ApiState): UnreachableNode[] {
     if (listMissingMembers(state).length === 0) return [];
     const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
     const nameOf = createNameLookup(state.facts());
@@ -409,17 +408,17 @@ export class RunningDiagnosis {
   }
 }
 
-interface MissingMember extends Pick<MemberState, "id" | "since"> {
+interface MissingMember extends Pick<KnownMember, "id" | "since"> {
   readonly ip: Ip | undefined;
   /** The member's own gossip port, which can differ from this node's port. */
   readonly gossipPort: number;
 }
 
-function listMissingMembers({ members, self, isSettled }: Observed): readonly MissingMember[] {
+function listMissingMembers({ members, self, isSettled }: ApiState): readonly MissingMember[] {
   return isSettled() ? filterMissingMembers(members(), self.id) : [];
 }
 
-const filterMissingMembers = memoLast((members: Iterable<MemberState>, self: string) =>
+const filterMissingMembers = memoLast((members: Iterable<KnownMember>, self: string) =>
   [...members].flatMap(({ id, status, since, address }) => {
     if (id === self || !isCurrentMember(status) || status === "alive") return [];
     const { host, port } = parseEndpoint(address);
@@ -428,7 +427,7 @@ const filterMissingMembers = memoLast((members: Iterable<MemberState>, self: str
 );
 
 const listGossipPorts = memoLast(
-  (members: Iterable<MemberState>) => new Map([...members].map(({ id, address }) => [id, parseEndpoint(address).port])),
+  (members: Iterable<KnownMember>) => new Map([...members].map(({ id, address }) => [id, parseEndpoint(address).port])),
 );
 
 /** Returns the tunnel endpoints of this node and its live peers. In a static cluster, all peers count as live. */
@@ -436,7 +435,7 @@ function listTunnelEndpoints(
   cluster: Cluster,
   self: string,
   nodes: Snapshot["nodes"],
-  members: Iterable<MemberState> | undefined,
+  members: Iterable<KnownMember> | undefined,
 ) {
   const aliveIds = members && new Set([...members].flatMap(({ id, status }) => (status === "alive" ? id : [])));
   const nameOf = createNameLookup({ nodes });
@@ -450,7 +449,7 @@ function createNameLookup({ nodes }: Pick<Snapshot, "nodes">): (node: string) =>
   return (node) => nodes.get(node)?.fact.body.name ?? node;
 }
 
-function countLostTasks({ facts }: Observed, node: string): number {
+function countLostTasks({ facts }: ApiState, node: string): number {
   let count = 0;
   for (const { owner } of facts().lostTasks.values()) if (owner === node) count += 1;
   return count;
@@ -463,7 +462,7 @@ function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
 }
 
 /** The probes use IPv4. */
-function selectProbedHosts(state: Observed): Peer[] {
+function selectProbedHosts(state: ApiState): Peer[] {
   const unreachable = listMissingMembers(state).slice(0, MAX_PROBED_HOSTS);
   if (unreachable.length === 0 || tryParseIp(state.self.address)?.family !== 4) return [];
   const nameOf = createNameLookup(state.facts());

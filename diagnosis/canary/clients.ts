@@ -1,5 +1,7 @@
 import { backoffMs } from "../../lib/backoff.ts";
 import type { Clock } from "../../lib/clock.ts";
+import type { Edge } from "../../lib/edge.ts";
+import { edgeKey } from "../traffic/edge.ts";
 import type { ClientFailure } from "./report.ts";
 
 /** A path is examined after it has failed in this many readings, which excludes scans and single lost packets. */
@@ -18,23 +20,14 @@ const MAX_SUSPECTS = 256;
 const MAX_STEPS = 8;
 const MAX_REMEMBERED = 8192;
 
-/** The connections from one client to one destination. `backend` is the address after this node's translation. */
-export interface ClientPath {
-  readonly protocol: "tcp" | "udp";
-  readonly client: string;
-  readonly destination: string;
-  readonly port: number;
-  readonly backend: string;
-}
-
-export interface CountedPath extends ClientPath {
+export interface CountedPath extends Edge {
   readonly attempts: number;
   readonly accepted: number;
   readonly resets: number;
 }
 
 /** A failing path that is due for a capture. */
-export interface Case extends ClientPath {
+export interface Case extends Edge {
   /** How the path last worked, if it ever did. */
   readonly worked: "direct" | "translated" | undefined;
   readonly hasResets: boolean;
@@ -48,7 +41,7 @@ export type Outcome = Omit<ClientFailure, "since"> | "harmless" | "unseen";
 type Symptom = "silence" | "reset" | "drop";
 
 interface Suspect {
-  readonly path: ClientPath;
+  readonly path: Edge;
   /** Unix time. All other times are monotonic. */
   since: number;
   lastAt: number;
@@ -93,13 +86,13 @@ export class ClientMonitor {
     if (attempts > 0) this.#countedAt = this.#clock.monotonic();
     if (accepted === 0) {
       // Many UDP protocols never reply.
-      const isExpected = path.protocol === "tcp" || this.#worked.has(pathKey(direct));
+      const isExpected = path.protocol === "tcp" || this.#worked.has(edgeKey(direct));
       if (attempts > 0 && isExpected) this.fail(ends, resets > 0 ? "reset" : "silence");
       return;
     }
     // A drop has the addresses from before or after the translation.
     const translated = { ...ends, destination: ends.backend };
-    for (const each of [ends, direct, translated]) this.#suspects.delete(pathKey(each));
+    for (const each of [ends, direct, translated]) this.#suspects.delete(edgeKey(each));
     this.#remember(direct, path.backend === path.destination ? "direct" : "translated");
     if (path.backend !== path.destination) this.#remember(translated, "direct");
     // The failure may have begun during this reading. An attempt that is only in flight succeeds in the next one.
@@ -108,9 +101,9 @@ export class ClientMonitor {
   }
 
   /** Records that a path failed in one reading. */
-  fail(path: ClientPath, symptom: Symptom): void {
+  fail(path: Edge, symptom: Symptom): void {
     const now = this.#clock.monotonic();
-    const key = pathKey(path);
+    const key = edgeKey(path);
     this.#countedAt = now;
     const known = this.#suspects.get(key);
     if (known === undefined && !this.#makeRoom(path)) return;
@@ -161,7 +154,7 @@ export class ClientMonitor {
   }
 
   /** Discards the evidence about some paths, including a running capture. Further failures start a new case. */
-  forget(isObsolete: (path: ClientPath) => boolean): void {
+  forget(isObsolete: (path: Edge) => boolean): void {
     for (const [key, { path }] of this.#suspects) if (isObsolete(path)) this.#suspects.delete(key);
   }
 
@@ -210,19 +203,19 @@ export class ClientMonitor {
     this.#fullAt[name] = Math.max(this.#fullAt[name], this.#clock.monotonic()) + BUDGETS[name].refillMs;
   }
 
-  #findWorked(path: ClientPath): Case["worked"] {
-    return this.#worked.get(pathKey({ ...path, backend: path.destination }));
+  #findWorked(path: Edge): Case["worked"] {
+    return this.#worked.get(edgeKey({ ...path, backend: path.destination }));
   }
 
-  #remember(path: ClientPath, how: Case["worked"]): void {
-    const key = pathKey(path);
+  #remember(path: Edge, how: Case["worked"]): void {
+    const key = edgeKey(path);
     this.#worked.delete(key);
     this.#worked.set(key, how);
     if (this.#worked.size > MAX_REMEMBERED) this.#worked.delete(this.#worked.keys().next().value ?? "");
   }
 
   /** A scan must not displace a path that is reported or that worked before. */
-  #makeRoom(path: ClientPath): boolean {
+  #makeRoom(path: Edge): boolean {
     if (this.#suspects.size < MAX_SUSPECTS) return true;
     const isImportant = this.#findWorked(path) !== undefined;
     // The oldest entries are enough, and keep the cost of a large scan linear.
@@ -236,8 +229,4 @@ export class ClientMonitor {
   #isActive({ lastAt }: Suspect): boolean {
     return this.#clock.monotonic() - lastAt <= QUIET_MS;
   }
-}
-
-function pathKey({ protocol, client, destination, port, backend }: ClientPath): string {
-  return `${protocol} ${client} ${destination} ${port} ${backend}`;
 }

@@ -1,7 +1,7 @@
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { Nftables } from "../../kernel/nft/nftables.ts";
 import type { TimedSetReader } from "../../kernel/nft/timed-set.ts";
-import type { Family } from "../../lib/address.ts";
+import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
 import { Baseline, type CounterSample } from "./counters-baseline.ts";
@@ -13,7 +13,6 @@ import {
   buildDeclarations,
   COUNTER_TIMEOUT_MS,
   EDGE_SETS,
-  FAMILIES,
   OVERFLOW_SET,
   RESUMED_SETS,
   RESUMED_TIMEOUT_MS,

@@ -1,4 +1,4 @@
-import { formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { FAMILIES, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 
 // The nftables table that counts traffic. It only observes: no rule drops or changes a packet.
 
@@ -29,7 +29,6 @@ export const KINDS = [
 export type CounterKind = (typeof KINDS)[number];
 export const PROTOCOLS = ["tcp", "udp"] as const;
 
-export const FAMILIES = [4, 6] as const;
 export const EDGE_SETS = { 4: "edges4", 6: "edges6" } as const;
 export const RESUMED_SETS = { 4: "resumed4", 6: "resumed6" } as const;
 export const OVERFLOW_SET = "overflow";

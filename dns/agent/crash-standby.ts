@@ -1,5 +1,4 @@
 import type { FeatureContext } from "../../agent/feature.ts";
-import { type SocketGuard, startSocketGuard } from "../../agent/host/socket-guard.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -8,6 +7,7 @@ import { ProblemRegistry } from "../../lib/problems.ts";
 import type { AgentDns, Handover } from "../agent-dns.ts";
 import { failoverEnvironment } from "./failover.ts";
 import { writeHandover } from "./handover.ts";
+import { type SocketGuard, startSocketGuard } from "./socket-guard.ts";
 import { crashRecordsPath, stopStandby } from "./standby.ts";
 
 /** Interval between heartbeats, and the minimum interval between saves. */

@@ -4,13 +4,13 @@ import { createDaemonLog, waitForShutdownSignal } from "../../agent/cli/daemon.t
 import { readConfigFromEnv } from "../../agent/config/config.ts";
 import type { App } from "../../agent/feature.ts";
 import { identifyProcess } from "../../agent/host/process.ts";
-import { findOwnSockets } from "../../agent/host/socket-guard.ts";
 import { clearRollbackMarker } from "../../agent/rollback/marker.ts";
 import { findAgent } from "../../agent/run-dir.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 import { readHandover } from "../agent/handover.ts";
+import { findOwnSockets } from "../agent/socket-guard.ts";
 import { crashRecordsPath, findStandby, standbyPath } from "../agent/standby.ts";
 import { TABLE_BYTES } from "../agent-dns.ts";
 import { startForwarder } from "../forwarding.ts";

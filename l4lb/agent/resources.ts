@@ -1,6 +1,6 @@
+import { readTableOutline } from "../../agent/cleanup/feature-tables.ts";
 import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
-import { readTableOutline } from "../../agent/cleanup/tables.ts";
 import { NetError } from "../../lib/error.ts";
 import type { DataplaneKind } from "../dataplane.ts";
 import { createIpvsFirewall } from "../dataplanes/ipvs-firewall.ts";

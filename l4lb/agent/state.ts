@@ -6,8 +6,6 @@ import type { BindingsState } from "../api/bindings.ts";
 import type { VipState } from "../report.ts";
 
 export const VIP_STATE = new StateSlot<VipState>("l4lb");
-
 export const BINDINGS_STATE = new StateSlot<BindingsState>("bindings");
-
 /** Lists the claims of several frameworks on other objects than virtual IPs, such as hostnames. */
 export const SHARED_CLAIMS = new ExtensionPoint<(state: ApiState) => readonly SharedClaim[]>();

@@ -2,6 +2,20 @@ import { formatCount } from "../../agent/cli/output.ts";
 import { formatRepairs } from "../../agent/status/status-file.ts";
 import type { VipState } from "../report.ts";
 
+export interface VipStatus {
+  /** The active data plane, if any. */
+  readonly dataplane?: { readonly kind: string; readonly reason: string };
+  /** The error message if the virtual IPs are out of sync. */
+  readonly failure?: string;
+  readonly services: number;
+  /** The first few messages about invalid labels and conflicts. */
+  readonly problems: readonly string[];
+  readonly changes: number;
+  readonly repairs: number;
+  /** The last repairs, newest first. */
+  readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
+}
+
 const MAX_PROBLEMS = 20;
 
 /** Builds the virtual IP section of the agent status. */
@@ -18,20 +32,6 @@ export function buildVipStatus(state: VipState): VipStatus {
     repairs,
     repaired: (vips?.repairs ?? []).map(({ at, objects }) => ({ at: new Date(at).toISOString(), objects })),
   };
-}
-
-export interface VipStatus {
-  /** The active data plane, if any. */
-  readonly dataplane?: { readonly kind: string; readonly reason: string };
-  /** The error message if the virtual IPs are out of sync. */
-  readonly failure?: string;
-  readonly services: number;
-  /** The first few messages about invalid labels and conflicts. */
-  readonly problems: readonly string[];
-  readonly changes: number;
-  readonly repairs: number;
-  /** The last repairs, newest first. */
-  readonly repaired: readonly { readonly at: string; readonly objects: readonly string[] }[];
 }
 
 export function formatVipStatus({ dataplane, services, changes, repairs, repaired }: VipStatus, now: number): string[] {

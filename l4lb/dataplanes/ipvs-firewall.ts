@@ -1,7 +1,7 @@
 import type { Kernel } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
-import { type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
+import { FAMILIES, type Family, formatIp, type Ip, parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
@@ -33,7 +33,6 @@ interface Chain {
   readonly rules: Readonly<Record<string, string>>;
 }
 
-const FAMILIES = [4, 6] as const;
 const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 
 const IS_REDIRECTED = `ct status dnat ct direction original ct original ip daddr @${SET[4]}`;

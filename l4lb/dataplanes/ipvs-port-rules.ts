@@ -1,5 +1,5 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
-import { type Family, hostPrefix, type Ip } from "../../lib/address.ts";
+import { FAMILIES, type Family, hostPrefix, type Ip } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";
@@ -14,7 +14,6 @@ const LOCAL_TABLE = 255;
 const PRIORITY = 172;
 /** RTPROT_KERNEL. systemd-networkd deletes rules that have any other origin. */
 const RULE_PROTOCOL = 2;
-const FAMILIES = [4, 6] as const;
 
 /**
  * Makes single ports of an address local, so that IPVS sees their packets and all other traffic is routed as before.

@@ -1,13 +1,12 @@
 import { type IpsetEntry, Ipsets } from "../../kernel/ipset.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
-import { type Family, formatIp } from "../../lib/address.ts";
+import { FAMILIES, type Family, formatIp } from "../../lib/address.ts";
 import { asNetError } from "../../lib/error.ts";
 import type { ServiceKey } from "../service.ts";
 import { toIpvsKey } from "./ipvs-service.ts";
 
 /** The IP sets in which the DC/OS daemon lists its services. */
 export const VIP_SETS = { 4: "dcos-l4lb", 6: "dcos-l4lb-ipv6" } as const;
-const FAMILIES = [4, 6] as const;
 
 /**
  * Lists every service in an IP set, which iptables rules use to exempt virtual IPs from host ports. A failure is

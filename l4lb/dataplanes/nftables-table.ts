@@ -1,5 +1,5 @@
 import type { NftOutline } from "../../kernel/nft/nftables.ts";
-import type { Family } from "../../lib/address.ts";
+import { FAMILIES, type Family } from "../../lib/address.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { LINKS_SET, MASQUERADE_RULES } from "./masquerade.ts";
 import { L4LB_TABLE } from "./table-names.ts";
@@ -17,7 +17,6 @@ interface Rule {
   readonly text: string;
 }
 
-const FAMILIES = [4, 6] as const;
 const FAMILY_KEYWORD = { 4: "ip", 6: "ip6" } as const;
 const SEED = "0x6c346c62";
 

@@ -3,6 +3,7 @@ import type { Publisher } from "../../facts/publisher.ts";
 import type { FactView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { sleep } from "../../lib/poll.ts";
 import { findCertificateFor } from "../tls/identities.ts";
 import type { AcmeRefusal } from "../tls/report.ts";
 import { readRenewalId } from "../tls/x509.ts";
@@ -186,7 +187,7 @@ export class AcmeManager {
     const before = this.#localStates.get(name);
     if (before === undefined) return;
     this.#publishState({ ...before, asking: clock.now() });
-    await this.#wait(CLAIM_PROPAGATION_MS);
+    await sleep(this.#options.clock, CLAIM_PROPAGATION_MS);
     if (this.#planNextStep(name).kind !== "order") return this.#endOrder(name);
     log.info("certificate asked for", { name, server: before.server });
     try {
@@ -252,7 +253,7 @@ export class AcmeManager {
     ) {
       const served = await Promise.all(missing.map((address) => isServed(address, name, token, answer)));
       missing = missing.filter((_, index) => served[index] !== true);
-      if (missing.length > 0) await this.#wait(POLL_MS);
+      if (missing.length > 0) await sleep(this.#options.clock, POLL_MS);
     }
     if (missing.length > 0) this.#options.log.warn("challenge not served everywhere", { name, balancers: missing });
   }
@@ -267,12 +268,6 @@ export class AcmeManager {
     }
     await this.#options.store.write(name, pem);
     if (this.#localStates.has(name)) this.#publishState(this.#adopt(name, certificate));
-  }
-
-  async #wait(ms: number): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    this.#options.clock.schedule(ms, resolve);
-    await promise;
   }
 }
 

@@ -32,12 +32,8 @@ export const l7lbFeature: Feature = {
       removeObsolete: (isDesired) =>
         retries.attempt("stop obsolete load balancers", () => removeObsoleteBalancers(context, log, isDesired)),
     });
-    const stopServingResults = servePoolResults(source, l7);
-    const stop = (): Promise<void> => {
-      stopServingResults();
-      return l7.stop();
-    };
-    return { state: { ...L7_STATE.provide(() => l7), ...TLS_STATE.provide(() => l7.tls()) }, stop };
+    context.own(...servePoolResults(source, l7));
+    return { state: { ...L7_STATE.provide(() => l7), ...TLS_STATE.provide(() => l7.tls()) }, stop: () => l7.stop() };
   },
   async disable(context) {
     context.get(clusterFeature).source.facts.withdrawStale(["certificate"]);

@@ -3,5 +3,4 @@ import type { L7State } from "../report.ts";
 import type { TlsReport } from "../tls/report.ts";
 
 export const L7_STATE = new StateSlot<L7State>("l7");
-
 export const TLS_STATE = new StateSlot<TlsReport>("l7");

@@ -5,11 +5,8 @@ import type { DefinitionResult } from "../edge-lb/report.ts";
 
 /** Maximum time that a write waits for a node to apply the change. */
 export const APPLY_TIMEOUT_MS = 10_000;
-
 const QUERY_TIMEOUT_MS = 3000;
-
 export const MAX_PROBLEMS = 5;
-
 const request = v.object({ name: v.string(), at: v.number() });
 
 const problem = v.object({

@@ -3,7 +3,7 @@ import { ExtensionPoint } from "../../agent/extension-point.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { NetworkDelay } from "../../cnm-driver/reconcile.ts";
 import type { Edge } from "../../lib/edge.ts";
-import { ServiceSets } from "../service-sets.ts";
+import type { ServiceSets } from "../service-sets.ts";
 
 // The overlay imports no other feature. The features that build on it supply these inputs.
 

@@ -17,7 +17,7 @@ import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
 import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../apply.ts";
-import { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
+import type { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
 import type { GuardRequest } from "../guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../metric.ts";
 import type { ServiceSets } from "../service-sets.ts";

@@ -22,5 +22,4 @@ export interface OwnOverlayState {
 }
 
 export const OVERLAY_STATE = new StateSlot<OwnOverlayState>("overlay");
-
 export const NETWORKS_STATE = new StateSlot<NetworksState>("network");

@@ -4,7 +4,7 @@ import { formatNames, requireSettled } from "../../agent/http/forget.ts";
 import { HttpError } from "../../agent/http/http-error.ts";
 import { staticClusterError } from "../../agent/http/masters.ts";
 import { findLeader, mayBeAlive } from "../../agent/http/nodes.ts";
-import type { ApiState, MasterState } from "../../agent/http/state.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import { assignmentFromBody, networkFromBody } from "../../cluster/allocation/fact-body.ts";
 import { decideDelete } from "../../cluster/allocation/forget.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
@@ -15,6 +15,7 @@ import {
   buildMasterState,
   type StatusOf,
 } from "../../cluster/allocation/state-json.ts";
+import type { MasterReport } from "../../cluster/source.ts";
 import { tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { strictObject } from "../../lib/schema.ts";
@@ -76,7 +77,7 @@ export async function deleteAgents(state: ApiState, body: unknown): Promise<obje
   return overlayMasterState(state);
 }
 
-function requireMaster(state: ApiState, tried: string): MasterState {
+function requireMaster(state: ApiState, tried: string): MasterReport {
   const master = state.master();
   if (master !== undefined) return master;
   if (state.gossip() === undefined) throw staticClusterError(tried);

@@ -14,15 +14,7 @@ import { observe, readHostNetwork } from "../observe.ts";
 import { type Plan, planOverlay } from "../plan.ts";
 import { computeDesiredState, type DesiredState } from "../table.ts";
 import { collectDesiredStateInput } from "../table-input.ts";
-
-/** A read-only comparison of a node's desired overlay state with its kernel. */
-export interface OverlayView {
-  readonly cluster: Cluster;
-  readonly self: ClusterNode;
-  readonly desired: DesiredState;
-  /** The changes that a reconciliation pass would make. */
-  readonly plan: Plan;
-}
+import type { TraceInput } from "../trace.ts";
 
 /** Compares the desired state of `node` with the kernel. Throws a NetError if the node is not in the cluster. */
 export function buildOverlayView(
@@ -32,7 +24,7 @@ export function buildOverlayView(
   scope: OverlayScope,
   allocated: readonly Prefix[],
   mode: EncryptedRouting["mode"] = "off",
-): OverlayView {
+): TraceInput {
   const hostNetwork = readHostNetwork(kernel);
   const input = collectDesiredStateInput(cluster, node, hostNetwork);
   const encryption = inferEncryption(cluster, mode, hostNetwork);
@@ -45,7 +37,7 @@ export function buildOverlayView(
  * Leaves out the rejecting routes for unused overlay addresses, which differ between releases. All releases with
  * `required` encryption reject the whole ranges.
  */
-export function withoutRangeRejections(view: OverlayView): OverlayView {
+export function withoutRangeRejections(view: TraceInput): TraceInput {
   if (view.desired.encryption?.mode === "required") return view;
   const ranges = listRanges(view.cluster.overlays);
   const peers = view.plan.peers.filter(
@@ -82,7 +74,7 @@ export interface PeerView {
  * Lists the peers, starting with the peer that has the most missing objects. The running time is linear in the number
  * of kernel objects.
  */
-export function buildPeerViews({ cluster, self, desired, plan }: OverlayView): PeerView[] {
+export function buildPeerViews({ cluster, self, desired, plan }: TraceInput): PeerView[] {
   const objects = groupObjectsByPeer(desired, plan);
   const listPrefixes = createPrefixLister(cluster);
   const device = { text: `link ${WIREGUARD_DEVICE}`, present: desired.wireguard !== undefined };

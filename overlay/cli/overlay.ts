@@ -23,8 +23,8 @@ import { type DirectRoute, findDirectRoute } from "../direct/cli/route.ts";
 import { WIREGUARD_DEVICE } from "../encryption/model.ts";
 import { isEmpty, type Plan } from "../plan.ts";
 import { subnetGateway } from "../table.ts";
-import { type TraceStep, traceAddress } from "../trace.ts";
-import { buildOverlayView, buildPeerViews, type OverlayView, withoutRangeRejections } from "./overlay-view.ts";
+import { type TraceInput, type TraceStep, traceAddress } from "../trace.ts";
+import { buildOverlayView, buildPeerViews, withoutRangeRejections } from "./overlay-view.ts";
 
 interface Options {
   readonly nodes?: string;
@@ -54,7 +54,7 @@ export function addOverlay(program: Command, app: App): void {
     .action((address: Ip, options: Options) => explain(app, address, options));
 }
 
-async function loadView(app: App, options: Options): Promise<OverlayView> {
+async function loadView(app: App, options: Options): Promise<TraceInput> {
   const view = await compareKernel(app, options);
   return hasEarlierAgent(app) ? withoutRangeRejections(view) : view;
 }
@@ -70,7 +70,7 @@ function hasEarlierAgent(app: App): boolean {
   }
 }
 
-async function compareKernel(app: App, options: Options): Promise<OverlayView> {
+async function compareKernel(app: App, options: Options): Promise<TraceInput> {
   const { config } = readEffectiveSettings(app.files, app.settings());
   const encryption = readSavedEncryption(app.files, config.state_dir);
   const scope = overlayScopeOf(config);
@@ -118,7 +118,7 @@ async function showOverlay(app: App, options: Options): Promise<void> {
   if (!isEmpty(plan) || lacksDevice) app.exitCode = EXIT.bad;
 }
 
-function describeTunnel({ self, cluster }: OverlayView) {
+function describeTunnel({ self, cluster }: TraceInput) {
   const { ip, ip6, mac } = self.vtep;
   return {
     link: vtepName(cluster.vni),

@@ -1,7 +1,7 @@
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import { listRanges } from "../../cluster/networks/ranges.ts";
-import { type Family, formatPrefix, type Prefix } from "../../lib/address.ts";
-import { ADDRESS_TYPE, FAMILIES, forAddressFamily, perFamily } from "../filter-commands.ts";
+import { FAMILIES, type Family, formatPrefix, type Prefix } from "../../lib/address.ts";
+import { ADDRESS_TYPE, forAddressFamily, perFamily } from "../filter-commands.ts";
 import { buildReadyCommands } from "../guard/ready.ts";
 import { ENCRYPTION_TABLE } from "./model.ts";
 import { listTunnelRanges, listUnderlayAddresses } from "./routing.ts";

@@ -1,6 +1,14 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
 import { subtract } from "../../kernel/object-keys.ts";
-import { contains, formatIp, formatPrefix, hostPrefix, networkPrefix, type Prefix } from "../../lib/address.ts";
+import {
+  contains,
+  FAMILIES,
+  formatIp,
+  formatPrefix,
+  hostPrefix,
+  networkPrefix,
+  type Prefix,
+} from "../../lib/address.ts";
 import { ROUTE_PROTOCOL } from "../table.ts";
 
 /** One of a container's connections to a bridge of its host. */
@@ -20,7 +28,6 @@ const RULE_PRIORITY = 32_171;
 const METRIC = 4171;
 /** The container controls its addresses, so their number must be bounded. */
 const MAX_ADDRESSES = 16;
-const FAMILIES = [4, 6] as const;
 const EVERYWHERE = {
   4: { ip: { family: 4, value: 0n }, length: 0 },
   6: { ip: { family: 6, value: 0n }, length: 0 },

@@ -1,5 +1,5 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
-import { formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { FAMILIES, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { ADDRESS_TYPE } from "../filter-commands.ts";
 
 export const TUNNEL_TABLE = "dcos_tunnel";
@@ -10,7 +10,6 @@ const MAX_DROPPED = 64;
 const DROPPED_TIMEOUT = "2m";
 /** The VXLAN network identifier, which follows the UDP header and four bytes of flags (RFC 7348 section 5). */
 const VNI = "@th,96,24";
-const FAMILIES = [4, 6] as const;
 const HEADER = { 4: "ip", 6: "ip6" } as const;
 
 export interface TunnelFilter {

@@ -1,6 +1,6 @@
 import type { PolicySet } from "../model.ts";
 
-/** Supplies the policies to the enforcer. */
+/** Supplies the policies to the reconciler. */
 export interface PolicySource {
   /** Returns the same object until a policy changes. */
   current(): PolicySet;

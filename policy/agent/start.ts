@@ -1,12 +1,10 @@
-import type { Config } from "../../agent/config/config.ts";
+import { hasTable } from "../../agent/cleanup/feature-tables.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
-import type { FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
+import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
 import { policyKind } from "../../cluster/definition/kinds/policy.ts";
-import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import { LIMIT } from "../../facts/limit.ts";
-import type { Cancel } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
@@ -22,12 +20,13 @@ import type { CheckBody, CheckQuery } from "../api/policy-check.ts";
 import { toDocument } from "../format.ts";
 import type { Policy, PolicySet } from "../model.ts";
 import { selects } from "../selector.ts";
+import { POLICY_TABLE } from "../table/objects.ts";
 import { PolicyAudit } from "./audit/audit.ts";
 import { type ChangeContext, changePolicies, reviewPolicies } from "./change.ts";
 import { checkConnection } from "./check.ts";
 import { listEnforcement } from "./enforcement.ts";
-import { startEnforcer } from "./enforcer.ts";
 import { PolicyStore } from "./policy-store.ts";
+import { PolicyReconciler } from "./reconciler.ts";
 import type { PolicyObservation } from "./rules/policy.ts";
 import type { PolicySource } from "./source.ts";
 import { describeTopology } from "./table-input.ts";
@@ -36,7 +35,7 @@ import { SharedWorkloads } from "./workloads.ts";
 /** A node is reported once it has been behind for this long. A change or an agent restart takes less time. */
 const BEHIND_GRACE_MS = 20_000;
 
-/** Supplies the stored policies to the enforcer, publishes the enforcer's state, and serves the commands. */
+/** Supplies the stored policies to the reconciler, publishes its state, and serves the commands. */
 export class RunningPolicies implements RunningFeature, PolicySource, PolicyOperations {
   readonly workloads: SharedWorkloads;
   readonly audit: PolicyAudit;
@@ -46,9 +45,9 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   readonly #changeContext: ChangeContext;
   readonly #listeners = new Set<() => void>();
   readonly #listEnforcement = memoLast(listEnforcement);
-  readonly #cancels: readonly Cancel[];
-  /** Keeps running after the last policy is removed, to remove the rules. */
-  #enforcer: RunningFeature | undefined;
+  /** Exists while a policy or the policy table does. Otherwise there are no timers and no index. */
+  #reconciler: PolicyReconciler | undefined;
+  #hasCheckedTable = false;
   #enforcement: Enforcement = { revision: "" };
   /** The monotonic time at which each node fell behind. */
   #behindSince = new Map<string, number>();
@@ -62,10 +61,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     this.audit = new PolicyAudit(context, source, this);
     this.#changeContext = { source, store: this.#store, workloads: this.workloads, config, clock, log };
     const update = () => void context.retries.attempt("load the network policies", () => this.#update());
-    this.#cancels = [
-      source.definition.onSyncState(() => this.#notifyListeners()),
-      source.definition.subscribe(policyKind, update),
-    ];
+    context.own(source.definition.onSyncState(update), source.definition.subscribe(policyKind, update));
     update();
   }
 
@@ -75,8 +71,12 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   }
 
   #update(): void {
-    if (!isDcosMode(this.#context.config)) this.#enforcer ??= this.#startEnforcer();
-    this.#notifyListeners();
+    const hasLeftovers = !this.#hasCheckedTable && hasTable(this.#context, POLICY_TABLE);
+    if (hasLeftovers || (this.current().policies.length > 0 && !isDcosMode(this.#context.config)))
+      this.#reconciler ??= this.#startReconciler();
+    this.#hasCheckedTable = true;
+    this.#reconciler?.request();
+    for (const listener of this.#listeners) listener();
     this.#publish();
   }
 
@@ -149,33 +149,46 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     };
   }
 
-  usesTable(name: string): boolean {
+  usesTable(): boolean {
     // The rules of the previous run must stay if the policies cannot be loaded.
-    return this.#enforcer?.usesTable?.(name) !== false;
+    return this.#reconciler !== undefined || !this.#hasCheckedTable;
   }
 
-  reload(config: Config): void {
-    this.#enforcer?.reload?.(config);
+  reload(): void {
+    this.#reconciler?.request();
   }
 
-  overlayApplied(overlay: AppliedOverlay): void {
-    this.#enforcer?.overlayApplied?.(overlay);
+  overlayApplied(): void {
+    this.#reconciler?.overlayApplied();
   }
 
   stateChanged(): void {
     this.workloads.refreshOverlays();
-    this.#enforcer?.stateChanged?.();
+    this.#reconciler?.followCluster();
   }
 
-  async stop(reason: StopReason): Promise<void> {
-    for (const cancel of this.#cancels) cancel();
+  async stop(): Promise<void> {
     this.workloads.stop();
     await this.audit.stop();
-    await this.#enforcer?.stop?.(reason);
+    await this.#reconciler?.stop();
   }
 
-  #startEnforcer(): RunningFeature {
-    return startEnforcer(this.#context, this, this.workloads, (enforcement) => this.#report(enforcement));
+  #startReconciler(): PolicyReconciler {
+    const onRemoved = (): void => {
+      void this.#reconciler?.stop();
+      this.#reconciler = undefined;
+    };
+    const report = (enforcement: Enforcement): void => {
+      this.#enforcement = enforcement;
+      this.#publish();
+    };
+    return new PolicyReconciler({
+      context: this.#context,
+      policies: this,
+      workloads: this.workloads,
+      report,
+      onRemoved,
+    });
   }
 
   /** Before its first sync, a node must not report that the cluster has no policies. */
@@ -183,15 +196,6 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const { syncState, storage } = this.#source.definition;
     if (syncState === "pending" && !storage.hasSynced) throw notSyncedError();
     return this.current().policies;
-  }
-
-  #report(enforcement: Enforcement): void {
-    this.#enforcement = enforcement;
-    this.#publish();
-  }
-
-  #notifyListeners(): void {
-    for (const listener of this.#listeners) listener();
   }
 
   #publish(): void {

@@ -1,8 +1,8 @@
-import { type Family, hostPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
+import { FAMILIES, type Family, hostPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
 import { DEFAULT_MESOS_AGENT_PORT, type MesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import type { Direction, PolicyProtocol } from "../model.ts";
 import type { BroadChains } from "./broad-chains.ts";
-import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
+import { PROTOCOLS, rangeOf } from "./keys.ts";
 import type { Chain, Hook, Statement, TableRule } from "./objects.ts";
 import {
   BRIDGES,

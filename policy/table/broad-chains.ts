@@ -1,6 +1,5 @@
-import type { Family } from "../../lib/address.ts";
+import { FAMILIES, type Family } from "../../lib/address.ts";
 import type { Policy } from "../model.ts";
-import { FAMILIES } from "./keys.ts";
 import type { Chain, Statement, TableRule } from "./objects.ts";
 import { defineSelectorSets, KNOWN, NOT_REMOTE } from "./sets.ts";
 import { accept, goto, inSet, jump, notInSet, SERVER } from "./statements.ts";

@@ -1,4 +1,4 @@
-import type { Family } from "../../lib/address.ts";
+import { FAMILIES, type Family } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { IndexedKeys } from "../../lib/indexed-keys.ts";
 import { memoByItems, memoWeak } from "../../lib/memo.ts";
@@ -7,7 +7,7 @@ import { couldSelectOn, selects } from "../selector.ts";
 import { buildBaseChains } from "./base-chains.ts";
 import { buildBroadChains, isBroad } from "./broad-chains.ts";
 import { TableContents } from "./contents.ts";
-import { addressKey, FAMILIES, linkKey } from "./keys.ts";
+import { addressKey, linkKey } from "./keys.ts";
 import { hasOtherNetwork, type Member, resolveMember } from "./member.ts";
 import type { Chain, Entry, TableChange } from "./objects.ts";
 import { BRIDGES, DNS, GUARDED, NODES, READY } from "./sets.ts";

@@ -1,8 +1,7 @@
 import type { NftRawElement } from "../../kernel/nft/nftables.ts";
-import { addressBits, type Family, formatIp, ipFromBytes } from "../../lib/address.ts";
+import { addressBits, FAMILIES, type Family, formatIp, ipFromBytes } from "../../lib/address.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { DIRECTIONS, type Direction } from "../model.ts";
-import { FAMILIES } from "./keys.ts";
 import { defineSets, type FamilySets } from "./sets.ts";
 
 /** The maximum number of elements in each set. A full set still counts the packets of its existing elements. */

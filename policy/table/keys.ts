@@ -5,7 +5,6 @@ import type { PolicyProtocol } from "../model.ts";
 
 // Set keys are hexadecimal. Each field of a concatenation is padded to a multiple of four bytes.
 
-export const FAMILIES: readonly Family[] = [4, 6];
 export const PROTOCOLS: readonly PolicyProtocol[] = ["tcp", "udp", "sctp"];
 export const PROTOCOL_NUMBER = { tcp: 6, udp: 17, sctp: 132 } as const;
 

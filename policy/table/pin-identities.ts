@@ -1,8 +1,8 @@
 import { encodeRule } from "../../kernel/nft/batch.ts";
 import type { Nftables } from "../../kernel/nft/nftables.ts";
-import { hostPrefix, parseIp } from "../../lib/address.ts";
+import { FAMILIES, hostPrefix, parseIp } from "../../lib/address.ts";
 import type { Direction } from "../model.ts";
-import { FAMILIES, rangeOf } from "./keys.ts";
+import { rangeOf } from "./keys.ts";
 import { ACCEPT, POLICY_TABLE, type TableRule } from "./objects.ts";
 import { LOCAL } from "./sets.ts";
 import { accept, goto, inRange } from "./statements.ts";

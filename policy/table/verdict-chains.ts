@@ -1,6 +1,7 @@
+import { FAMILIES } from "../../lib/address.ts";
 import type { Direction } from "../model.ts";
 import { type DenialOutcome, defineDenialSets } from "./denial-sets.ts";
-import { FAMILIES, PROTOCOLS, rangeOf } from "./keys.ts";
+import { PROTOCOLS, rangeOf } from "./keys.ts";
 import type { Chain, TableRule, TableSet } from "./objects.ts";
 import { KNOWN, NODES, SELF } from "./sets.ts";
 import type { Site } from "./site.ts";

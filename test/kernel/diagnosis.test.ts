@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { diagnose } from "../../agent/health/diagnose.ts";
-import { ProbeNamespace } from "../../agent/probe/namespace.ts";
+import { ProbeNamespace } from "../../agent/host/probe-namespace.ts";
 import { inspectContainers } from "../../diagnosis/agent/containers.ts";
 import { ForeignRules } from "../../diagnosis/agent/foreign-rules.ts";
 import { readUplinkState } from "../../diagnosis/agent/host.ts";

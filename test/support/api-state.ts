@@ -2,9 +2,12 @@ import { BACKUP_STATE, DEFINITION_STATE } from "../../agent/definition/state.ts"
 import { diagnose } from "../../agent/health/diagnose.ts";
 import type { Access } from "../../agent/http/access.ts";
 import { SHARED_SETTINGS_STATE } from "../../agent/http/settings.ts";
-import type { ApiState, MasterState, MemberState, SourceState } from "../../agent/http/state.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import { LISTENER_STATE } from "../../agent/listeners/feature.ts";
 import { FEATURES } from "../../bin/features.ts";
+import type { KnownMember } from "../../cluster/member.ts";
+import type { MasterReport } from "../../cluster/source.ts";
+import type { SourceReport } from "../../cluster/task-sources.ts";
 import { CNI_SERVER_STATE } from "../../containers/cni-server/feature.ts";
 import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../../dcos/agent/state.ts";
 import { CAPTURE_STATE, PATH_STATE } from "../../diagnosis/agent/state.ts";
@@ -45,10 +48,10 @@ export const ANYONE: Access = {
 /** The node state that a test can modify. The default is a healthy master `m1` that is not the leader. */
 export interface SampleState {
   settled: boolean;
-  members: MemberState[];
-  master: MasterState | undefined;
+  members: KnownMember[];
+  master: MasterReport | undefined;
   loop: LoopStatus;
-  sources: SourceState[];
+  sources: SourceReport[];
   unfinished: PendingRetry[];
   dns: DnsState | undefined;
   vips: VipState | undefined;
@@ -183,6 +186,9 @@ export function sampleState(): SampleState {
         digest: 7,
         exchanges: { succeeded: 2, failed: 0 },
         failingPeers: [],
+        saveProblem: undefined,
+        unrecoveredFile: undefined,
+        unreadableRecords: [],
       })),
       drain(target, id) {
         const fact = drainFact("m1", target, id, NOW);
@@ -233,6 +239,6 @@ export function sampleState(): SampleState {
   return sample;
 }
 
-export function member(id: string, status: MemberState["status"] = "alive", address = "10.0.0.1"): MemberState {
+export function member(id: string, status: KnownMember["status"] = "alive", address = "10.0.0.1"): KnownMember {
   return { id, address: `${address}:62501`, status, since: NOW - 90_000 };
 }

@@ -1,7 +1,8 @@
 import { findLeader } from "../../agent/http/nodes.ts";
 import { readQuery } from "../../agent/http/query.ts";
-import type { ApiState, MemberState } from "../../agent/http/state.ts";
+import type { ApiState } from "../../agent/http/state.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
+import type { KnownMember } from "../../cluster/member.ts";
 import type { PathObservation } from "../../diagnosis/observations.ts";
 import { findStatus } from "../../facts/find-status.ts";
 import type { Snapshot } from "../../facts/view.ts";
@@ -84,8 +85,8 @@ function nodeSortRank({ state, assessment }: ListedNode): number {
 }
 
 /** Returns the gossip members by ID. */
-function indexMembers(state: ApiState): ReadonlyMap<string, MemberState & { readonly status: NodeState }> {
-  const members = new Map<string, MemberState & { readonly status: NodeState }>();
+function indexMembers(state: ApiState): ReadonlyMap<string, KnownMember & { readonly status: NodeState }> {
+  const members = new Map<string, KnownMember & { readonly status: NodeState }>();
   for (const member of state.members()) {
     const { status } = member;
     if (status !== "forgotten") members.set(member.id, { ...member, status });

@@ -1,21 +1,11 @@
+import type { DefinitionReport } from "../../../cluster/definition/definition.ts";
 import { formatList } from "../../../lib/log.ts";
 import type { DiagnosisRule } from "../rule.ts";
 
 const MAX_SHOWN = 5;
 
 export interface DefinitionObservations {
-  readonly definition?: ObservedDefinition;
-}
-
-/** Problems with this node's copy of the cluster definition, which holds the replicated cluster-wide configuration. */
-export interface ObservedDefinition {
-  readonly saveProblem?: string | undefined;
-  /** Path of a stored copy that could not be read. Set until another node has sent a replacement. */
-  readonly unrecoveredFile?: string | undefined;
-  /** Records that this release cannot interpret, as `kind/key`. */
-  readonly unreadableRecords?: readonly string[];
-  /** Live nodes with which this node repeatedly fails to exchange the cluster definition. */
-  readonly failingPeers?: readonly { readonly node: string; readonly problem: string }[];
+  readonly definition?: Partial<DefinitionReport>;
 }
 
 export const DEFINITION_RULES: readonly DiagnosisRule<DefinitionObservations>[] = [

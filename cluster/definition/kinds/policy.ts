@@ -1,6 +1,10 @@
 import * as v from "valibot";
 import type { RecordKind } from "../record.ts";
 
+export const POLICY_NAME = /^[a-z0-9](?:[a-z0-9._-]{0,61}[a-z0-9])?$/;
+
+export const MAX_POLICY_BYTES = 65_536;
+
 /** A node lists this feature in its node fact if it can enforce network policies. */
 export const POLICY_FEATURE = "policy";
 
@@ -17,7 +21,3 @@ export const policyKind: RecordKind<StoredPolicies> = {
   schema: v.object({ at: v.pipe(v.number(), v.safeInteger(), v.minValue(0)), entries: v.string() }),
   rank: ({ at }) => [at],
 };
-
-export const POLICY_NAME = /^[a-z0-9](?:[a-z0-9._-]{0,61}[a-z0-9])?$/;
-
-export const MAX_POLICY_BYTES = 65_536;

@@ -10,7 +10,6 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 import type { NodeFact } from "../../../facts/fact.ts";
 import type { Snapshot } from "../../../facts/view.ts";
 import { formatIp } from "../../../lib/address.ts";
-import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { formatList } from "../../../lib/log.ts";
@@ -24,7 +23,7 @@ import { buildMigrationStatus } from "./status.ts";
 
 const POLL_MS = 2000;
 
-export type MigrationOptions = Pick<FeatureContext, "config" | "state" | "clock" | "log" | "retries"> & {
+export type MigrationOptions = Pick<FeatureContext, "own" | "config" | "state" | "clock" | "log" | "retries"> & {
   readonly source: ClusterSource;
 };
 
@@ -32,7 +31,6 @@ export type MigrationOptions = Pick<FeatureContext, "config" | "state" | "clock"
 export class Migration implements RunningFeature {
   readonly state: SlotValues = { ...DCOS_CLUSTER_STATE.provide(() => this) };
   readonly #options: MigrationOptions;
-  readonly #cancels: Cancel[] = [];
   readonly #hostsWithLostTasks = memoLast(
     (tasks: Snapshot["lostTasks"]) =>
       new Set(tasks.values().flatMap(({ body }) => (body.state === "running" ? body.agent.addresses : []))),
@@ -53,7 +51,7 @@ export class Migration implements RunningFeature {
       clock,
       log,
     });
-    this.#cancels.push(
+    options.own(
       () => void departures.stop(),
       rpc.handle(LIST_HOSTS, () => readInventory(dcos)),
       every(clock, POLL_MS, () => this.#poll()),
@@ -99,10 +97,6 @@ export class Migration implements RunningFeature {
     log.info("cluster-wide setting changed", { key: "dcos_publisher", value: publishers, by: "migrate finish" });
     await source.definition.replicate();
     return this.status(tried);
-  }
-
-  stop(): void {
-    for (const cancel of this.#cancels) cancel();
   }
 
   #findCoordinator(tried: string): NodeFact {

@@ -2,7 +2,7 @@ import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
 import { Ipsets } from "../../../kernel/ipset.ts";
 import { VIP_SETS } from "../../../l4lb/dataplanes/ipvs-sets.ts";
-import type { Family } from "../../../lib/address.ts";
+import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { asNetError } from "../../../lib/error.ts";
 import { Iptables } from "../../host/iptables.ts";
 import { hasSet } from "./reconciler.ts";
@@ -15,8 +15,6 @@ import {
   hasRule,
   removeRule,
 } from "./rules.ts";
-
-const FAMILIES = [4, 6] as const;
 
 /** Lists the rules that the agent added in place of the rules of DC/OS's unit. */
 export async function dcosRuleResources({ config }: Host, iptables = new Iptables()): Promise<ManagedResource[]> {

@@ -1,6 +1,5 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
-import { INTERFACE, type NamespaceLink, ProbeNamespace } from "../../../agent/probe/namespace.ts";
-import { removeCanaryFirewall } from "../../../agent/probe/resources.ts";
+import { INTERFACE, type NamespaceLink, ProbeNamespace } from "../../../agent/host/probe-namespace.ts";
 import { addFirewall } from "../../../firewall/firewall.ts";
 import { buildMasqueradeEntries } from "../../../firewall/masquerade.ts";
 import { isCanaryOwner, type Owner } from "../../../firewall/owner.ts";
@@ -12,6 +11,7 @@ import { CANARY_NAME } from "../../../lib/canary.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { CANARY_PORT, serveEcho } from "./echo.ts";
+import { removeCanaryFirewall } from "./resources.ts";
 
 /** The desired attachment. Any change replaces the namespace. */
 export interface AttachmentSpec extends Omit<NamespaceLink, "link"> {

@@ -2,13 +2,13 @@ import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
-import { listCanaryResources } from "../../../agent/probe/resources.ts";
 import type { DnsObservations } from "../../../dns/agent/rules.ts";
 import { evidenceFeature } from "../../evidence/agent/feature.ts";
 import { CANARY_RULES, type CanaryObservations, markContradictions } from "../../rules/canary.ts";
 import { trafficFeature } from "../../traffic/agent/feature.ts";
 import { type CanaryReport, formatCanaryReport, reportNothingChecked } from "../report.ts";
 import { CANARY_METRICS } from "./metrics.ts";
+import { listCanaryResources } from "./resources.ts";
 import { CANARY } from "./state.ts";
 
 const SETTINGS = since("0.3.0", {

@@ -2,12 +2,10 @@ import { release } from "node:os";
 import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
-import { removeCanaryFirewall } from "../../../agent/probe/resources.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { l4lbFeature } from "../../../l4lb/agent/feature.ts";
 import { MIN_CANARY_KERNEL } from "../../../lib/canary.ts";
-import type { Cancel } from "../../../lib/clock.ts";
 import { Deferred } from "../../../lib/deferred.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
@@ -22,6 +20,7 @@ import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
 import { buildCanaryService, CanaryChecks, type CanarySite } from "./checks.ts";
 import { ClientWatch } from "./clients.ts";
 import { DESCRIBE_CANARY } from "./peers.ts";
+import { removeCanaryFirewall } from "./resources.ts";
 import { CANARY } from "./state.ts";
 import { UpstreamWatch } from "./upstreams.ts";
 
@@ -40,7 +39,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
   readonly #monitor: CanaryMonitor;
   readonly #clients: ClientWatch;
   readonly #upstreams: UpstreamWatch;
-  readonly #cancels: Cancel[];
   /** Includes earlier addresses, whose traffic is still in the counters. */
   readonly #addresses = new Set<string>();
   #overlay: AppliedOverlay | undefined;
@@ -67,11 +65,11 @@ export class RunningCanary implements CanaryState, RunningFeature {
     this.#upstreams = new UpstreamWatch(context);
     every(clock, POLL_MS, () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()]));
     every(clock, ROUND_MS, () => this.#runRound());
-    this.#cancels = [
+    context.own(
       () => this.#clients.stop(),
       feed.exclude(({ client }) => this.#addresses.has(client)),
       this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
-    ];
+    );
   }
 
   overlayApplied(overlay: AppliedOverlay): void {
@@ -117,7 +115,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
   }
 
   stop(): void {
-    for (const cancel of this.#cancels) cancel();
     this.#extraRound.cancel();
     this.#detach("the canary is off");
   }

@@ -3,7 +3,6 @@ import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
 import { parseIp } from "../../../lib/address.ts";
-import type { Cancel } from "../../../lib/clock.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";
 import type { CapturedFlow, CaptureRequest, CaptureResult } from "../model.ts";
 import type { NamedNamespace } from "./containers.ts";
@@ -22,21 +21,20 @@ export class RunningEvidence implements RunningFeature {
     start: async (request: unknown) => (await this.#load()).coordinator.start(request),
     finish: async (request: unknown) => (await this.#load()).coordinator.finish(request),
   }));
-  readonly #cancels: readonly Cancel[];
   #loaded: Promise<Loaded> | undefined;
 
   constructor(
     private readonly context: FeatureContext,
     private readonly source: ClusterSource,
   ) {
-    this.#cancels = [
+    context.own(
       source.rpc.handle(START_CAPTURE, async (request, caller) => ({
         id: await (await this.#load()).sessions.start(request, caller),
       })),
       source.rpc.handle(FINISH_CAPTURE, async ({ id, sourcePort }, caller) =>
         (await this.#load()).sessions.finish(id, caller, sourcePort),
       ),
-    ];
+    );
   }
 
   /**
@@ -60,7 +58,6 @@ export class RunningEvidence implements RunningFeature {
   }
 
   async stop(): Promise<void> {
-    for (const cancel of this.#cancels) cancel();
     const loaded = await this.#loaded;
     loaded?.coordinator.stop();
     loaded?.sessions.stop();

@@ -60,15 +60,12 @@ export const peerProbeFeature: Feature = {
     const stopCounts = rpc.handle(COUNT_FLOWS, async (destination) =>
       (await import("./udp-flows.ts")).countUdpFlows(context.kernel, countSlots, destination),
     );
+    context.own(stopProbes, stopCounts);
     return {
       state: PEER_PROBE_STATE.provide(() => ({
         probeFromPeer: ({ node, ...target }) => rpc.call(node, CONNECT_BACK, target),
         countUdpFlows: ({ node, ...destination }) => rpc.call(node, COUNT_FLOWS, destination),
       })),
-      stop() {
-        stopProbes();
-        stopCounts();
-      },
     };
   },
   routes: (state) => [

@@ -3,7 +3,6 @@ import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import { supportsDefinition } from "../../../cluster/definition/support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
-import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Denial } from "../../../policy/denials/denial.ts";
 import { SERVICE_MAP_STATE, type ServiceMapState } from "../api/service-map.ts";
@@ -24,7 +23,6 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #counters: TrafficSource;
-  readonly #cancels: readonly Cancel[];
   #recorder: TrafficRecorder | undefined;
   #runningQueries = 0;
 
@@ -32,10 +30,10 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
     this.#context = context;
     this.#source = source;
     this.#counters = counters;
-    this.#cancels = [
+    context.own(
       counters.subscribe((reading) => this.#syncRecorder()?.record(reading)),
       source.rpc.handle(READ_TRAFFIC, (query) => this.#answer(query)),
-    ];
+    );
     this.#syncRecorder();
   }
 
@@ -63,7 +61,6 @@ export class ServiceMap implements RunningFeature, ServiceMapState {
   }
 
   stop(): void {
-    for (const cancel of this.#cancels) cancel();
     this.#recorder?.stop();
   }
 

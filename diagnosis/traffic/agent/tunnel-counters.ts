@@ -1,5 +1,14 @@
 import type { AgentStatus } from "../../../agent/status/status-file.ts";
 
+/** A link's cumulative traffic counters (proc_pid_net(5), `dev`). */
+export interface LinkCounters {
+  readonly link: string;
+  readonly receivedBytes: number;
+  readonly receivedPackets: number;
+  readonly sentBytes: number;
+  readonly sentPackets: number;
+}
+
 /** Adds the traffic that bypassed the VXLAN device to that device's counters. */
 export function addCachedTraffic(
   link: LinkCounters | undefined,
@@ -14,13 +23,4 @@ export function addCachedTraffic(
     sentBytes: link.sentBytes + cached.sentBytes,
     sentPackets: link.sentPackets + cached.sentPackets,
   };
-}
-
-/** A link's cumulative traffic counters (proc_pid_net(5), `dev`). */
-export interface LinkCounters {
-  readonly link: string;
-  readonly receivedBytes: number;
-  readonly receivedPackets: number;
-  readonly sentBytes: number;
-  readonly sentPackets: number;
 }

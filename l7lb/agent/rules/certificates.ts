@@ -1,24 +1,9 @@
 import { subjectsOf } from "../../../agent/health/finding.ts";
 import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+import type { TlsReport } from "../../tls/report.ts";
 
 export interface TlsObservations {
-  readonly tls?: ObservedTls;
-}
-
-/** Certificate problems of the layer 7 load balancers. */
-export interface ObservedTls {
-  /** `names` lists the hostnames for which clients will reject the connection. */
-  readonly problems: readonly {
-    readonly file: string;
-    readonly problem: string;
-    readonly remedy: string;
-    readonly names?: readonly string[];
-    readonly isNotice?: boolean;
-  }[];
-  /** Hostnames for which ACME issuance failed. */
-  readonly refusals: readonly { readonly name: string; readonly said: string; readonly remedy: string }[];
-  /** The error that prevents the `admin-router` pool from serving the masters. */
-  readonly adminRouter?: string;
+  readonly tls?: Omit<TlsReport, "certificates">;
 }
 
 /** Rules for the certificates that layer 7 load balancers serve. */

@@ -1,9 +1,8 @@
-import { readTableOutline } from "../../../agent/cleanup/tables.ts";
+import { readTableOutline } from "../../../agent/cleanup/feature-tables.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
-import type { Cancel } from "../../../lib/clock.ts";
 import { every } from "../../../lib/every.ts";
 import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
 import { NAT_USERS } from "../inputs.ts";
@@ -15,7 +14,6 @@ type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "retries" | "state
 
 /** Keeps the table of overlay/egress.ts in sync. */
 export class EgressReconciler implements RunningFeature {
-  readonly stop: Cancel;
   readonly #dependencies: Dependencies;
   readonly #table: ManagedTable;
   /** Undefined until the overlay's first pass, so that the table of the previous run stays in effect. */
@@ -24,7 +22,7 @@ export class EgressReconciler implements RunningFeature {
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
     this.#table = new ManagedTable(dependencies.kernel.nftables, EGRESS_TABLE);
-    this.stop = every(dependencies.clock, DRIFT_CHECK_INTERVAL_MS, () => this.#reconcile());
+    every(dependencies.clock, DRIFT_CHECK_INTERVAL_MS, () => this.#reconcile());
   }
 
   overlayApplied(overlay: AppliedOverlay): void {

@@ -27,7 +27,7 @@ import { NetworkReport } from "./report.ts";
 import { checkStaticAddress, findDuplicateAddresses } from "./static-addresses.ts";
 
 export type NetworksOptions = NetworkFileOptions &
-  Pick<FeatureContext, "kernel" | "isStatic"> & {
+  Pick<FeatureContext, "own" | "kernel" | "isStatic"> & {
     /** Undefined if the Docker driver is disabled. */
     readonly docker: Pick<ContainerEngine, "findDelay" | "countNetworks"> | undefined;
   };
@@ -38,7 +38,7 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   const file = isStatic ? undefined : new NetworkFile(options, () => changes.isBusy);
   const report = new NetworkReport(source, isStatic);
   let applied: AppliedOverlay | undefined;
-  const cancels = [
+  options.own(
     source.rpc.handle(CHANGE_NETWORK, (request) => changes.run(request)),
     source.rpc.handle(COUNT_CONTAINERS, ({ name }) => {
       const counter = new ContainerCounter(files, config.data_dir, config.migration_mode !== "none");
@@ -59,7 +59,7 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
         .slice(0, MAX_USED_RANGES)
         .map(({ prefix, by }) => ({ prefix: formatPrefix(prefix), by })),
     ),
-  ];
+  );
   const forward = (request: NetworkRequest) => forwardToLeader(options, request);
   const ensureContext = { source, clock, applied: () => applied, forwardToLeader: forward };
   // The endpoints are an argument only to invalidate the cache.
@@ -85,7 +85,6 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
       applied = overlay;
     },
     async stop() {
-      for (const cancel of cancels) cancel();
       changes.stop();
       await file?.stop();
     },

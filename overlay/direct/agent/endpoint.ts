@@ -1,4 +1,4 @@
-import { INTERFACE, ProbeNamespace } from "../../../agent/probe/namespace.ts";
+import { INTERFACE, ProbeNamespace } from "../../../agent/host/probe-namespace.ts";
 import { addressIn, closeDatagram, DatagramBatch, openDatagram, sendDatagram } from "../../../kernel/datagram.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { encodeSocketAddress } from "../../../kernel/socket.ts";

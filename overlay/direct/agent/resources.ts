@@ -1,6 +1,6 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
-import { removeLink } from "../../../agent/probe/resources.ts";
+import { removeLink } from "../../../agent/host/remove-link.ts";
 import { DIRECT_TABLE } from "../../../kernel/object-keys.ts";
 import { PROBE_LINK_PREFIX } from "../../../lib/canary.ts";
 import { NO_OBJECTS, planDirectObjects, readDirectObjects } from "../routes.ts";

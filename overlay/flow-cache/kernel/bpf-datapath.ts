@@ -4,6 +4,7 @@ import { RingReader } from "../../../kernel/bpf/ring.ts";
 import type { Direction } from "../../../kernel/clsact.ts";
 import { invertTuple } from "../../../kernel/conntrack-masquerade.ts";
 import type { Kernel, Link } from "../../../kernel/kernel.ts";
+import { FAMILIES } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { readKernelClockNs, STOPPED, type Terms, toNanoseconds, writeTerms } from "./control.ts";
 import { type Connection, type Datapath, type FlowEntry, type FlowEvent, LEASE_MS, type LinkRole } from "./datapath.ts";
@@ -16,7 +17,7 @@ import {
   type LinkPrograms,
   type LoadedProgram,
 } from "./filters.ts";
-import { ENTRY, FAMILIES, MAPS, type MapDescriptors, type MapName } from "./layout.ts";
+import { ENTRY, MAPS, type MapDescriptors, type MapName } from "./layout.ts";
 import { assembleLearn } from "./learn.ts";
 import { assembleTake } from "./take.ts";
 import { assembleWatch } from "./watch.ts";

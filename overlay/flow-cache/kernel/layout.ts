@@ -3,8 +3,6 @@ import { defineStruct } from "../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../lib/address.ts";
 import { MAX_CONNECTIONS } from "./datapath.ts";
 
-export const FAMILIES: readonly Family[] = [4, 6];
-
 /** The key of an entry: a tuple in network byte order. */
 export function defineKey(family: Family, offset = 0) {
   return defineStruct({ addresses: family === 4 ? 8 : 32, ports: 4, protocol: 4 }, offset);

@@ -2,12 +2,12 @@ import { BpfMap } from "../../../kernel/bpf/map.ts";
 import { programInfoById } from "../../../kernel/bpf/program.ts";
 import { invertTuple } from "../../../kernel/conntrack-masquerade.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
-import type { Family } from "../../../lib/address.ts";
+import { FAMILIES, type Family } from "../../../lib/address.ts";
 import { STOPPED, writeTerms } from "./control.ts";
 import type { Leftovers } from "./datapath.ts";
 import { decodeEntry, decodeKey, decodeLeavingTuple } from "./entries.ts";
 import { findFilters } from "./filters.ts";
-import { ENTRY, FAMILIES, MAPS, type MapName } from "./layout.ts";
+import { ENTRY, MAPS, type MapName } from "./layout.ts";
 
 /**
  * Nothing is pinned: the filters keep their programs alive, and the programs their maps. Following these references

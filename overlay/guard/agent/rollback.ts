@@ -1,4 +1,4 @@
-import { readTableOutline } from "../../../agent/cleanup/tables.ts";
+import { readTableOutline } from "../../../agent/cleanup/feature-tables.ts";
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { RollbackContext, RollbackEffect } from "../../../agent/rollback/effects.ts";
 import { ADDRESS_BINDING } from "../../../firewall/address-binding.ts";

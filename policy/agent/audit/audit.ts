@@ -1,7 +1,6 @@
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import type { Cancel } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import { truncateList } from "../../../lib/log.ts";
 import { forEachSliced, runSliced } from "../../../lib/time-slice.ts";
@@ -37,20 +36,19 @@ export class PolicyAudit implements AuditOperations {
   readonly #context: FeatureContext;
   readonly #source: ClusterSource;
   readonly #policies: Policies;
-  readonly #cancels: readonly Cancel[];
   #recorder: DenialRecorder | undefined;
 
   constructor(context: FeatureContext, source: ClusterSource, policies: Policies) {
     this.#context = context;
     this.#source = source;
     this.#policies = policies;
-    this.#cancels = [
+    context.own(
       policies.subscribe(() => this.#update()),
       source.rpc.handle(LIST_DENIALS, async (filter) => {
         const { log, hasTable } = (await this.#recorder?.read()) ?? { log: new DenialLog(), hasTable: false };
         return answerDenials(log, hasTable, filter, context.clock.now());
       }),
-    ];
+    );
   }
 
   observe(): AuditObservation | undefined {
@@ -95,7 +93,6 @@ export class PolicyAudit implements AuditOperations {
   }
 
   async stop(): Promise<void> {
-    for (const cancel of this.#cancels) cancel();
     await this.#recorder?.stop(true);
   }
 

@@ -19,7 +19,7 @@ function setUp() {
   const sample = sampleState();
   sample.master = {
     network: network(),
-    leading: { epoch: 1, registry: buildRegistry(network(), []) },
+    leading: { tunnel: { vni: 1024, port: 64_000 }, epoch: 1, registry: buildRegistry(network(), []) },
     problem: undefined,
   };
   sample.members.push(member("n9", "left"));

@@ -77,7 +77,11 @@ describe("GET /metrics", () => {
     const draft = createDraft(buildRegistry(network(), []));
     register(draft, node("m1", "10.0.0.1"), () => undefined);
     expect([...(await render(sample)).keys()].join()).not.to.include("overlay_pool");
-    sample.master = { network: network(), leading: { epoch: 5, registry: draft }, problem: undefined };
+    sample.master = {
+      network: network(),
+      leading: { tunnel: { vni: 1024, port: 64_000 }, epoch: 5, registry: draft },
+      problem: undefined,
+    };
     const page = await render(sample);
     expect(page.get("dcos_net_overlay_epoch")).to.equal(5);
     expect(page.get('dcos_net_overlay_pool_used{pool="vtep_subnet"}')).to.equal(1);

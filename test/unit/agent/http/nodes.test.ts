@@ -72,7 +72,7 @@ describe("leader lookup", () => {
     const sample = sampleState();
     sample.master = {
       network: network(),
-      leading: { epoch: 3, registry: buildRegistry(network(), []) },
+      leading: { tunnel: { vni: 1024, port: 64_000 }, epoch: 3, registry: buildRegistry(network(), []) },
       problem: undefined,
     };
     sample.learn(nodeFact("m2", { overlayEpoch: 9 }));

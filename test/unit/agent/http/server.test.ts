@@ -51,7 +51,7 @@ describe("the HTTP API on a loopback port", () => {
     sample = sampleState();
     sample.master = {
       network: network(),
-      leading: { epoch: 1, registry: buildRegistry(network(), []) },
+      leading: { tunnel: { vni: 1024, port: 64_000 }, epoch: 1, registry: buildRegistry(network(), []) },
       problem: undefined,
     };
     clock = fakeClock();

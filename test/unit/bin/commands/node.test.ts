@@ -18,7 +18,7 @@ describe("dcos-net node", () => {
 
   beforeEach(async () => {
     sample = sampleState();
-    const leading = { epoch: 1, registry: buildRegistry(network(), []) };
+    const leading = { tunnel: { vni: 1024, port: 64_000 }, epoch: 1, registry: buildRegistry(network(), []) };
     sample.master = { network: network(), leading, problem: undefined };
     sample.learn(nodeFact("n2"), assignmentFact("m1", "m1", 1));
     sample.members.push(member("n2", "unreachable"), member("n3", "remembered", "10.0.0.3"));

@@ -27,7 +27,11 @@ function example(): Registry {
 /** Creates the state of a healthy leader. */
 function leading(): SampleState {
   const sample = sampleState();
-  sample.master = { network: network(), leading: { epoch: 5, registry: example() }, problem: undefined };
+  sample.master = {
+    network: network(),
+    leading: { tunnel: { vni: 1024, port: 64_000 }, epoch: 5, registry: example() },
+    problem: undefined,
+  };
   for (const id of ["m1", "a3", "a4"]) sample.learn(statusFact(id, "dcos"), statusFact(id, "dcos6"));
   sample.members = [member("m1"), member("a3", "unreachable"), member("a4")];
   return sample;
@@ -130,7 +134,11 @@ describe("POST /overlay-master/agents/delete", () => {
     sample.forget = async () => {
       const records = [...example().records.values()].filter(({ id }) => id !== "a3");
       const registry = buildRegistry(network(), records);
-      sample.master = { network: network(), leading: { epoch: 5, registry }, problem: undefined };
+      sample.master = {
+        network: network(),
+        leading: { tunnel: { vni: 1024, port: 64_000 }, epoch: 5, registry },
+        problem: undefined,
+      };
     };
     const after = await deleteAgents(sample.state, { agents: ["172.17.0.3", "172.17.0.77"] });
     expect(sample.forgotten).to.deep.equal([["a3"]]);

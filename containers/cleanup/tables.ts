@@ -1,14 +1,12 @@
+import { readTableOutline } from "../../agent/cleanup/feature-tables.ts";
+import type { Host } from "../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../agent/cleanup/resource.ts";
+import { formatCount } from "../../agent/cli/output.ts";
 import { Holders } from "../../firewall/holder.ts";
 import { isCanaryOwner, isDockerOwner } from "../../firewall/owner.ts";
 import { FirewallRecords } from "../../firewall/records.ts";
 import { CONTAINER_TABLES } from "../../firewall/tables.ts";
-import type { Kernel } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
-import type { NftOutline } from "../../kernel/nft/nftables.ts";
-import { tryOr } from "../../lib/error.ts";
-import { formatCount } from "../cli/output.ts";
-import type { Host } from "./host.ts";
-import type { ManagedResource } from "./resource.ts";
 
 /**
  * The nftables tables for masquerading, host ports and MAC spoof checks. A table counts as in use if it has entries,
@@ -47,9 +45,4 @@ export function tableResources({ kernel, files }: Host, isDockerUnused = false):
       },
     };
   });
-}
-
-/** Returns a table's structure, or undefined if the table does not exist or nftables is unavailable. */
-export function readTableOutline(kernel: Kernel, family: string, table: string): NftOutline | undefined {
-  return tryOr(() => kernel.nftables.outline(family, table), undefined);
 }

@@ -1,14 +1,14 @@
-import { readTable } from "../../firewall/commands.ts";
-import { removeFirewallWhere } from "../../firewall/firewall.ts";
-import { wasFirewallUsed } from "../../firewall/lock.ts";
-import { isCanaryOwner } from "../../firewall/owner.ts";
-import { FirewallRecords } from "../../firewall/records.ts";
-import { CONTAINER_TABLES } from "../../firewall/tables.ts";
-import { CANARY_NAME } from "../../lib/canary.ts";
-import { hasErrno } from "../../lib/error.ts";
-import type { Host } from "../cleanup/host.ts";
-import type { ManagedResource } from "../cleanup/resource.ts";
-import { isDcosMode } from "../config/dcos-mode.ts";
+import type { Host } from "../../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../../agent/cleanup/resource.ts";
+import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
+import { removeLink } from "../../../agent/host/remove-link.ts";
+import { readTable } from "../../../firewall/commands.ts";
+import { removeFirewallWhere } from "../../../firewall/firewall.ts";
+import { wasFirewallUsed } from "../../../firewall/lock.ts";
+import { isCanaryOwner } from "../../../firewall/owner.ts";
+import { FirewallRecords } from "../../../firewall/records.ts";
+import { CONTAINER_TABLES } from "../../../firewall/tables.ts";
+import { CANARY_NAME } from "../../../lib/canary.ts";
 
 /** The link normally disappears with the agent, but the firewall entries outlive a killed agent. */
 export function listCanaryResources(host: Host): ManagedResource[] {
@@ -27,13 +27,6 @@ export function listCanaryResources(host: Host): ManagedResource[] {
 export function removeCanaryFirewall({ kernel, files }: Pick<Host, "kernel" | "files">): void {
   if (!wasFirewallUsed(files)) return;
   removeFirewallWhere(kernel, files, CONTAINER_TABLES, ({ comment }) => isCanaryOwner(comment));
-}
-
-/** Removes the link of a namespace that the kernel may be destroying at the same time. */
-export function removeLink(kernel: Host["kernel"], dev: string): void {
-  if (kernel.link(dev) === undefined) return;
-  const [error] = kernel.attempt([{ do: "link.delete", dev }]);
-  if (error !== undefined && !hasErrno(error, "ENODEV")) throw error;
 }
 
 /** In the DC/OS mode, even a query must not make the kernel load nf_tables, so only the records count. */

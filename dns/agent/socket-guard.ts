@@ -1,9 +1,9 @@
 import { closeSync, readlinkSync } from "node:fs";
+import { executable } from "../../agent/host/self.ts";
+import { listBoundSockets } from "../../agent/host/socket-table.ts";
 import { openHeartbeat } from "../../kernel/heartbeat.ts";
 import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
-import { executable } from "./self.ts";
-import { listBoundSockets } from "./socket-table.ts";
 
 // If a DNS server dies, the kernel rejects queries, and lookups fail at once. A guard shares the server's UDP sockets,
 // so queries go unanswered instead, and resolvers retry until the guard has started a replacement server.

@@ -8,7 +8,7 @@ import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { inNewNetns, openCurrentNetns } from "../../kernel/netns.ts";
 import { formatIp, type Ip, type Prefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { removeLink } from "./resources.ts";
+import { removeLink } from "./remove-link.ts";
 
 /** The name of the link inside the namespace. */
 export const INTERFACE = "eth0";
