@@ -1,5 +1,4 @@
 import type { Command } from "commander";
-import { findCommand } from "../agent/cli/arguments.ts";
 import type { App } from "../agent/feature.ts";
 import { addLab } from "../lab/cli/lab.ts";
 import { addAgent } from "./commands/agent.ts";
@@ -48,7 +47,7 @@ Examples:
 
 /**
  * Builds the command tree for parsing and shell completion. `args` are the arguments that will be parsed. They
- * determine whether usage errors are printed as JSON, and which commands those errors suggest.
+ * determine whether usage errors are printed as JSON, which commands those errors suggest, and which are loaded.
  */
 export function buildCommandTree(app: App, args: readonly string[] = []): Command {
   const program = createProgram(app, args).addHelpText("after", AFTER_HELP);
@@ -72,13 +71,25 @@ export function buildCommandTree(app: App, args: readonly string[] = []): Comman
   addLab(program, app);
   addCompletion(program, app);
   addVersion(program, app);
-  const modules = app.features.flatMap((feature) => feature.commands?.() ?? []);
-  for (const { addCommands } of modules) addCommands(program, app);
-  addBackupCommands(findCommand(program, "overlay"), app);
-  addExamples(program, Object.assign({}, ...modules.map(({ EXAMPLES }) => EXAMPLES)));
+  const examples = {};
+  for (const feature of app.features) {
+    // Loading commands takes most of the start-up time.
+    if (hasCommand(program, args.slice(args[0] === "--config" ? 2 : 0))) break;
+    const commands = feature.commands?.();
+    commands?.addCommands(program, app);
+    Object.assign(examples, commands?.EXAMPLES);
+  }
+  for (const command of program.commands) if (command.name() === "overlay") addBackupCommands(command, app);
+  addExamples(program, examples);
   addCommonAliases(program);
   groupCommands(program);
   return program;
+}
+
+/** Returns true if `args` select a command that has no subcommands and does not describe the whole tree. */
+function hasCommand({ commands }: Command, [word, ...rest]: readonly string[]): boolean {
+  const found = commands.find((command) => command.name() === word && word !== "completion");
+  return found !== undefined && (found.commands.length === 0 || hasCommand(found, rest));
 }
 
 /** Runs the CLI with this process's arguments and environment. */

@@ -4,7 +4,6 @@ import { SETTINGS_RULES, type SettingsObservations } from "../health/rules/setti
 import { validateBody } from "../http/body.ts";
 import { post } from "../http/route-builders.ts";
 import { SHARED_SETTINGS_STATE, settingRequest } from "../http/settings.ts";
-import { SharedSettings } from "./start.ts";
 
 const EXAMPLE = '{"action": "set", "key": "vxlan_port", "value": 4789} or {"action": "unset", "key": "vxlan_port"}';
 
@@ -18,7 +17,8 @@ export const settingsFeature: Feature = {
   name: "settings",
   since: "0.3.0",
   needs: [clusterFeature],
-  start: async (context) => new SharedSettings({ ...context, source: context.get(clusterFeature).source }),
+  start: async (context) =>
+    new (await import("./start.ts")).SharedSettings({ ...context, source: context.get(clusterFeature).source }),
   routes: (state) => [
     post("/v1/settings", async (body) => {
       const request = validateBody(settingRequest, body, "change a setting", EXAMPLE);

@@ -9,7 +9,7 @@ import { wireguardFeature } from "../../overlay/encryption/agent/wireguard/featu
 import { PATH_FIELDS } from "../paths/agent/node-fields.ts";
 import { buildHealthBody } from "./health.ts";
 import { DIAGNOSIS_METRICS } from "./metrics.ts";
-import { RunningDiagnosis } from "./start.ts";
+import type { RunningDiagnosis } from "./start.ts";
 import { PATH_STATE } from "./state.ts";
 
 const SETTINGS = {
@@ -40,7 +40,7 @@ export const diagnosisFeature: Feature<RunningFeature & Pick<RunningDiagnosis, "
   settings: SETTINGS,
   async start(context) {
     const { source } = context.get(clusterFeature);
-    const diagnosis = new RunningDiagnosis({
+    const diagnosis = new (await import("./start.ts")).RunningDiagnosis({
       ...context,
       source,
       encryption: () => context.find(wireguardFeature)?.routing,

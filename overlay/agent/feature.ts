@@ -10,7 +10,7 @@ import { SERVICE_SETS_STATE } from "./inputs.ts";
 import { LEADER_METRICS, OVERLAY_METRICS } from "./metrics.ts";
 import { overlayRoutes } from "./routes.ts";
 import { OVERLAY_SETTINGS } from "./settings.ts";
-import { RunningOverlay } from "./start.ts";
+import type { RunningOverlay } from "./start.ts";
 
 /** The tunnel, bridges, routes and CNI configuration files. */
 export const overlayFeature: Feature<RunningOverlay> = {
@@ -25,7 +25,7 @@ export const overlayFeature: Feature<RunningOverlay> = {
     }
     const serviceSets = SERVICE_SETS_STATE.get(context.state);
     const guard = context.get(guardFeature);
-    return new RunningOverlay({
+    return new (await import("./start.ts")).RunningOverlay({
       ...context,
       serviceSets,
       wireguard: () => context.find(wireguardFeature),

@@ -1,6 +1,7 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { diagnosisFeature } from "../../diagnosis/agent/feature.ts";
+import { pageRoutes } from "../api/routes.ts";
 import { releaseTaskIndex } from "../api/task-index.ts";
 import { HISTORY_STATE } from "./history.ts";
 import { HistoryFile } from "./history-file.ts";
@@ -22,10 +23,7 @@ export const webFeature: Feature = {
     );
     return { state: HISTORY_STATE.provide(() => changes.history), stop: () => changes.stop() };
   },
-  routes(state) {
-    const { pageRoutes } = require("../api/routes.ts") as typeof import("../api/routes.ts");
-    return pageRoutes(state).map((route) => ({ ...route, isUnlisted: route.path !== "/ui/" }));
-  },
+  routes: (state) => pageRoutes(state).map((route) => ({ ...route, isUnlisted: route.path !== "/ui/" })),
   releaseCaches: releaseTaskIndex,
   commands: () => require("../cli/commands.ts") as typeof import("../cli/commands.ts"),
 };

@@ -2,8 +2,6 @@ import { readQuery } from "../../agent/http/query.ts";
 import type { Route, RouteRequest, RouteResponse } from "../../agent/http/route.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { NetError } from "../../lib/error.ts";
-import { lookupView } from "./lookup.ts";
-import { buildViewBody } from "./views.ts";
 
 /** The Content Security Policy. Allows only same-origin files, and blocks inline code, framing and DOM injection. */
 const POLICY = [
@@ -37,12 +35,18 @@ export function pageRoutes(state: ApiState): Route[] {
       method: "GET",
       path: "/ui/data/{name}",
       isWatchable: true,
-      answer: async ({ name, query }) => ({ status: 200, body: await buildViewBody(state, name, query) }),
+      answer: async ({ name, query }) => ({
+        status: 200,
+        body: await (await import("./views.ts")).buildViewBody(state, name, query),
+      }),
     },
     {
       method: "GET",
       path: "/ui/data/dns/lookup",
-      answer: async ({ query }) => ({ status: 200, body: await lookupView(state, query) }),
+      answer: async ({ query }) => ({
+        status: 200,
+        body: await (await import("./lookup.ts")).lookupView(state, query),
+      }),
     },
   ];
 }

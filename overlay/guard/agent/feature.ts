@@ -4,7 +4,7 @@ import { choice, since, subnetList } from "../../../agent/config/kinds.ts";
 import type { Feature, FeatureFindings } from "../../../agent/feature.ts";
 import { TUNNEL_TABLE } from "../tunnel-filter.ts";
 import { DROPPED_SOURCES_STATE, TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
-import { RunningGuard } from "./start.ts";
+import type { RunningGuard } from "./start.ts";
 
 const SETTINGS = since("0.3.0", {
   vxlan_filter: choice(["auto", "on", "off"], "auto", {
@@ -35,7 +35,8 @@ export const guardFeature: Feature<RunningGuard> = {
   since: "0.3.0",
   needs: [clusterFeature],
   settings: SETTINGS,
-  start: async (context) => new RunningGuard({ ...context, source: context.get(clusterFeature).source }),
+  start: async (context) =>
+    new (await import("./start.ts")).RunningGuard({ ...context, source: context.get(clusterFeature).source }),
   tables: [TUNNEL_TABLE],
   resources: async (host) => listTable(host, TUNNEL_TABLE, { since: "0.3.0", isProtection: true }),
   findings: FINDINGS,
