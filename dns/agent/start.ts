@@ -21,7 +21,7 @@ import { CrashStandby } from "./crash-standby.ts";
 import { startStandby, waitForDnsBridge } from "./handover.ts";
 import { HostResolver } from "./host-resolver.ts";
 import { watchRecordLoading } from "./loading.ts";
-import { MesosDns } from "./mesos-dns.ts";
+import type { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
@@ -254,8 +254,9 @@ export class RunningDns implements RunningFeature {
 
   #makeMesosDns(config: MesosDnsConfig): MesosDns {
     const { clock, files, log } = this.#dependencies;
+    const { MesosDns } = require("./mesos-dns.ts") as typeof import("./mesos-dns.ts");
     return new MesosDns({
-      clock: this.#dependencies.clock,
+      clock,
       config,
       sourceRule: "together",
       files,

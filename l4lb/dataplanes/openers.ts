@@ -5,10 +5,10 @@ import type { Kernel } from "../../kernel/kernel.ts";
 import { systemClock } from "../../lib/clock.ts";
 import type { DataplaneFactories } from "../choose-dataplane.ts";
 import type { IsExclusive } from "../dataplane.ts";
-import { openIpvsDataplane } from "./ipvs.ts";
 import { openNftablesDataplane } from "./nftables.ts";
-import { openSocketDataplane } from "./socket.ts";
 import { ensureRootCgroup } from "./socket-resources.ts";
+
+const loadIpvs = () => require("./ipvs.ts") as typeof import("./ipvs.ts");
 
 /** The agent settings that data planes use. */
 interface DataplaneSettings {
@@ -30,6 +30,7 @@ export function createDataplaneFactories(
 ): DataplaneFactories {
   const { l4lb_cgroup: cgroup, l4lb_bpf_dir: pins, l4lb_cni_dir: directory } = settings;
   const socket = () => {
+    const { openSocketDataplane } = require("./socket.ts") as typeof import("./socket.ts");
     const paths = { bpffs: dirname(pins), directory: basename(pins) };
     return openSocketDataplane({ ...paths, cgroup: cgroup === "" ? ensureRootCgroup() : cgroup }, isExclusive);
   };
@@ -41,9 +42,9 @@ export function createDataplaneFactories(
   };
   if (settings.migration_mode === "dcos") {
     const dcos = { hasSets: settings.dcos_ipset === "on", onSetProblem };
-    return new Map([["ipvs", (kernel: Kernel) => openIpvsDataplane(kernel, { ...options, dcos })]]);
+    return new Map([["ipvs", (kernel: Kernel) => loadIpvs().openIpvsDataplane(kernel, { ...options, dcos })]]);
   }
-  const ipvs = (kernel: Kernel) => openIpvsDataplane(kernel, options);
+  const ipvs = (kernel: Kernel) => loadIpvs().openIpvsDataplane(kernel, options);
   return new Map([
     ["nftables", (kernel: Kernel) => openNftablesDataplane(kernel, systemClock, isExclusive)],
     ["socket", socket],
