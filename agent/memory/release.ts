@@ -6,14 +6,16 @@ import type { Cancel, Clock } from "../../lib/clock.ts";
 const MIN_CHANGES = 5000;
 /** Time for the kernel updates and the snapshot that follow a load. */
 const DELAY_MS = 5000;
+/** Most code that has run by this time never runs again. */
+const START_UP_MS = 30_000;
 /** A release blocks the event loop for a full collection, and hot code is compiled again afterward. */
 const MIN_INTERVAL_MS = 300_000;
 
-/** Calls `release` once the agent is quiet after a large load or removal. Returns a function that stops watching. */
+/** Calls `release` after start-up, and after each large load or removal. Returns a function that stops watching. */
 export function releaseAfterLoads(view: FactView, clock: Clock, release: () => void): Cancel {
   let changes = 0;
   let releasedAt = Number.NEGATIVE_INFINITY;
-  let cancel: Cancel | undefined;
+  let cancel = clock.schedule(START_UP_MS, () => void (load.isActive || release()));
   const releaseIfQuiet = (): void => {
     if (load.isActive) return;
     changes = 0;
@@ -23,13 +25,13 @@ export function releaseAfterLoads(view: FactView, clock: Clock, release: () => v
   const load = new BulkLoad(view, clock, (count) => {
     changes += count;
     if (changes < MIN_CHANGES) return;
-    cancel?.();
+    cancel();
     cancel = clock.schedule(Math.max(DELAY_MS, releasedAt + MIN_INTERVAL_MS - clock.monotonic()), releaseIfQuiet);
   });
   // These tasks came from the snapshot, or arrived while the other features were starting.
   load.record(view.snapshot().tasks.size);
   return () => {
     load.stop();
-    cancel?.();
+    cancel();
   };
 }
