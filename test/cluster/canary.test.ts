@@ -63,6 +63,13 @@ describeLab("the canary", () => {
 
   restAtFullLevel();
 
+  it("keeps its last probes out of the service map after it is turned off", async () => {
+    // The counters have been read since the canary stopped once they show this later connection.
+    await lab.shell(2, "curl --silent --max-time 2 http://9.0.0.77:4321 http://9.0.1.77:4321 || true");
+    await retry(async () => expect(await lab.run(2, "traffic --node n2")).to.include("4321"));
+    expect(await lab.run(2, "traffic --node n2")).not.to.include("62510");
+  });
+
   it("does not report a peer whose canary is off", async () => {
     await expectSkipped(lab, 1, "peer", /no other live node has a canary/);
     await lab.reload(2, { canary: "on" });

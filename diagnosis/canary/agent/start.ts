@@ -13,7 +13,6 @@ import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
 import { ProblemRegistry } from "../../../lib/problems.ts";
 import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
-import { trafficFeature } from "../../traffic/agent/feature.ts";
 import { CanaryMonitor } from "../monitor.ts";
 import type { CanaryReport, CanaryState } from "../report.ts";
 import { type AttachmentSpec, CanaryAttachment } from "./attachment.ts";
@@ -39,8 +38,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
   readonly #monitor: CanaryMonitor;
   readonly #clients: ClientWatch;
   readonly #upstreams: UpstreamWatch;
-  /** Includes earlier addresses, whose traffic is still in the counters. */
-  readonly #addresses = new Set<string>();
   #overlay: AppliedOverlay | undefined;
   #current: { site: CanarySite; readonly checks: CanaryChecks } | undefined;
   readonly #problem = new ProblemRegistry();
@@ -49,7 +46,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
 
   constructor(context: FeatureContext) {
     const { clock } = context;
-    const { feed } = context.get(trafficFeature);
     const { probeAddresses } = TRAFFIC_SINK.get(context.state);
     this.#context = context;
     this.#source = context.get(clusterFeature).source;
@@ -57,7 +53,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
     this.#monitor.reset("the agent is starting");
     this.#clients = new ClientWatch(context, {
       overlay: () => this.#overlay,
-      isCanary: (address) => this.#addresses.has(address) || probeAddresses.has(address),
+      isCanary: (address) => probeAddresses.has(address),
       isUnreachable: (node) =>
         this.#current?.checks.isAlive(node) === false ||
         this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
@@ -67,7 +63,6 @@ export class RunningCanary implements CanaryState, RunningFeature {
     every(clock, ROUND_MS, () => this.#runRound());
     context.own(
       () => this.#clients.stop(),
-      feed.exclude(({ client }) => this.#addresses.has(client)),
       this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
     );
   }
@@ -155,7 +150,7 @@ export class RunningCanary implements CanaryState, RunningFeature {
     this.#mayHaveLeftovers = false;
     this.#detach("the canary has just been attached");
     const site = { ...placement, attachment: new CanaryAttachment(this.#context, spec) };
-    for (const address of site.attachment.addresses) this.#addresses.add(address);
+    for (const address of site.attachment.addresses) TRAFFIC_SINK.get(this.#context.state).probeAddresses.add(address);
     this.#current = { site, checks: new CanaryChecks(this.#context, this.#source, this.#monitor, site) };
     this.#context.find(l4lbFeature)?.setLocalService(buildCanaryService(site.v4));
   }
