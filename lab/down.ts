@@ -1,9 +1,10 @@
 import { readFileSync, rmSync } from "node:fs";
-import { listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
+import { isAlive, listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
+import { readStatus } from "../agent/status/status-file.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
 import { type LabContext, listLabNames, withLabLock } from "./lab.ts";
-import { labLayout } from "./layout.ts";
+import { type LabLayout, labLayout, nodeLayout } from "./layout.ts";
 
 const GRACE_MS = 2000;
 
@@ -28,6 +29,7 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
   }
   return withLabLock(context, layout, async () => {
     const namespaces = listMountsBelow(layout.dir);
+    if (namespaces.length === 0) rejectHiddenLab(context, layout, name);
     const processes = await terminateLabProcesses(namespaces, name);
     await removeCgroups(context.files, layout);
     for (const path of namespaces) context.kernel.deleteNetns(path);
@@ -35,6 +37,14 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
     removeIfEmpty(context, context.root);
     return { processes, namespaces: namespaces.length };
   });
+}
+
+/** A lab's namespaces are visible only in the mount namespace in which it was started. */
+function rejectHiddenLab({ files }: LabContext, layout: LabLayout, name: string): void {
+  const agent = readStatus(files, nodeLayout(layout, "n1").runDir)?.process;
+  if (agent === undefined || !isAlive(agent) || listMountsBelow(layout.dir, agent.pid).length === 0) return;
+  const remedy = `run \`nsenter --mount --target ${agent.pid} dcos-net lab down --lab ${name}\``;
+  throw new NetError("busy", { tried: `remove lab ${name}`, said: "it runs in another mount namespace", remedy });
 }
 
 async function terminateLabProcesses(namespaces: readonly string[], name: string): Promise<number> {
@@ -64,8 +74,8 @@ function removeIfEmpty({ files }: LabContext, directory: string): void {
  * Lists the mount points below a directory. The mount point is field 5 of /proc/self/mountinfo, a file that escapes
  * whitespace in octal (proc(5)).
  */
-function listMountsBelow(dir: string): string[] {
-  const lines = readFileSync("/proc/self/mountinfo", "utf8").split("\n");
+function listMountsBelow(dir: string, pid: number | "self" = "self"): string[] {
+  const lines = readFileSync(`/proc/${pid}/mountinfo`, "utf8").split("\n");
   const paths = lines.map((line) => line.split(" ")[4] ?? "");
   const decoded = paths.map((path) =>
     path.replace(/\\([0-7]{3})/g, (_, octal: string) => String.fromCharCode(Number.parseInt(octal, 8))),

@@ -5,7 +5,7 @@ import { findMajorityNetns, identifyProcess, isAlive, listProcessesIn } from "..
 import type { LabStatus } from "../../lab/status.ts";
 import type { PeerView } from "../../overlay/cli/overlay-view.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
-import { describeLab, eventually, eventuallyEquals, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
+import { describeLab, EXECUTABLE, eventually, eventuallyEquals, Labs, mountsWith, sweepLabs } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
@@ -445,6 +445,16 @@ describeLab("labs", function () {
     expect(existsSync(join(labs.root, "gone"))).to.equal(false);
     expect(processes.filter(isAlive)).to.deep.equal([]);
     expect((await labs.run("lab", "down", "--lab", "gone")).status).to.equal(1);
+  });
+
+  it("are not reported as down from a mount namespace that cannot see them", async () => {
+    await labs.ok("lab", "up", "--lab", "hidden", "--nodes", "1");
+    const script = `umount ${mountsWith(`${labs.root}/hidden/`).join(" ")}; ${EXECUTABLE} lab down --lab hidden`;
+    const env = { ...process.env, DCOS_NET_LAB_DIR: labs.root };
+    const { exitCode, stderr } = await Bun.$`unshare --mount sh -c ${script}`.env(env).quiet().nothrow();
+    expect(exitCode).to.equal(1);
+    expect(stderr.toString()).to.include("it runs in another mount namespace");
+    await labs.ok("lab", "down", "--lab", "hidden");
   });
 
   it("reject a duplicate name without affecting the existing lab", async () => {
