@@ -1,4 +1,6 @@
 import type { Command, Option } from "commander";
+import type { Key } from "../agent/config/schema.ts";
+import { listClusterKeys } from "../agent/config/scope.ts";
 import { KEYS, SCHEMA } from "./features.ts";
 
 interface Candidate {
@@ -18,9 +20,13 @@ export interface CompletionNode {
   readonly values: ReadonlyMap<string, readonly string[]>;
 }
 
+const describeKey = (key: Key): Candidate => ({ word: key, doc: SCHEMA[key].doc });
+
 /** Choices that are missing from the command tree because the command validates them itself. */
 const ARGUMENTS: Readonly<Record<string, readonly Candidate[]>> = {
-  "config explain": KEYS.map((key) => ({ word: key, doc: SCHEMA[key].doc })),
+  "config explain": KEYS.map(describeKey),
+  "config set": listClusterKeys(SCHEMA).map(describeKey),
+  "config unset": listClusterKeys(SCHEMA).map(describeKey),
 };
 
 const optionFlag = (option: Option): string => option.long ?? option.short ?? "";

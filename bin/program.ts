@@ -32,7 +32,12 @@ export function createProgram(app: App, args: readonly string[]): Command {
 /** Runs one command line (without the program's name) and returns its exit status. */
 export async function runProgram(program: Command, args: readonly string[], app: App): Promise<number> {
   try {
-    await program.parseAsync(args, { from: "user" });
+    // Commander's `help` command ignores all words after the first.
+    const words =
+      args[0] === "help" && args.length > 2 && args.every((word) => !word.startsWith("-"))
+        ? [...args.slice(1), "--help"]
+        : args;
+    await program.parseAsync(words, { from: "user" });
     return app.exitCode;
   } catch (error) {
     if (error instanceof CommanderError && error.exitCode === 0) return EXIT.good;

@@ -1,4 +1,5 @@
 import type { Command } from "commander";
+import { checkFeatures } from "../../agent/check.ts";
 import { EXIT } from "../../agent/cli/app.ts";
 import { show, table } from "../../agent/cli/output.ts";
 import type { Settings } from "../../agent/config/config.ts";
@@ -62,8 +63,6 @@ function listShadowedKeys(loaded: Settings, local: Settings): Key[] {
 }
 
 async function runChecks({ files, kernel }: App, { config, origins }: Settings, warnings: string[]): Promise<string[]> {
-  // These modules are imported lazily, because they load every feature.
-  const { checkFeatures } = await import("../../agent/check.ts");
   const warn = (event: string, fields: Fields = {}): void =>
     void warnings.push(String(fields["problem"] ?? [event, ...Object.values(fields)].join(": ")));
   const log: Log = { debug: () => {}, info: () => {}, warn, error: warn };

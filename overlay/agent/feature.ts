@@ -2,6 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { SETTING_CHECKS } from "../../agent/settings/checks.ts";
+import { MIN_MTU } from "../../cluster/networks/mtu.ts";
 import { wireguardFeature } from "../encryption/agent/wireguard/feature.ts";
 import { ISOLATION_TABLE } from "../filter-commands.ts";
 import { guardFeature } from "../guard/agent/feature.ts";
@@ -18,6 +19,10 @@ export const overlayFeature: Feature<RunningOverlay> = {
   since: "eb7dac5",
   needs: [guardFeature, clusterFeature],
   settings: OVERLAY_SETTINGS,
+  checks: async ({ config: { overlay_mtu: mtu }, log }) => [
+    // Earlier releases start with such a value, so it is not an error.
+    () => mtu > 0 && mtu < MIN_MTU && log.warn("odd settings", { problem: `overlay_mtu: ${mtu} is below ${MIN_MTU}` }),
+  ],
   async start(context) {
     const { config, files, retries } = context;
     if (!isDcosMode(config)) {

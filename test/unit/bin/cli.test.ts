@@ -20,6 +20,12 @@ async function run(args: readonly string[], env: Record<string, string> = {}) {
 const silent = { line: () => {}, note: () => {} };
 
 describe("the command line", () => {
+  it("shows a subcommand's help, and warns about an MTU that `config set` refuses", async () => {
+    expect((await run(["help", "config", "set"])).output).to.match(/^Usage: dcos-net config set /);
+    const { output } = await run(["config", "check"], { DCOS_NET_OVERLAY_MTU: "100" });
+    expect(output).to.include("warning: overlay_mtu: 100 is below 552");
+  });
+
   let directory: string;
   before(() => {
     directory = mkdtempSync(join(tmpdir(), "dcos-net-cli-"));
