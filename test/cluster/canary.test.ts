@@ -5,7 +5,7 @@ import { useClusterLab } from "../support/cluster-lab.ts";
 import { CLUSTER_CHECKS, expectSkipped, expectVerified, readCheck } from "../support/diagnosis/canary-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 /** Omits the traffic counters, whose elements expire. */
 const LIST_OBJECTS = "ip link; ip route show table all; nft list ruleset | sed '/^table inet dcos_traffic /,/^}/d'";
@@ -65,7 +65,7 @@ describeLab("the canary", () => {
 
   it("keeps its last probes out of the service map after it is turned off", async () => {
     // The counters have been read since the canary stopped once they show this later connection.
-    await lab.shell(2, "curl --silent --max-time 2 http://9.0.0.77:4321 http://9.0.1.77:4321 || true");
+    await lab.shell(2, `curl --silent --max-time ${PROBE_SECONDS} http://9.0.0.77:4321 http://9.0.1.77:4321 || true`);
     await retry(async () => expect(await lab.run(2, "traffic --node n2")).to.include("4321"));
     expect(await lab.run(2, "traffic --node n2")).not.to.include("62510");
   });
