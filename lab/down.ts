@@ -1,4 +1,4 @@
-import { readFileSync, rmSync } from "node:fs";
+import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { isAlive, listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
 import { hasErrno, NetError } from "../lib/error.ts";
@@ -41,8 +41,11 @@ export async function labDown(context: LabContext, name: string): Promise<LabCle
 
 /** A lab's namespaces are visible only in the mount namespace in which it was started. */
 function rejectHiddenLab({ files }: LabContext, layout: LabLayout, name: string): void {
-  const agent = readStatus(files, nodeLayout(layout, "n1").runDir)?.process;
-  if (agent === undefined || !isAlive(agent) || listMountsBelow(layout.dir, agent.pid).length === 0) return;
+  const agent = readdirSync(layout.dir, { withFileTypes: true })
+    .filter((entry) => entry.isDirectory())
+    .flatMap((entry) => readStatus(files, nodeLayout(layout, entry.name).runDir)?.process ?? [])
+    .find((candidate) => isAlive(candidate) && listMountsBelow(layout.dir, candidate.pid).length > 0);
+  if (agent === undefined) return;
   const remedy = `run \`nsenter --mount --target ${agent.pid} dcos-net lab down --lab ${name}\``;
   throw new NetError("busy", { tried: `remove lab ${name}`, said: "it runs in another mount namespace", remedy });
 }

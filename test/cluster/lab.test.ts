@@ -448,7 +448,9 @@ describeLab("labs", function () {
   });
 
   it("are not reported as down from a mount namespace that cannot see them", async () => {
-    await labs.ok("lab", "up", "--lab", "hidden", "--nodes", "1");
+    await labs.ok("lab", "up", "--lab", "hidden", "--nodes", "2");
+    const { nodes }: LabStatus = JSON.parse((await labs.run("lab", "status", "--lab", "hidden", "--json")).stdout);
+    process.kill(Number(nodes[0]?.agent.pid), "SIGKILL");
     const script = `umount ${mountsWith(`${labs.root}/hidden/`).join(" ")}; ${EXECUTABLE} lab down --lab hidden`;
     const env = { ...process.env, DCOS_NET_LAB_DIR: labs.root };
     const { exitCode, stderr } = await Bun.$`unshare --mount sh -c ${script}`.env(env).quiet().nothrow();
