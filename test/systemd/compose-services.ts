@@ -50,7 +50,9 @@ export class ComposeServices {
 
   /** Installs the image and the project on each host, and starts the services. `lan` needs the `services` image. */
   static async start(lan: SystemdLan): Promise<ComposeServices> {
-    const [compose = ""] = await Promise.all(lan.hosts.map((host) => installProject(lan, host)));
+    let compose = "";
+    // Concurrent imports of the large image compete for the same disk and cores.
+    for (const host of lan.hosts) compose = await installProject(lan, host);
     const services = new ComposeServices(lan, compose);
     for (const service of SERVICES) {
       await services.#runCompose(services.hostOf(service), `up --detach --no-deps ${service}`);
