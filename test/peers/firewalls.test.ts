@@ -241,15 +241,16 @@ describePeer("a host firewall", NEEDS, function () {
     const tables = async () => (await machine.must(onHost(1, "nft", "list", "tables"))).match(/dcos_\w+/g)?.sort();
     const zones = () => machine.must(["firewall-cmd", "--list-all-zones"]);
     const allowed = OPEN.replace("from there, ", "");
-    // With the canary, refused requests would start captures, which add temporary tables.
-    await startAgent("DCOS_NET_CANARY=off");
+    await startAgent();
+    // After a refused request, the canary of either node would start a capture, which adds temporary tables to both.
+    await retry(() => command("config set canary off"));
     await retry(() => command("network create red --isolated"));
     await machine.must("dcos-net lab run --node 1 --name red --overlay red -- sleep 1d".split(" "));
     await command("encryption set required");
     await machine.write("/run/policy.yaml", POLICY);
     await command("policy apply /run/policy.yaml");
     await eventuallyEquals(HANG_MS, () => open(allowed), allowed);
-    const before = await tables();
+    const before = await eventually(HANG_MS, tables, (names) => !String(names).includes("dcos_trace"));
     expect(before).to.include.members(["dcos_overlay", "dcos_tunnel", "dcos_bind", "dcos_encryption", "dcos_policy"]);
     const changes = {
       reload: () => machine.must(["firewall-cmd", "--reload"]),
@@ -267,6 +268,7 @@ describePeer("a host firewall", NEEDS, function () {
     expect(await command("status")).not.to.match(/dcos_|firewall/);
     await command("policy rm one");
     await command("encryption set off");
+    await command("config unset canary");
     await eventuallyEquals(HANG_MS, open, OPEN);
     await eventually(HANG_MS, zones, (listed) => !/dcos-wg|64001/.test(listed));
     await stopAgent();
