@@ -120,16 +120,14 @@ describeDockers("Docker containers that outlive the engine and the agent", PROGR
     const start = `docker -H unix:///run/docker.sock run --rm --network dcos -p 90N:80 ${IMAGE} busybox true`;
     let finished = false;
     // An interrupted call fails on retry, because Docker resends it without its body.
-    const script = `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo started' | tee /run/started`;
-    const starts = node.machine.run(["sh", "-c", script], { timeoutMs: TEST_LIMIT_MS }).finally(() => {
-      finished = true;
-    });
-    const hasStarted = async () => finished || Boolean(await node.machine.read("/run/started"));
-    for (let kills = 1; !finished; kills++) {
+    const starts = node.machine
+      .run(["sh", "-c", `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo started'`], { timeoutMs: TEST_LIMIT_MS })
+      .finally(() => {
+        finished = true;
+      });
+    while (!finished) {
       await node.killAgent();
       await node.startAgent();
-      // On a slow machine, no start fits between two kills.
-      if (kills === 2) await node.until("a container starts after a kill", hasStarted);
       await Bun.sleep(random() * 1500);
     }
     expect(lines((await starts).stdout).length, `started, seed ${SEED}`).to.be.greaterThan(0);

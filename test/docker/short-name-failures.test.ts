@@ -93,10 +93,10 @@ atFullLevel(() => {
         const script = `
           agent=${AGENT}
           while [ ! -e /run/done ]; do kill -STOP $agent; sleep 0.3; kill -CONT $agent; sleep 0.03; done &
-          docker run --rm --network shop busybox busybox nslookup -type=a db.
-          touch /run/done; wait; rm /run/done`;
-        for (let query = 0; query < FIRST_QUERIES; query++)
-          expect((await b.must(script)).split(`Address: ${addresses.get("db")}\n`)).to.have.length(2);
+          for i in $(seq ${FIRST_QUERIES}); do docker run --rm --network shop busybox busybox nslookup -type=a db.; done
+          touch /run/done; wait`;
+        const output = await b.must(script);
+        expect(output.split(`Address: ${addresses.get("db")}\n`)).to.have.length(FIRST_QUERIES + 1);
       });
     }
 
