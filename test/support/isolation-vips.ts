@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { SocketDiag } from "../../kernel/socket-diag.ts";
 import type { Dataplane, DataplaneKind } from "../../l4lb/dataplane.ts";
 import { planServices } from "../../l4lb/plan.ts";
 import type { Service } from "../../l4lb/service.ts";
@@ -31,6 +32,7 @@ import {
 } from "./tenant-network.ts";
 import { setBridgedFirewall } from "./vip-network.ts";
 import { service } from "./vip-services.ts";
+import { until } from "./wait.ts";
 
 const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
 const HOST_PORT = 8000;
@@ -79,6 +81,12 @@ export function isolationVipSuite(harness: IsolationHarness): void {
     // The socket data plane does not serve other machines.
     ...(!isSocket && hasStranger && { stranger: [stranger, VIP, foreign, port] }),
   });
+  /** A client that is cut off while it closes repeats its FIN, which a later test would record as blocked. */
+  const hasOpenProbes = () =>
+    [on(1, "blue"), on(1, "open"), local, stranger].some(({ kernel }) => {
+      using sockets = kernel.enter(() => SocketDiag.open());
+      return sockets.tcpConnections().some(({ isTimeWait }) => !isTimeWait);
+    });
 
   before(async function () {
     harness.check?.(this);
@@ -124,6 +132,7 @@ export function isolationVipSuite(harness: IsolationHarness): void {
         "directly from a stranger": [stranger, backend, "refused"],
         "directly to a neighbor": [on(1, "open"), on(node, "red", 3), "refused"],
       });
+      await until(() => !hasOpenProbes(), "the end of the probes' connections");
       share(backend, false);
       await check(fromEveryNetwork(1, "refused"));
     });
