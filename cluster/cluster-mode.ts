@@ -8,6 +8,7 @@ import type { FileLock } from "../lib/files.ts";
 import type { Services } from "../lib/services.ts";
 import { VERSION } from "../lib/version.ts";
 import { explainAssignment } from "./assignment-problem.ts";
+import { isSynced } from "./change-support.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
 import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
@@ -357,6 +358,7 @@ export class ClusterMode implements ClusterSource {
       unreachable: members.length - alive,
       ...(left > 0 && { left }),
       isSettled: this.isSettled,
+      isSynced: isSynced(this),
       content: [a, b].map((word) => word.toString(16).padStart(8, "0")).join(""),
       epoch: view.snapshot().assignments.get(this.self.id)?.body.epoch,
       leader:

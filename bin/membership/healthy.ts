@@ -1,11 +1,14 @@
 import { isAlive } from "../../agent/host/process.ts";
 import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
 import { assessHealth } from "../../diagnosis/assess.ts";
+import type { Clock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import type { Service } from "./service.ts";
 
 const TIMEOUT_MS = 120_000;
+const SYNC_TIMEOUT_MS = 30_000;
 const POLL_MS = 100;
 
 export interface WaitOptions {
@@ -55,4 +58,16 @@ export async function waitUntilHealthy({
     lastReported = waitReason;
     await Bun.sleep(POLL_MS);
   }
+}
+
+/**
+ * Waits until a ready node accepts changes to the cluster, so that a script can make one next. A timeout is not an
+ * error, because the node already carries traffic.
+ */
+export async function waitUntilSynced(
+  { files, runDir, note }: Pick<WaitOptions, "files" | "runDir" | "note">,
+  clock: Clock,
+): Promise<void> {
+  if (await pollUntil(clock, SYNC_TIMEOUT_MS, () => readStatus(files, runDir)?.cluster?.isSynced !== false)) return;
+  note("this node cannot change the cluster until it receives the cluster definition; check `dcos-net status`");
 }
