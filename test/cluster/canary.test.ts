@@ -14,6 +14,7 @@ const CANARY_OBJECT = /dcos-net-canary|62510|198\.51\.100\.8\b/;
 describeLab("the canary", () => {
   const lab = useClusterLab();
   const alarms = new Set<string>();
+  let watched = [1, 2];
   let watcher: Timer | undefined;
   const listObjects = (host: number) => lab.shell(host, LIST_OBJECTS);
 
@@ -21,7 +22,7 @@ describeLab("the canary", () => {
     this.timeout(TEST_LIMIT_MS);
     await lab.up("--nodes", "2");
     watcher = setInterval(() => {
-      for (const { kind, cause } of [1, 2].flatMap((host) => lab.findings(host)))
+      for (const { kind, cause } of watched.flatMap((host) => lab.findings(host)))
         if (kind === "traffic-fails" || kind === "canary-detached") alarms.add(cause);
     }, 500);
   });
@@ -176,6 +177,8 @@ describeLab("the canary", () => {
 
   it("does not keep `cleanup` from removing anything after a crash", async () => {
     await lab.signal(1, "SIGKILL");
+    // The command also removes the status file.
+    watched = [2];
     await lab.command(1, "cleanup");
     expect(await listObjects(1)).not.to.match(/dcos|62510/);
   });
