@@ -114,9 +114,19 @@ export class Control {
   /** Replaces all entries of a map atomically. */
   async setMap(name: MapName, lines: Maps[MapName]): Promise<void> {
     const file = mapFile(this.#environment, name);
+    // HAProxy caches failed lookups, and a commit clears that cache only if it deletes an entry. This abandoned version
+    // gives the commit an entry to delete even if the map is empty.
+    await this.#prepareMap(file, lines.slice(0, 1));
+    const version = await this.#prepareMap(file, lines);
+    if (version === undefined) return;
+    const response = (await this.#runLine(`commit map @${version} ${file}`)).trim();
+    if (response !== "") throw commandError(`commit map ${file}`, response);
+  }
+
+  /** Creates an inactive version of a map and returns its number, or undefined if no frontend uses the map. */
+  async #prepareMap(file: string, lines: Maps[MapName]): Promise<string | undefined> {
     const prepared = await this.#runLine(`prepare map ${file}`);
-    // HAProxy loads a map only if a frontend uses it, so there is nothing to update.
-    if (/^Unknown map/m.test(prepared)) return;
+    if (/^Unknown map/m.test(prepared)) return undefined;
     const version = /(\d+)/.exec(prepared)?.[1];
     if (version === undefined) throw commandError(`prepare map ${file}`, prepared.trim());
     let payload = "";
@@ -131,8 +141,7 @@ export class Control {
       payload += `${key} ${value}\n`;
     }
     await flush();
-    const response = (await this.#runLine(`commit map @${version} ${file}`)).trim();
-    if (response !== "") throw commandError(`commit map ${file}`, response);
+    return version;
   }
 
   /** Reloads the configuration file. HAProxy 2.6 does not report the result, so check `identify` and `processes`. */

@@ -1,9 +1,12 @@
 import { Agent, request } from "node:http";
 import { connect, createServer } from "node:net";
 import { expect } from "chai";
+import { Control } from "../../l7lb/control.ts";
+import { createSocketSender } from "../../l7lb/control-socket.ts";
 import { directive, trustRawLine } from "../../l7lb/directive.ts";
 import { PortClaims } from "../../l7lb/listeners.ts";
 import type { Backend, Check, Frontend } from "../../l7lb/pool.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { freePort } from "../support/free-port.ts";
 import { eachHaproxy } from "../support/l7lb/l7-balancer.ts";
 import { buildPool, EchoTask, httpBackend, Reconciler, serviceFrontend } from "../support/l7lb/l7-reconciler.ts";
@@ -75,6 +78,25 @@ for (const program of eachHaproxy()) {
     afterEach(async () => {
       for (const cleanup of cleanups) await cleanup();
     });
+
+    for (const name of ["wildcards", "routes"] as const) {
+      it(`routes a name that was requested while the empty ${name} map was being filled`, async () => {
+        const routes = [{ host: "*.example", path: "/", ignoreCase: false, weight: 0, backend: "shop" }];
+        await lb.apply(buildPool([shared], [httpBackend("shop", [a.server()])], { routes }));
+        await lb.leave();
+        const lines = (await lb.control.readMap(name)) ?? [];
+        await lb.control.setMap(name, []);
+        // Each HAProxy thread has its own cache.
+        const getMany = () => Promise.all(Array.from({ length: 16 }, () => get(http, { host: "x.example" })));
+        const send = createSocketSender(systemClock);
+        const control = new Control(lb.environment, async (socket, command) => {
+          expect(new Set(await getMany()), `before ${command}`).to.deep.equal(new Set(["503"]));
+          return send(socket, command);
+        });
+        await control.setMap(name, lines);
+        expect(new Set(await getMany())).to.deep.equal(new Set(["a"]));
+      });
+    }
 
     it("closes a removed service without waiting for a reload, and opens it again", async () => {
       const both = buildPool(
