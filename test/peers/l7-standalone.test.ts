@@ -132,6 +132,18 @@ describePeer("layer 7: the standalone replacement for marathon-lb", { programs: 
     );
   });
 
+  it("lists the master at every moment of a reload", async () => {
+    const [master, worker = 0] = await readPids();
+    await command.get("/_mlb_signal/usr1");
+    const masters = new Set<number | undefined>();
+    await until(async () => {
+      const lists = await Promise.all(Array.from({ length: 50 }, readPids));
+      for (const [first] of lists) masters.add(first);
+      return !lists.flat().includes(worker);
+    }, "the old worker exits");
+    expect([...masters]).to.deep.equal([master]);
+  });
+
   it("reads Marathon after SIGHUP, and logs a label problem until it is resolved", async () => {
     const count = logged("signal received").length;
     const labelsOf = (event: string) =>

@@ -8,6 +8,9 @@ import { balancerResources } from "../resources.ts";
 
 /** Time that requests in progress have to finish. Mesos kills a task 3 s after SIGTERM by default. */
 const DRAIN_MS = 2000;
+/** The master refuses connections while it executes itself again, which it does after each start and reload. */
+const MASTER_TIMEOUT_MS = 10_000;
+const STOP_LOOKUP_MS = 500;
 const POLL_INTERVAL_MS = 20;
 
 /** The standalone command's HAProxy master and workers. */
@@ -26,14 +29,20 @@ export class HaproxyProcess {
   }
 
   /** Lists the master first, then the current and old workers. */
-  async pids(): Promise<number[]> {
-    const text = await this.#query("master", "show proc");
+  async pids(timeoutMs: number = MASTER_TIMEOUT_MS): Promise<number[]> {
+    let text = "";
+    await pollUntil(systemClock, timeoutMs, async () => {
+      text = await this.#query("master", "show proc").catch(() => "");
+      return text !== "";
+    });
+    // The last attempt reports its error.
+    text ||= await this.#query("master", "show proc");
     return Array.from(text.matchAll(/^(\d+) +(?:master|worker) /gm), ([, pid]) => Number(pid));
   }
 
   /** Closes the listeners, lets requests in progress finish, and removes the processes and their files. */
   async stop(): Promise<void> {
-    const [pid = 0] = await this.pids().catch(() => []);
+    const [pid = 0] = await this.pids(STOP_LOOKUP_MS).catch(() => []);
     const master = readText(`/proc/${pid}/comm`, 64)?.trim() === "haproxy" ? identifyProcess(pid) : undefined;
     if (master !== undefined) {
       process.kill(master.pid, "SIGUSR1");
