@@ -21,6 +21,7 @@ import { diagnosisFeature } from "../diagnosis/agent/feature.ts";
 import { canaryFeature } from "../diagnosis/canary/agent/feature.ts";
 import { evidenceFeature } from "../diagnosis/evidence/agent/feature.ts";
 import { peerProbeFeature } from "../diagnosis/paths/agent/feature.ts";
+import { reachabilityFeature } from "../diagnosis/paths/agent/reachability-feature.ts";
 import { systemdFeature } from "../diagnosis/readiness/feature.ts";
 import { trafficCountersFeature } from "../diagnosis/traffic/agent/counters-feature.ts";
 import { trafficFeature } from "../diagnosis/traffic/agent/feature.ts";
@@ -53,6 +54,7 @@ export const FEATURES: readonly Feature[] = [
   // Host processes can send plaintext until these two features have started.
   encryptionFeature,
   bootBarrierFeature,
+  reachabilityFeature,
   cniDnsOptOutFeature,
   staleDirectRoutesFeature,
   settingsFeature,

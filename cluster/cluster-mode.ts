@@ -372,6 +372,10 @@ export class ClusterMode implements ClusterSource {
     return this.facts.members();
   }
 
+  suspects(): Iterable<string> {
+    return this.facts.gossip.members.suspects;
+  }
+
   get hasReadTasks(): boolean {
     return this.#sources.haveReported;
   }

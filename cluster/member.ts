@@ -26,7 +26,7 @@ const CONFLICT_MS = 30_000;
 const MAX_SEGMENT_BYTES = 1220;
 /**
  * Time for a leave announcement to reach every node. Forgetting the member replaces that update, and a node that has
- * missed it would first detect the member as unreachable and hide its tasks.
+ * missed it would first detect the member as unreachable.
  */
 const LEAVE_SPREAD_MS = 2000;
 const DISPLACED_REMEDY = "that node had the ID first: restart the agent on this node to generate a new ID";
@@ -117,6 +117,7 @@ export class ClusterMember {
       contacts: options.contacts,
       emit: (event) => this.#onEvent(event),
       decoded: (owner, name) => this.view.getFact(owner, name),
+      isInUse: (node) => this.view.isServing(node),
       ...(state === undefined
         ? {}
         : { state: withAbsentMembers(state, id, parseEndpoint(address).port, options.hasLeft, options.contacts?.()) }),
@@ -299,8 +300,8 @@ export class ClusterMember {
       return;
     }
     // A member is alive again before its new facts arrive. If it has rebooted, the tasks in its old facts have ended.
-    const wasHidden = this.#returning.delete(id) || before === "unreachable" || before === "left";
-    if (wasHidden && status === "alive" && this.gossip.replica.shown(id).generation < generation) {
+    const wasAbsent = this.#returning.delete(id) || before === "unreachable" || before === "left";
+    if (wasAbsent && status === "alive" && this.gossip.replica.shown(id).generation < generation) {
       this.#returning.set(id, generation);
       this.#paced.enqueue([{ type: "owner", owner: id, liveness: "returning" }]);
     } else this.#paced.enqueue(livenessChanges(id, status));

@@ -131,6 +131,8 @@ export interface ClusterSource {
   summary(): ClusterSummary | undefined;
   /** Returns the known gossip members, including this node. A static cluster returns only this node. */
   members(): Iterable<KnownMember>;
+  /** Returns the IDs of the live members that have missed a gossip probe. Absent in a static cluster. */
+  suspects?(): Iterable<string>;
   /** Returns the status of each task source. */
   taskSources(): readonly SourceReport[];
   /** Undefined for a static cluster. */

@@ -31,22 +31,29 @@ export function listStaticHolders(
   return holders.sort((a, b) => compareText(a.node, b.node));
 }
 
+/** Omits the holders on nodes whose agent is absent, because such a node cannot release an address. */
+export function listLiveStaticHolders(view: Snapshot, overlays: readonly Reservation[]): AddressHolder[] {
+  const isLive = ({ node }: AddressHolder): boolean => view.nodes.get(node)?.liveness !== "unreachable";
+  return listStaticHolders(view.endpoints.values(), overlays).filter(isLive);
+}
+
 /**
- * Returns the node to which `self` routes each static address that is in use. A reachable node precedes an unreachable
- * one, and then the lowest node ID wins. A local container precedes both, because it answers ARP requests regardless.
+ * Returns the node to which `self` routes each static address that is in use. A live node precedes one whose agent is
+ * absent, and then the lowest node ID wins. A local container precedes both, because it answers ARP requests regardless.
  */
 export function locateStaticAddresses(view: Snapshot, overlays: readonly Overlay[], self: string): Map<string, string> {
-  const live = listStaticHolders(view.endpoints.values(), overlays);
-  const lost = listStaticHolders(view.lostEndpoints.values(), overlays);
-  const ranked = [...live.filter(({ node }) => node === self), ...live, ...lost];
+  const all = listStaticHolders(view.endpoints.values(), overlays);
+  const ranked = [...all.filter(({ node }) => node === self), ...listLiveStaticHolders(view, overlays), ...all];
   return new Map(ranked.reverse().map(({ address, node }) => [address, node]));
 }
 
 /** Returns false if the delta cannot affect the result of {@link locateStaticAddresses}. */
-export function affectsStaticAddresses(delta: ViewDelta, overlays: readonly Overlay[]): boolean {
-  const facts = [delta.endpoints, delta.lostEndpoints].flatMap(({ added, changed, removed }) => [
-    ...[...added, ...removed].map(({ value }) => value),
-    ...changed.flatMap(({ before, after }) => [before, after]),
-  ]);
+export function affectsStaticAddresses({ endpoints, nodes }: ViewDelta, overlays: readonly Overlay[]): boolean {
+  if (nodes.changed.some(({ before, after }) => before.liveness !== after.liveness))
+    return overlays.some((overlay) => overlay.static !== undefined);
+  const facts = [
+    ...[...endpoints.added, ...endpoints.removed].map(({ value }) => value),
+    ...endpoints.changed.flatMap(({ before, after }) => [before, after]),
+  ];
   return facts.length > 0 && listStaticHolders(facts, overlays).length > 0;
 }

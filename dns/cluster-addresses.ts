@@ -1,4 +1,5 @@
 import type { NodeFact } from "../facts/fact.ts";
+import { prefer } from "../facts/reachable.ts";
 import type { NodeView, Snapshot } from "../facts/view.ts";
 import type { Cluster } from "./naming.ts";
 
@@ -12,6 +13,7 @@ export interface ClusterAddressOptions {
 }
 
 const isMaster = ({ fact }: NodeView): boolean => fact.body.role === "master";
+const isUp = ({ liveness, host }: NodeView): boolean => liveness === "alive" || host === "serving";
 const reportsLeader = ({ fact }: NodeView): boolean => fact.body.speaks.leading !== undefined;
 
 /** Derives the master, leader and local addresses from node facts. */
@@ -30,7 +32,7 @@ export function deriveClusterAddresses(
 }
 
 /**
- * Returns the Mesos leader's address from the latest report by a live node. Older releases report only a timestamp. If
+ * Returns the Mesos leader's address from the latest report. Older releases report only a timestamp. If
  * no node reports an address, returns the address of the master that saw the leader most recently.
  */
 function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
@@ -39,13 +41,14 @@ function findLeaderAddresses(nodes: Snapshot["nodes"]): readonly string[] {
   const masters = nodes.select(isMaster);
   if (address === undefined)
     return findNewest(masters, ({ body }) => body.speaks.masterSince)?.body.addresses.slice(0, 1) ?? [];
-  const isLeader = ({ fact, liveness }: NodeView) => liveness === "alive" && fact.body.addresses.includes(address);
+  const isLeader = (node: NodeView) => isUp(node) && node.fact.body.addresses.includes(address);
   const leader = masters.find(isLeader) ?? nodes.values().find(isLeader);
   return [leader?.fact.body.addresses[0] ?? address];
 }
 
-/** Returns the live node with the latest time. */
+/** Returns the live node with the latest time. If no agent runs, the last reports of hosts that still answer apply. */
 function findNewest(nodes: readonly NodeView[], since: (fact: NodeFact) => number | undefined): NodeFact | undefined {
-  const live = nodes.flatMap(({ fact, liveness }) => (liveness === "alive" ? fact : []));
-  return live.reduce<NodeFact | undefined>((a, b) => ((since(b) ?? 0) > (a ? (since(a) ?? 0) : 0) ? b : a), undefined);
+  const usable = nodes.filter((node) => isUp(node) && since(node.fact) !== undefined);
+  const facts = prefer(usable, ({ liveness }) => liveness === "alive").map(({ fact }) => fact);
+  return facts.reduce<NodeFact | undefined>((a, b) => ((since(b) ?? 0) > (a ? (since(a) ?? 0) : 0) ? b : a), undefined);
 }

@@ -1,3 +1,4 @@
+import { isReachable } from "../facts/reachable.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
 import { type Prefix, parsePrefix } from "../lib/address.ts";
 import { type ClusterAddressOptions, deriveClusterAddresses } from "./cluster-addresses.ts";
@@ -13,6 +14,7 @@ import {
 } from "./naming.ts";
 import type { DnsRecord } from "./record.ts";
 import { isInZones, ReverseNames } from "./reverse-names.ts";
+import { TaskRecords } from "./task-records.ts";
 import type { RecordSource } from "./trace.ts";
 import { createDcosZone, type Zone } from "./zone.ts";
 import { Zones } from "./zones.ts";
@@ -43,6 +45,7 @@ export class Names {
   /** Last known state of each node that has records. */
   readonly #nodes = new Map<string, NamedNode>();
   readonly #reverse: ReverseNames;
+  readonly #taskRecords: TaskRecords;
   readonly #mesos = new Map<Name, readonly Subject[]>();
   /** Undefined until `begin`. */
   #tasks: Snapshot["tasks"] | undefined;
@@ -53,6 +56,7 @@ export class Names {
     this.#options = options;
     this.zones = new Zones([...LOCAL_ZONES.map(createDcosZone), ...options.zones]);
     this.#reverse = new ReverseNames(this.zones, options.forwarded);
+    this.#taskRecords = new TaskRecords(this.zones, (key, records) => this.#putTaskRecords(key, records));
     this.ranges(options.ranges);
     this.finishRanges();
     this.zones.put("fixed", generateRecords({ kind: "fixed" }));
@@ -67,8 +71,7 @@ export class Names {
       return origin.startsWith(TASK_ORIGIN) && !snapshot.tasks.has(origin.slice(TASK_ORIGIN.length));
     });
     for (const origin of staleOrigins) this.zones.put(origin, []);
-    for (const [key, { body }] of snapshot.tasks)
-      this.#putTaskRecords(key, generateRecords({ kind: "task", task: body }));
+    this.#taskRecords.begin(snapshot.tasks.values());
     this.#updateClusterRecords([...this.#nodes.keys(), ...snapshot.nodes.keys()], snapshot);
   }
 
@@ -82,9 +85,9 @@ export class Names {
       for (const [key, node] of this.#nodes) if (node.addresses.some(isAffected)) this.#putNodeRecords(key, node);
       for (const [key, vip] of this.#vips) if (vip.addresses.some(isAffected)) this.#putVipRecords(key, vip);
       if (change === "added") return;
-      for (const [key, { body }] of this.#tasks ?? []) {
-        if (body.addresses.some(({ address }) => isAffected(address)))
-          this.#putTaskRecords(key, generateRecords({ kind: "task", task: body }));
+      for (const [key, fact] of this.#tasks ?? []) {
+        if (fact.body.addresses.some(({ address }) => isAffected(address)))
+          this.#putTaskRecords(key, this.#taskRecords.list(fact));
       }
     });
     this.#rangeSteps = this.#fillZones(opening);
@@ -100,8 +103,9 @@ export class Names {
     if (zones.size === 0) return;
     for (const key of this.#tasks?.keys() ?? []) {
       // The task may have changed or ended since the first step.
-      const task = this.#tasks?.get(key)?.body;
-      const records = (task ? buildContainerPtrRecords(task) : []).filter(({ name }) => isInZones(name, zones));
+      const fact = this.#tasks?.get(key);
+      const all = fact !== undefined && isReachable(fact) ? buildContainerPtrRecords(fact.body) : [];
+      const records = all.filter(({ name }) => isInZones(name, zones));
       if (records.length > 0) this.zones.add(`${TASK_ORIGIN}${key}`, records);
       yield;
     }
@@ -111,14 +115,7 @@ export class Names {
   /** Applies a delta. `snapshot` is the view after the delta. */
   change({ tasks, nodes }: ViewDelta, snapshot: Snapshot): void {
     this.#tasks = snapshot.tasks;
-    for (const { key, value } of tasks.added)
-      this.#putTaskRecords(key, generateRecords({ kind: "task", task: value.body }));
-    for (const { key, before, after } of tasks.changed) {
-      // A node that restarts publishes all its tasks again.
-      if (Bun.deepEquals(before.body, after.body)) continue;
-      this.#putTaskRecords(key, generateRecords({ kind: "task", task: after.body }));
-    }
-    for (const { key } of tasks.removed) this.#putTaskRecords(key, []);
+    this.#taskRecords.change(tasks);
     const keys = [...nodes.added, ...nodes.changed, ...nodes.removed].map(({ key }) => key);
     if (keys.length > 0) this.#updateClusterRecords(keys, snapshot);
   }

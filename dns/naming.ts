@@ -209,6 +209,17 @@ function buildTaskSrvRecords(task: Task, kind: Kind, zone: Name): DnsRecord[] {
   return records;
 }
 
+/** Returns the address names that a task shares with the other tasks of its name. */
+export function listSharedNames(task: Task): Name[] {
+  const { shared, framework } = labelsOf(task);
+  return Object.keys(KINDS).map((kind) => `${shared}.${framework}.${kind}.${DCOS}`);
+}
+
+/** Returns true if a name of a task belongs to that instance alone. */
+export function isInstanceName(task: Task, name: Name): boolean {
+  return name.split(".", 2).includes(labelsOf(task).instance);
+}
+
 interface TaskLabels {
   readonly task: Task;
   readonly shared: string;

@@ -1,5 +1,6 @@
-import type { Changes } from "../facts/delta.ts";
+import { type Changes, hasNoChanges } from "../facts/delta.ts";
 import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
+import { type Flagged, isReachable, prefer } from "../facts/reachable.ts";
 
 /** The container that sent a query. */
 export interface DnsClient {
@@ -18,24 +19,20 @@ export interface ShortNameAddresses {
 }
 
 /** A container on one network. */
-export interface Attachment {
+export interface Attachment extends Flagged {
   /** ID of the container's node. */
   readonly node: string;
   readonly endpoint: Endpoint;
   readonly network: EndpointNetwork;
-  /** True if the node's agent is unreachable, so that this is the container's last known state. */
-  readonly isStale: boolean;
 }
 
 /** A network as one container sees it. */
 export type Scope = Pick<EndpointNetwork, "overlay" | "network" | "links">;
 
-/** The tables of the fact view that hold endpoints. */
-export type EndpointTables<T = { values(): Iterable<EndpointFact> }> = Readonly<Record<EndpointTable, T>>;
-
-type EndpointTable = (typeof ENDPOINT_TABLES)[number];
-
-const ENDPOINT_TABLES = ["endpoints", "lostEndpoints"] as const;
+/** The part of a snapshot or delta that holds the endpoints. */
+export interface EndpointTables<T = { values(): Iterable<EndpointFact> }> {
+  readonly endpoints: T;
+}
 
 export interface EndpointView {
   snapshot(): EndpointTables;
@@ -134,7 +131,7 @@ export class ShortNames {
   /** Returns `CONTAINER.NETWORK` for a canonical address on one of the client's networks. */
   reverse(client: DnsClient, address: string): string | undefined {
     for (const scope of this.#scopesOf(client)) {
-      const holder = preferLive(this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address))).at(-1);
+      const holder = prefer(this.#visibleIn(scope, this.#byAddress.get(scope.overlay, address)), isReachable).at(-1);
       if (holder !== undefined) return `${holder.endpoint.name}.${scope.network}`;
     }
     return undefined;
@@ -157,15 +154,18 @@ export class ShortNames {
 
   #replicas(scope: Scope, name: string): readonly Attachment[] {
     const named = this.#visibleIn(scope, this.#byName.get(scope.overlay, name));
-    const all = named.every(isLive) ? named : preferLive(named).filter((each) => !this.#isSuperseded(each));
+    const all = named.every(isReachable)
+      ? named
+      : prefer(named, isReachable).filter((each) => !this.#isSuperseded(each));
     if (all.length < 2 || this.#options.isClosed(scope.overlay)) return all;
     const local = all.filter(({ node }) => node === this.#options.self);
     return local.length > 0 ? local : all;
   }
 
-  /** A static address can move to another container while the node of its previous holder is unreachable. */
-  #isSuperseded({ isStale, network: { overlay, addresses } }: Attachment): boolean {
-    return isStale && addresses.some((address) => this.#byAddress.get(overlay, address).some(isLive));
+  /** A static address can move to another container while the agent of its previous holder is absent. */
+  #isSuperseded(attachment: Attachment): boolean {
+    const { overlay, addresses } = attachment.network;
+    return !isReachable(attachment) && addresses.some((each) => this.#byAddress.get(overlay, each).some(isReachable));
   }
 
   /** Unrelated projects can each have their own runtime network on one open overlay, and must not mix their names. */
@@ -197,29 +197,22 @@ export class ShortNames {
     return addresses.flatMap((address) => this.#byAddress.get(overlay, address).findLast(isOwn)?.network ?? []);
   }
 
-  #load(tables: EndpointTables): void {
-    for (const table of ENDPOINT_TABLES) for (const fact of tables[table].values()) this.#index(fact, table, "add");
+  #load({ endpoints }: EndpointTables): void {
+    for (const fact of endpoints.values()) this.#index(fact, "add");
   }
 
-  #apply(delta: EndpointTables<Changes<EndpointFact>>): void {
-    const isEmpty = ({ added, changed, removed }: Changes<EndpointFact>) =>
-      added.length + changed.length + removed.length === 0;
-    if (ENDPOINT_TABLES.every((table) => isEmpty(delta[table]))) return;
-    // All deletions come first, because an endpoint can move from one table to the other.
-    for (const table of ENDPOINT_TABLES) {
-      for (const { value } of delta[table].removed) this.#index(value, table, "delete");
-      for (const { before } of delta[table].changed) this.#index(before, table, "delete");
-    }
-    for (const table of ENDPOINT_TABLES) {
-      for (const { after } of delta[table].changed) this.#index(after, table, "add");
-      for (const { value } of delta[table].added) this.#index(value, table, "add");
-    }
+  #apply({ endpoints }: EndpointTables<Changes<EndpointFact>>): void {
+    if (hasNoChanges(endpoints)) return;
+    for (const { value } of endpoints.removed) this.#index(value, "delete");
+    for (const { before } of endpoints.changed) this.#index(before, "delete");
+    for (const { after } of endpoints.changed) this.#index(after, "add");
+    for (const { value } of endpoints.added) this.#index(value, "add");
     for (const listener of [...this.#listeners]) listener();
   }
 
-  #index(fact: EndpointFact, table: EndpointTable, operation: "add" | "delete"): void {
+  #index(fact: EndpointFact, operation: "add" | "delete"): void {
     if (fact.owner === this.#options.self) this.#states = new WeakMap();
-    for (const attachment of listAttachments(fact, table)) {
+    for (const attachment of listAttachments(fact)) {
       const { endpoint, network } = attachment;
       for (const name of new Set([endpoint.name, ...network.aliases].map(normalize)))
         this.#byName[operation](name, attachment);
@@ -256,17 +249,14 @@ class NetworkIndex {
   }
 }
 
-export function listAttachments({ owner: node, body: endpoint }: EndpointFact, table: EndpointTable): Attachment[] {
-  return endpoint.networks.map((network) => ({ node, endpoint, network, isStale: table === "lostEndpoints" }));
-}
-
-function isLive({ isStale }: Attachment): boolean {
-  return !isStale;
-}
-
-/** Containers keep running without their agent, so their last known addresses are better than no answer. */
-function preferLive(attachments: readonly Attachment[]): readonly Attachment[] {
-  return attachments.some(isLive) ? attachments.filter(isLive) : attachments;
+export function listAttachments(fact: EndpointFact): Attachment[] {
+  const { owner: node, body: endpoint } = fact;
+  return endpoint.networks.map((network) => ({
+    node,
+    endpoint,
+    network,
+    ...(!isReachable(fact) && { reachable: false }),
+  }));
 }
 
 function normalize(name: string): string {

@@ -1,8 +1,9 @@
 import type { ChoiceContext, FactHead } from "./kind.ts";
+import { type Flagged, markUnreachable, prefer } from "./reachable.ts";
 import { copyIdentity, type Task } from "./task.ts";
 
 /** A task observed by the owner. Key: `keyOfTask`. */
-export interface TaskFact extends FactHead {
+export interface TaskFact extends FactHead, Flagged {
   readonly kind: "task";
   readonly body: Task;
 }
@@ -10,29 +11,21 @@ export interface TaskFact extends FactHead {
 export type Report = Pick<TaskFact, "body" | "owner" | "observedAt">;
 
 /**
- * Selects the latest valid report of a task, from any owner. Returns undefined if that report marks the task as ended.
- * - A report from the task's own node is valid while that node is alive.
- * - A Mesos master's report is valid unless the task's node is unreachable, so it survives the loss of the masters.
- * - If a master's report predates the latest complete master snapshot, the report is valid only if it comes from the
- *   node that published that snapshot.
+ * Selects the latest valid report of a task, from any owner, and flags the task if it is unreachable. Returns undefined
+ * if that report marks the task as ended.
  */
 export function chooseTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
-  let best: TaskFact | undefined;
   const reports = [...candidates];
-  for (const fact of reports) if (classifyReport(fact, context) === "backed") best = pickNewer(best, fact);
-  return best === undefined || isEndMarker(best) ? undefined : complete(best, reports, context);
-}
-
-/**
- * Returns the last report of a task that is hidden because its node is unreachable. The task may still be running. The
- * view discards the result if a live node is authoritative for the task's agent.
- */
-export function chooseLostTask(candidates: Iterable<TaskFact>, context: ChoiceContext): TaskFact | undefined {
-  let last: TaskFact | undefined;
-  const reports = [...candidates];
-  for (const fact of reports) if (classifyReport(fact, context) !== "outdated") last = pickNewer(last, fact);
-  if (last === undefined || isEndMarker(last) || classifyReport(last, context) !== "lost") return undefined;
-  return complete(last, reports, context);
+  const valid = reports.filter((fact) => !isOutdated(fact, context) && !isOverruled(fact, reports, context));
+  const hostOf = ({ owner, body }: TaskFact) => context.hostOf(owner, body);
+  // The reports name different hosts if a task has moved.
+  const competing = valid.length > 1 ? prefer(valid, (fact) => hostOf(fact) !== "silent") : valid;
+  const best = competing.reduce<TaskFact | undefined>(pickNewer, undefined);
+  if (best === undefined || isEndMarker(best)) return undefined;
+  const host = hostOf(best);
+  const hasPath = host === "serving" || (host === "host-only" && !context.needsTunnel(best.body));
+  const fact = complete(best, reports, context);
+  return (context.probeResultOf(best) ?? hasPath) ? fact : markUnreachable(fact);
 }
 
 /** The last result of `complete` for each report. The view detects changes by object identity. */
@@ -61,13 +54,31 @@ function withKnownIdentity(chosen: TaskFact, reports: readonly TaskFact[]): Task
   return source === undefined ? chosen.body : copyIdentity(source.body, chosen.body);
 }
 
-function classifyReport(fact: TaskFact, context: ChoiceContext): "backed" | "lost" | "outdated" {
-  const { observer } = fact.body;
-  if (observer === "node") return context.livenessOf(fact.owner) === "alive" ? "backed" : "lost";
+/**
+ * - A node's report outlives its agent, until the node leaves or a live node takes over the Mesos agent.
+ * - A master's report outlives the master, until another node publishes a later complete snapshot.
+ */
+function isOutdated(fact: TaskFact, context: ChoiceContext): boolean {
+  const { owner, body } = fact;
+  if (body.observer === "node")
+    return !context.isCurrent(owner) && (context.hasLeft(owner) || context.hasAuthority(body.agent.id));
   const { master } = context;
-  if (master !== undefined && master.owner !== fact.owner && stateTimestamp(fact) <= master.since * 1000)
-    return "outdated";
-  return context.isLost(fact.body) ? "lost" : "backed";
+  return master !== undefined && master.owner !== owner && stateTimestamp(fact) <= master.since * 1000;
+}
+
+/**
+ * A master that loses contact with a task changes the state but not its timestamp. The task's node wins that tie only
+ * while it can still observe the task.
+ */
+function isOverruled(fact: TaskFact, reports: readonly TaskFact[], context: ChoiceContext): boolean {
+  if (fact.body.observer !== "node" || isEndMarker(fact) || context.isCurrent(fact.owner)) return false;
+  return reports.some(
+    (other) =>
+      other.body.observer === "master" &&
+      other.body.state !== fact.body.state &&
+      stateTimestamp(other) === stateTimestamp(fact) &&
+      !isOutdated(other, context),
+  );
 }
 
 /** Returns when the reported state began, as Unix time in microseconds. Falls back to the observation time. */

@@ -1,4 +1,5 @@
 import type { Parser } from "../lib/shape.ts";
+import type { HostState } from "./reachable.ts";
 import type { Task } from "./task.ts";
 
 /** Fields common to all facts. Only the owner writes a fact. */
@@ -30,7 +31,7 @@ export interface KindDefinition<F extends FactHead & { readonly kind: string; re
   keyOf(body: F["body"], owner: string): string;
   /**
    * The merge rule, which selects one of the facts that different owners published under the same key. The result must
-   * not depend on the order of the candidates. The rule runs again when a candidate changes or when the liveness of a
+   * not depend on the order of the candidates. The rule runs again when a candidate changes or when the state of a
    * candidate's owner changes. If a kind has no rule, the snapshot holds every owner's fact under `<owner>/<key>`.
    */
   choose?(candidates: Iterable<F>, context: ChoiceContext): F | undefined;
@@ -45,11 +46,15 @@ export type Liveness = "alive" | "unreachable";
 export interface ChoiceContext {
   /** Adds the paths from the view's node to the task's addresses. */
   readonly addPaths: (task: Task) => Task;
-  livenessOf(owner: string): Liveness;
   /** Returns false if the owner is unreachable, or has returned after a restart and its new facts have not arrived. */
   isCurrent(owner: string): boolean;
-  /** Returns true if the task's node is unreachable, or if its host is not a node and the task is cut off. */
-  isLost(task: Task): boolean;
+  hasLeft(owner: string): boolean;
+  /** Returns the state of the host that runs a task or endpoint. A Mesos master's report names the host in `task`. */
+  hostOf(owner: string, task?: Task): HostState;
+  /** Returns true if the view's node reaches the task only through the tunnel. */
+  needsTunnel(task: Task): boolean;
+  /** Returns the result of the probes of one container, which takes precedence over the state of its host. */
+  probeResultOf(fact: { readonly kind: "task" | "endpoint"; readonly key: string }): boolean | undefined;
   /** Returns true if a live node is authoritative for the agent. */
   hasAuthority(agent: string): boolean;
   readonly master: MasterAuthority | undefined;

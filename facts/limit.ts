@@ -66,6 +66,8 @@ export const LIMIT = {
   unencryptedPeers: 64,
   /** Failed DC/OS hosts listed in a node fact. */
   silentHosts: 512,
+  /** Peers that a node fact lists as silent. */
+  silentPeers: 8,
   /** Problems listed in a node fact. */
   troubles: 4,
 } as const;

@@ -1,3 +1,4 @@
+import { prefer } from "./reachable.ts";
 import type { Task, TaskAddress, TaskPort } from "./task.ts";
 
 // Selects the addresses and ports at which this node reaches tasks. Shared by DNS and both load balancers.
@@ -90,12 +91,6 @@ function listPortNetworks({ discovery }: Task, port: TaskPort): readonly string[
   );
   const networks = prefer(declared, ({ name }) => name === port.name).map(({ network }) => network);
   return networks.every((network) => network !== undefined) ? networks : [];
-}
-
-/** Returns the matching items, or all items if none matches. */
-function prefer<T>(items: readonly T[], matches: (item: T) => boolean): readonly T[] {
-  const matching = items.filter(matches);
-  return matching.length > 0 ? matching : items;
 }
 
 function isUsable({ path }: TaskAddress): boolean {

@@ -31,18 +31,17 @@ export class Table<F extends { readonly owner: string }, V> {
   /** Adds or replaces the owner's fact. */
   put(key: string, fact: F): void {
     const before = this.candidates(key);
-    this.replace(key, before.length === 0 ? [fact] : [...before.filter(({ owner }) => owner !== fact.owner), fact]);
+    this.#replace(key, before.length === 0 ? [fact] : [...before.filter(({ owner }) => owner !== fact.owner), fact]);
   }
 
   drop(key: string, owner: string): void {
-    this.replace(
+    this.#replace(
       key,
       this.candidates(key).filter((fact) => fact.owner !== owner),
     );
   }
 
-  /** Replaces the facts of all owners. */
-  replace(key: string, facts: readonly F[]): void {
+  #replace(key: string, facts: readonly F[]): void {
     if (facts.length === 0 && this.candidates(key).length === 0) return;
     this.#candidates.set(key, facts);
     this.#dirty.add(key);
@@ -64,8 +63,8 @@ export class Table<F extends { readonly owner: string }, V> {
     this.#dirty.add(key);
   }
 
-  /** Evaluates the dirty keys and builds the next snapshot. The callback receives each key and its visible value. */
-  settle(onEvaluated?: (key: string, shown: V | undefined) => void): Changes<V> {
+  /** Evaluates the dirty keys and builds the next snapshot. */
+  settle(): Changes<V> {
     if (this.#dirty.size === 0) return NO_CHANGES;
     const added: Entry<V>[] = [];
     const changed: Replacement<V>[] = [];
@@ -74,7 +73,6 @@ export class Table<F extends { readonly owner: string }, V> {
       const before = this.#shown.get(key);
       const candidates = this.candidates(key);
       const after = this.#rules.choose(candidates, key);
-      onEvaluated?.(key, after);
       const chosen = after === undefined ? undefined : this.#rules.factOf(after);
       if (candidates.length <= 1 && candidates[0] === chosen) this.#candidates.delete(key);
       else this.#candidates.set(key, candidates);

@@ -39,11 +39,7 @@ const listOverlayRanges = memoLast(({ overlays, closed }: AssignmentBody): Prefi
  */
 export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => NodeBody | undefined): Task {
   if (task.mode === "host" || task.agent.addresses.some((address) => from.addresses.includes(address))) return task;
-  const isOverlay = ({ address }: TaskAddress): boolean => {
-    const ip = parseIp(address);
-    return from.overlays.some((range) => contains(range, ip));
-  };
-  const onOverlay = task.addresses.filter(isOverlay);
+  const onOverlay = task.addresses.filter((entry) => isOnOverlay(entry, from));
   const mapped = task.ports.filter(({ host }) => host !== undefined).length;
   if (onOverlay.length === task.addresses.length && !(from.requiresEncryption && mapped > 0)) return task;
   if (onOverlay.length === 0 && task.mode === "bridge" && mapped === task.ports.length) return task;
@@ -53,6 +49,16 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
     return path === undefined ? entry : { ...entry, path };
   });
   return addresses.some(({ path }) => path !== undefined) ? { ...task, addresses } : task;
+}
+
+/** If encryption is required, containers also reach the addresses of other hosts through the tunnel. */
+export function needsTunnel({ addresses }: Task, from: Viewpoint): boolean {
+  return from.requiresEncryption || addresses.some((entry) => isOnOverlay(entry, from));
+}
+
+function isOnOverlay({ address }: TaskAddress, { overlays }: Viewpoint): boolean {
+  const ip = parseIp(address);
+  return overlays.some((range) => contains(range, ip));
 }
 
 /** Returns undefined if nothing suggests that the address is confined to its host. */

@@ -1,6 +1,6 @@
 import { IndexedKeys } from "../lib/indexed-keys.ts";
 import { AuthorityIndex } from "./authority.ts";
-import { chooseLostTask, chooseTask } from "./choose.ts";
+import { chooseTask } from "./choose.ts";
 import { type Changes, hasNoChanges, NO_CHANGES } from "./delta.ts";
 import {
   type EndpointFact,
@@ -16,28 +16,27 @@ import {
 } from "./fact.ts";
 import type { ChoiceContext, Liveness } from "./kind.ts";
 import type { NodeBody } from "./kinds/node.ts";
+import type { HostState } from "./reachable.ts";
 import { Table } from "./table.ts";
 import type { Task, TaskAgent } from "./task.ts";
-import { addPaths, buildViewpoint, type Viewpoint } from "./task-paths.ts";
+import { addPaths, buildViewpoint, needsTunnel, type Viewpoint } from "./task-paths.ts";
 import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
 export interface NodeView {
   readonly fact: NodeFact;
   readonly liveness: Liveness;
+  /** Follows from the liveness if the host is not probed. */
+  readonly host: HostState;
 }
 
-/** The entry type of each table: one table per kind, and tables for lost tasks and endpoints. */
+/** The entry type of each table. */
 interface Entries extends Omit<FactsByTable, "nodes"> {
   readonly nodes: NodeView;
-  /** The last reported state of tasks that are hidden because their node is unreachable. */
-  readonly lostTasks: TaskFact;
-  /**
-   * The last reported endpoints of nodes that are unreachable, or whose new facts have not arrived after a restart. The
-   * containers may still be running. An endpoint moves between `endpoints` and this table within one delta.
-   */
-  readonly lostEndpoints: EndpointFact;
 }
+
+/** A fact that describes a container, and can therefore be unreachable. */
+export type HostedFact = TaskFact | EndpointFact;
 
 /**
  * An immutable snapshot of the cluster's merged facts. Kinds with a merge rule are indexed by the fact's key, and all
@@ -61,10 +60,18 @@ export type FactChange =
   | { readonly type: "remove"; readonly owner: string; readonly name: string }
   /**
    * A failure detector update. Owners are alive by default. `forgotten` removes all of the owner's facts. A `returning`
-   * owner is alive, but its facts are from its previous run, so its tasks stay hidden. An owner that has `left` is
-   * unreachable, and has no lost endpoints.
+   * owner is alive, but its facts are from its previous run. An owner that has `left` is unreachable, and its tasks and
+   * endpoints are hidden.
    */
-  | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "left" | "forgotten" };
+  | { readonly type: "owner"; readonly owner: string; readonly liveness: OwnerState | "left" | "forgotten" }
+  /** The result of the probes of a node's host. Without a result, a host serves as long as its agent is current. */
+  | { readonly type: "host"; readonly owner: string; readonly state: HostState | undefined }
+  /** The result of the probes of one container. Without a result, the state of its host applies. */
+  | {
+      readonly type: "probe";
+      readonly fact: Pick<HostedFact, "kind" | "key">;
+      readonly isReachable: boolean | undefined;
+    };
 
 type OwnerState = Liveness | "returning";
 
@@ -84,18 +91,16 @@ export class FactView {
   readonly #authorities = new AuthorityIndex();
   /** Keys of the tasks that Mesos masters reported, indexed by Mesos agent ID and by agent address. */
   readonly #fromMasters = new IndexedKeys();
-  /** Two-way index of lost tasks and agent IDs, including tasks that an authoritative node no longer lists. */
-  readonly #agentOfLost = new Map<string, string>();
-  readonly #lost = new IndexedKeys();
+  /** The tasks that nodes reported before their agents became absent, indexed by Mesos agent ID. */
+  readonly #fromAbsentNodes = new IndexedKeys<TaskFact>();
+  readonly #hosts = new Map<string, HostState>();
+  readonly #probeResults = { task: new Map<string, boolean>(), endpoint: new Map<string, boolean>() };
   readonly #readers = new Set<ViewReader>();
   readonly #nodes: Table<NodeFact, NodeView>;
   readonly #tasks: Table<TaskFact, TaskFact>;
-  readonly #lostTasks = createTable<TaskFact>();
-  readonly #lostEndpoints = createTable<EndpointFact>();
   readonly #byKind = new Map<string, AnyTable>();
   readonly #tables: { readonly name: keyof Entries; readonly table: AnyTable }[] = [];
-  readonly #context = this.#createChoiceContext("alive");
-  readonly #taskContext = this.#createChoiceContext("unreachable");
+  readonly #context = this.#createChoiceContext();
   readonly #noChanges: object;
   #snapshot: Snapshot;
   #isNotifying = false;
@@ -109,21 +114,17 @@ export class FactView {
   /** With the ID of the view's own node, the addresses of tasks have their paths from that node. */
   constructor(self?: string) {
     this.#self = self;
-    const context = this.#context;
     this.#nodes = new Table({
-      choose: ([fact]) => (fact === undefined ? undefined : { fact, liveness: context.livenessOf(fact.owner) }),
-      same: (a, b) => a.fact === b.fact && a.liveness === b.liveness,
+      choose: ([fact]) => fact && { fact, liveness: this.#livenessOf(fact.owner), host: this.#hostStateOf(fact.owner) },
+      same: (a, b) => a.fact === b.fact && a.liveness === b.liveness && a.host === b.host,
       factOf: ({ fact }) => fact,
     });
-    this.#tasks = createTable((facts) => chooseTask(facts, this.#taskContext));
+    this.#tasks = createTable((facts) => chooseTask(facts, this.#context));
     for (const definition of KINDS) {
       const table = this.#tableFor(definition);
       this.#byKind.set(definition.kind, table);
       this.#tables.push({ name: definition.table, table });
     }
-    // These tables come last, because they are filled while the task and endpoint tables are evaluated.
-    this.#tables.push({ name: "lostTasks", table: this.#lostTasks });
-    this.#tables.push({ name: "lostEndpoints", table: this.#lostEndpoints });
     const empty = this.#tables.map(({ name, table }) => [name, table.shown]);
     this.#snapshot = { generation: 0, ...Object.fromEntries(empty) };
     this.#noChanges = { generation: 0, ...Object.fromEntries(this.#tables.map(({ name }) => [name, NO_CHANGES])) };
@@ -144,18 +145,41 @@ export class FactView {
 
   /** Returns true if the node with the latest Mesos master snapshot is alive. */
   hasLiveMaster(): boolean {
-    const { master, livenessOf } = this.#context;
-    return master !== undefined && livenessOf(master.owner) === "alive";
+    const { master } = this.#context;
+    return master !== undefined && this.#livenessOf(master.owner) === "alive";
+  }
+
+  /** Returns false if the owner is unreachable, or has returned after a restart and its new facts have not arrived. */
+  readonly isCurrent = (owner: string): boolean => (this.#liveness.get(owner) ?? "alive") === "alive";
+
+  /** Returns true if a node's host or one of its containers answers, whether or not its agent does. */
+  isServing(node: string): boolean {
+    return this.#hostStateOf(node) === "serving" || this.listHosted(node).some(this.#context.probeResultOf);
+  }
+
+  /** Lists the visible tasks and endpoints that run on a node. This method scans all facts of that node. */
+  listHosted(node: string): HostedFact[] {
+    const { nodes, tasks, endpoints } = this.#snapshot;
+    const body = nodes.get(node)?.fact.body;
+    const keys = new Set([
+      ...this.ownedBy(node, "task").flatMap(({ key, body }) => (body.observer === "node" ? key : [])),
+      ...(body === undefined ? [] : listAgentKeys(body)).flatMap((agentKey) => this.#fromMasters.list(agentKey)),
+    ]);
+    const isHere = ({ owner, body }: TaskFact): boolean => owner === node || body.observer === "master";
+    return [
+      ...[...keys].flatMap((key) => tasks.get(key) ?? []).filter(isHere),
+      ...this.ownedBy(node, "endpoint").flatMap(({ key }) => endpoints.get(key) ?? []),
+    ];
   }
 
   /** Returns true if a live node, or the given one, has a working event stream from the leading Mesos master. */
   hasMasterStream(owner?: string): boolean {
-    return this.#authorities.streams.values().some((each) => each === (owner ?? each) && this.#context.isCurrent(each));
+    return this.#authorities.streams.values().some((each) => each === (owner ?? each) && this.isCurrent(each));
   }
 
   /** Lists the live nodes that poll a Mesos agent. */
   listPollers(agent: string): string[] {
-    return [...this.#authorities.authoritiesFor(agent)].filter(this.#context.isCurrent);
+    return [...this.#authorities.authoritiesFor(agent)].filter(this.isCurrent);
   }
 
   /** Returns an owner's fact by `factName`, even if it is not visible. */
@@ -187,7 +211,7 @@ export class FactView {
     return this.#fromMasters.buckets();
   }
 
-  /** Hides the matching tasks on hosts that are not nodes. Gossip cannot detect that such tasks are unreachable. */
+  /** Flags the matching tasks on hosts that are not nodes as unreachable. */
   setCutOff(matches: (task: Task) => boolean): void {
     this.#isCutOff = matches;
     for (const agentKey of this.#fromMasters.buckets()) this.#touchAgent(agentKey);
@@ -213,7 +237,8 @@ export class FactView {
     let delta: Record<string, unknown> | undefined;
     let snapshot: Record<string, unknown> | undefined;
     for (const { name, table } of this.#tables) {
-      const changes = this.#settle(name, table);
+      if (name === "tasks" && this.#hasMoved) this.#updateViewpoint();
+      const changes = table.settle();
       if (hasNoChanges(changes)) continue;
       this.#hasMoved ||= name === "nodes" || name === "assignments";
       const generation = this.#snapshot.generation + 1;
@@ -225,19 +250,6 @@ export class FactView {
     if (delta === undefined) return;
     this.#snapshot = snapshot as Snapshot;
     this.#notify(delta as ViewDelta);
-  }
-
-  #settle(name: keyof Entries, table: AnyTable): Changes<unknown> {
-    if (name === "tasks") {
-      if (this.#hasMoved) this.#updateViewpoint();
-      return this.#tasks.settle((key, shown) => this.#updateLostTask(key, shown));
-    }
-    if (name !== "endpoints") return table.settle();
-    return table.settle((key, shown) => {
-      const hidden = shown === undefined ? table.candidates(key).filter((fact) => fact.kind === "endpoint") : [];
-      const lost = hidden.filter(({ owner }) => !this.#departed.has(owner));
-      this.#lostEndpoints.replace(key, lost);
-    });
   }
 
   #updateViewpoint(): void {
@@ -256,7 +268,7 @@ export class FactView {
     return owner === undefined ? undefined : this.#nodes.shown.get(owner)?.fact.body;
   };
 
-  /** Nodes and tasks have typed tables, because the view derives liveness and lost tasks from them. */
+  /** Nodes and tasks have typed tables, because the view derives the state of nodes and tasks from them. */
   #tableFor({ kind, choose }: RegisteredKind): AnyTable {
     if (kind === "node") return this.#nodes;
     if (kind === "task") return this.#tasks;
@@ -272,26 +284,42 @@ export class FactView {
     }
   }
 
-  #createChoiceContext(returningAs: Liveness): ChoiceContext {
+  #livenessOf(owner: string): Liveness {
+    return this.#liveness.get(owner) === "unreachable" ? "unreachable" : "alive";
+  }
+
+  #hostStateOf(node: string): HostState {
+    if (this.#departed.has(node)) return "silent";
+    return this.#hosts.get(node) ?? (this.isCurrent(node) ? "serving" : "silent");
+  }
+
+  /** A host that has lost both its agent and its tunnel may have rebooted, so its answers do not count for its tasks. */
+  readonly #hostStateForTasks = (node: string): HostState => {
+    const state = this.#hostStateOf(node);
+    return state === "host-only" && !this.isCurrent(node) ? "silent" : state;
+  };
+
+  #findReportedHostState(task: Task): HostState {
+    const { id, addresses } = task.agent;
+    const states = [
+      ...this.#authorities.authoritiesFor(id),
+      ...addresses.flatMap((address) => [...this.#authorities.hostsAt(address)]),
+    ].map(this.#hostStateForTasks);
+    if (states.length === 0) return this.#isCutOff(task) ? "silent" : "serving";
+    return states.includes("serving") ? "serving" : states.includes("host-only") ? "host-only" : "silent";
+  }
+
+  #createChoiceContext(): ChoiceContext {
     const authorities = this.#authorities;
-    const livenessOf = (owner: string): Liveness => {
-      const state = this.#liveness.get(owner) ?? "alive";
-      return state === "returning" ? returningAs : state;
-    };
-    const isAlive = (owner: string): boolean => livenessOf(owner) === "alive";
     return {
       addPaths: (task) => (this.#viewpoint === undefined ? task : addPaths(task, this.#viewpoint, this.#findHost)),
-      livenessOf,
-      isCurrent: (owner) => (this.#liveness.get(owner) ?? "alive") === "alive",
-      isLost: (task) => {
-        const { id, addresses } = task.agent;
-        const nodes = [
-          ...authorities.authoritiesFor(id),
-          ...addresses.flatMap((address) => [...authorities.hostsAt(address)]),
-        ];
-        return nodes.length > 0 ? !nodes.some(isAlive) : this.#isCutOff(task);
-      },
-      hasAuthority: (agent) => authorities.authoritiesFor(agent).some(isAlive),
+      isCurrent: (owner) => this.isCurrent(owner),
+      hasLeft: (owner) => this.#departed.has(owner),
+      hostOf: (owner, task) =>
+        task?.observer === "master" ? this.#findReportedHostState(task) : this.#hostStateForTasks(owner),
+      needsTunnel: (task) => this.#viewpoint !== undefined && needsTunnel(task, this.#viewpoint),
+      probeResultOf: ({ kind, key }) => this.#probeResults[kind].get(key),
+      hasAuthority: (agent) => authorities.authoritiesFor(agent).some(this.isCurrent),
       get master() {
         return authorities.master;
       },
@@ -312,6 +340,13 @@ export class FactView {
       case "owner":
         this.#setLiveness(change.owner, change.liveness);
         break;
+      case "host":
+        this.#setHostState(change.owner, change.state);
+        break;
+      case "probe":
+        setOrDelete(this.#probeResults[change.fact.kind], change.fact.key, change.isReachable);
+        this.#byKind.get(change.fact.kind)?.touch(change.fact.key);
+        break;
     }
   }
 
@@ -325,6 +360,17 @@ export class FactView {
     }
     if (this.#liveness.get(owner) === liveness) return;
     this.#liveness.set(owner, liveness === "left" ? "unreachable" : liveness);
+    for (const fact of this.ownedBy(owner, "task")) this.#indexIfAbsent(fact);
+    this.#touchOwner(owner);
+  }
+
+  #setHostState(node: string, state: HostState | undefined): void {
+    const before = this.#hostStateOf(node);
+    setOrDelete(this.#hosts, node, state);
+    if (this.#hostStateOf(node) !== before) this.#touchOwner(node);
+  }
+
+  #touchOwner(owner: string): void {
     for (const fact of this.#owned.at(owner)) {
       if (fact.kind === "node") this.#touchNode(fact);
       else if (MERGED_KINDS.has(fact.kind)) this.#byKind.get(fact.kind)?.touch(fact.key);
@@ -333,32 +379,13 @@ export class FactView {
 
   #touchNode({ key, body }: NodeFact): void {
     this.#nodes.touch(key);
-    for (const agentKey of [...body.speaks.agents, ...body.addresses]) this.#touchAgent(agentKey);
+    for (const agentKey of listAgentKeys(body)) this.#touchAgent(agentKey);
   }
 
   /** Marks the tasks indexed under an agent ID or node address as dirty. */
   #touchAgent(agentKey: string): void {
     for (const key of this.#fromMasters.at(agentKey)) this.#tasks.touch(key);
-    for (const key of this.#lost.at(agentKey)) this.#tasks.touch(key);
-  }
-
-  /** Updates the lost task table for a reevaluated task. */
-  #updateLostTask(key: string, shown: TaskFact | undefined): void {
-    const lost = shown === undefined ? chooseLostTask(this.#tasks.candidates(key), this.#taskContext) : undefined;
-    const before = this.#agentOfLost.get(key);
-    const agent = lost?.body.agent.id;
-    if (before !== undefined && before !== agent) {
-      this.#lost.delete(before, key);
-      this.#agentOfLost.delete(key);
-    }
-    if (agent !== undefined && before !== agent) {
-      this.#lost.add(agent, key);
-      this.#agentOfLost.set(key, agent);
-    }
-    this.#lostTasks.replace(
-      key,
-      lost === undefined || this.#taskContext.hasAuthority(lost.body.agent.id) ? [] : [lost],
-    );
+    for (const { key } of this.#fromAbsentNodes.at(agentKey)) this.#tasks.touch(key);
   }
 
   #replace(before: Fact | undefined, after: Fact | undefined): void {
@@ -385,18 +412,28 @@ export class FactView {
   #addFact(fact: Fact): void {
     this.#byKind.get(fact.kind)?.put(tableKey(fact), fact);
     this.#owned.add(fact.owner, fact);
-    if (fact.kind === "task") this.#indexFromMaster(fact);
+    if (fact.kind !== "task") return;
+    this.#indexFromMaster(fact);
+    this.#indexIfAbsent(fact);
   }
 
   #removeFact(fact: Fact): void {
     this.#byKind.get(fact.kind)?.drop(tableKey(fact), fact.owner);
     this.#owned.delete(fact.owner, fact);
-    if (fact.kind === "task") this.#unindexFromMaster(fact);
+    if (fact.kind !== "task") return;
+    this.#unindexFromMaster(fact);
+    this.#fromAbsentNodes.delete(fact.body.agent.id, fact);
   }
 
   #find(named: NamedFact): Fact | undefined {
     const candidates = this.#byKind.get(named.kind)?.candidates(tableKey(named));
     return candidates?.find(({ owner }) => owner === named.owner);
+  }
+
+  #indexIfAbsent(fact: TaskFact): void {
+    if (fact.body.observer === "node" && !this.isCurrent(fact.owner))
+      this.#fromAbsentNodes.add(fact.body.agent.id, fact);
+    else this.#fromAbsentNodes.delete(fact.body.agent.id, fact);
   }
 
   #indexFromMaster({ key, body }: TaskFact): void {
@@ -422,6 +459,16 @@ type NamedFact = Readonly<Record<"owner" | "kind" | "key", string>>;
 
 function tableKey({ owner, kind, key }: NamedFact): string {
   return MERGED_KINDS.has(kind) ? key : `${owner}/${key}`;
+}
+
+function setOrDelete<T>(map: Map<string, T>, key: string, value: T | undefined): void {
+  if (value === undefined) map.delete(key);
+  else map.set(key, value);
+}
+
+/** Returns the IDs and addresses by which a master's report can name a node. */
+function listAgentKeys({ speaks, addresses }: NodeBody): readonly string[] {
+  return [...speaks.agents, ...addresses];
 }
 
 function agentKeys({ id, addresses }: TaskAgent): readonly string[] {

@@ -14,6 +14,7 @@ export class Members {
   /** Monotonic time at which each member became absent, by name index. */
   readonly #absentSince = new Map<number, number>();
   readonly #remembered = new Map<string, MemberRecord>();
+  readonly #suspects = new Set<string>();
   #present = 0;
   #count = 0;
 
@@ -30,6 +31,11 @@ export class Members {
   /** Number of members in any state. */
   get count(): number {
     return this.#count;
+  }
+
+  /** The names of the members that are suspected, but not yet dead. */
+  get suspects(): ReadonlySet<string> {
+    return this.#suspects;
   }
 
   get(name: string): MemberRecord | undefined {
@@ -54,6 +60,8 @@ export class Members {
     while (this.#records.length < index) this.#records.push(undefined);
     this.#records[index] = record;
     this.#remembered.delete(record.name);
+    if (record.state === "suspect") this.#suspects.add(record.name);
+    else this.#suspects.delete(record.name);
     if (before === undefined) this.#count++;
     this.#present += (isPresent(record) ? 1 : 0) - (before !== undefined && isPresent(before) ? 1 : 0);
     if (isPresent(record)) this.#absentSince.delete(index);
@@ -78,7 +86,7 @@ export class Members {
     return index === undefined ? undefined : this.#absentSince.get(index);
   }
 
-  /** Backdates a member's absence when a peer reports an earlier time. */
+  /** Moves the start of a member's absence, for example when a peer reports an earlier time. */
   setAbsentSince(name: string, since: number): void {
     const index = this.#names.find(name);
     if (index !== undefined && this.#absentSince.has(index)) this.#absentSince.set(index, since);

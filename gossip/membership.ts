@@ -28,6 +28,8 @@ export interface MembershipOptions {
   /** Called if another node uses this node's name. */
   readonly onConflict: (address: string) => void;
   readonly onFull: (name: string) => void;
+  /** Returns true if the facts of an unreachable member are still in use, which keeps the member from expiring. */
+  readonly isInUse?: ((name: string) => boolean) | undefined;
 }
 
 /**
@@ -165,13 +167,20 @@ export class Membership {
   /** Expires members that have been absent for `forgetAfterMs`, and remembered members that no peer has mentioned. */
   housekeeping(): void {
     const { members, now, settings, onStatus } = this.#options;
+    const isInUse = ({ name, state }: MemberRecord) => state === "dead" && this.#options.isInUse?.(name);
     for (const [record, since] of [...members.absent()]) {
+      // Peers accept a dead member only if its absence is recent, so the period restarts instead of being ignored.
+      if (isInUse(record)) {
+        members.setAbsentSince(record.name, now());
+        continue;
+      }
       if (now() - since < settings.forgetAfterMs || record.name === this.#self.name) continue;
       members.delete(record.name);
       if (record.state !== "forgotten") onStatus(record, "forgotten");
     }
     if (now() - this.#startedAt < settings.forgetAfterMs) return;
     for (const record of [...members.remembered().values()]) {
+      if (isInUse(record)) continue;
       members.forgetRemembered(record.name);
       onStatus(record, "forgotten");
     }

@@ -3,7 +3,7 @@ import { COMMON_VERSION, checkAddress, checkName, NEWEST_VERSION, sizeOfEmpty, s
 import { Detector } from "./detector.ts";
 import { isPresent, type MemberRecord, memberRecord } from "./member.ts";
 import { Members } from "./members.ts";
-import { type MemberStatus, Membership, type RecordSource } from "./membership.ts";
+import { type MemberStatus, Membership, type MembershipOptions } from "./membership.ts";
 import type { Message, Outgoing, Packet, Position, Via } from "./message.ts";
 import { Names } from "./names.ts";
 import type { Delta } from "./owner-log.ts";
@@ -28,7 +28,7 @@ export type GossipEvent =
   /** Another node had this node's name first, so this node has stopped gossiping. */
   | { readonly type: "displaced"; readonly address: string };
 
-export interface NodeOptions {
+export interface NodeOptions extends Pick<MembershipOptions, "isInUse"> {
   /** Name of the node, unique in the cluster: 1 to 253 letters, digits, `.`, `_`, `-`, `@`, `:`. */
   readonly name: string;
   /** Advertised address, such as `10.0.0.1:62501`. */
@@ -130,6 +130,7 @@ export class GossipNode {
       onRenewal: (record, isSuspected) => this.#onRenewal(record, isSuspected),
       onConflict: (address) => this.#onConflict(address),
       onFull: (owner) => emit({ type: "refused", owner, reason: `more than ${settings.maxMembers} members` }),
+      isInUse: options.isInUse,
     });
     const root = () => summary.root();
     const send = (to: string, message: Message): void => this.#send("datagram", to, message);
@@ -235,7 +236,7 @@ export class GossipNode {
     // A joining node learns only records that the cluster already has, so it does not spread them.
     this.#isJoiner = this.#members.present === 1;
     this.#membership.startPacket();
-    this.#learn(sender, "self", "");
+    this.#membership.learn(sender, "self", "");
     for (const message of packet.messages) this.#handleMessage(via, from, sender, message);
     this.#isJoiner = false;
     return this.#drainQueues(from, version);
@@ -325,7 +326,7 @@ export class GossipNode {
         this.#detector.onNack(message.sequence);
         return;
       case "member":
-        this.#learn(message.record, "rumor", message.by);
+        this.#membership.learn(message.record, "rumor", message.by);
         return;
       case "delta":
         this.#onDelta(via, from, message.delta);
@@ -370,10 +371,6 @@ export class GossipNode {
     if (this.#isDisplaced) this.#options.emit({ type: "displaced", address: sender.address });
     else this.#send("datagram", from, { type: "claim", since: this.#nameClaimedAt });
     return this.#isDisplaced;
-  }
-
-  #learn(record: MemberRecord, source: RecordSource, by: string): void {
-    this.#membership.learn(record, source, by);
   }
 
   /** Compares root hashes. Several consecutive matches with random peers indicate that the rumors have spread. */

@@ -32,7 +32,7 @@ export interface GossipSettings {
   readonly rememberMs: number;
   /** Time after startup at which those members are marked unreachable if no peer has made contact. */
   readonly rememberAloneMs: number;
-  /** Retention period for a dead node and its facts. */
+  /** Retention period for a dead node and its facts, once they are no longer in use. */
   readonly forgetAfterMs: number;
   /** Retention period for a deleted fact's tombstone. */
   readonly tombstoneLifetimeMs: number;

@@ -1,5 +1,6 @@
 import { type Ip, ipBytes } from "../lib/address.ts";
-import { PROBE_PORTS } from "../lib/probe-ports.ts";
+import { memoWeak } from "../lib/memo.ts";
+import type { ProbePorts } from "../lib/probe-ports.ts";
 import type { ProbeFlow } from "./client-socket.ts";
 import { checksum, IP_HEADER } from "./echo.ts";
 import { RawSocket } from "./raw-socket.ts";
@@ -13,22 +14,36 @@ const RST = 0x04;
 const RECEIVE_BYTES = 64;
 
 /**
- * A classic BPF program that keeps only SYN and RST segments for the probes' ports. Without it, the socket would get a
- * copy of all TCP traffic to its address. Each row is `code, jt, jf, k`.
+ * Builds a classic BPF program that keeps only SYN and RST segments for the probes' ports. Without it, the socket would
+ * get a copy of all TCP traffic to its address. The kernel reads the program through a pointer, so it is memoized to
+ * keep it alive.
  */
-const FILTER = [
-  [0xb1, 0, 0, 0], // x = IP header length
-  [0x48, 0, 0, 2], // a = destination port
-  [0x35, 0, 4, PROBE_PORTS.tunnel.min],
-  [0x35, 3, 0, PROBE_PORTS.tunnel.max + 1],
-  [0x50, 0, 0, 13], // a = flags
-  [0x45, 0, 1, SYN | RST],
-  [0x06, 0, 0, RECEIVE_BYTES],
-  [0x06, 0, 0, 0],
-] as const;
-/** The kernel reads the program through a pointer, so it must stay alive. */
-const PROGRAM = new Uint8Array(new ArrayBuffer(FILTER.length * 8));
-new Uint32Array(PROGRAM.buffer).set(FILTER.flatMap(([code, jt, jf, k]) => [code | (jt << 16) | (jf << 24), k]));
+const buildFilter = memoWeak(({ min, max }: ProbePorts): Uint8Array => {
+  // Each row is `code, jt, jf, k`.
+  const rows = [
+    [0xb1, 0, 0, 0], // x = IP header length
+    [0x48, 0, 0, 2], // a = destination port
+    [0x35, 0, 4, min],
+    [0x35, 3, 0, max + 1],
+    [0x50, 0, 0, 13], // a = flags
+    [0x45, 0, 1, SYN | RST],
+    [0x06, 0, 0, RECEIVE_BYTES],
+    [0x06, 0, 0, 0],
+  ] as const;
+  const program = new Uint8Array(new ArrayBuffer(rows.length * 8));
+  new Uint32Array(program.buffer).set(rows.flatMap(([code, jt, jf, k]) => [code | (jt << 16) | (jf << 24), k]));
+  return program;
+});
+
+export interface SynAnswer {
+  readonly from: Ip;
+  /** The source port of the probe. */
+  readonly sourcePort: number;
+  /** True for SYN-ACK, and false for RST. */
+  readonly isAccepted: boolean;
+  /** The arrival time in fractional Unix milliseconds. */
+  readonly at: number;
+}
 
 /**
  * A raw socket that sends TCP SYN segments of any size. The destination's kernel answers with SYN-ACK or RST and
@@ -36,10 +51,10 @@ new Uint32Array(PROGRAM.buffer).set(FILTER.flatMap(([code, jt, jf, k]) => [code 
  */
 export class SynSocket extends RawSocket {
   /** Opens the socket in the current namespace. Throws a NetError if `from` is not a local IPv4 address. */
-  static open(from: Ip): SynSocket {
+  static open(from: Ip, sourcePorts: ProbePorts): SynSocket {
     const tried = "send TCP probes";
     return new SynSocket(tried, IPPROTO.TCP, from, (fd) =>
-      setOption(tried, fd, SOL_SOCKET, SO.ATTACH_FILTER, encodeFilter(PROGRAM)),
+      setOption(tried, fd, SOL_SOCKET, SO.ATTACH_FILTER, encodeFilter(buildFilter(sourcePorts))),
     );
   }
 
@@ -49,11 +64,11 @@ export class SynSocket extends RawSocket {
     return this.sendPacket(to, segment);
   }
 
-  /** Returns the answers received since the last call, each with the source port of its probe and its arrival time. */
-  receive(): { readonly from: Ip; readonly sourcePort: number; readonly at: number }[] {
+  /** Returns the answers received since the last call. */
+  receive(): SynAnswer[] {
     return Array.from(this.readPackets(), ({ from, message, at }) => {
       const sourcePort = ((message[2] ?? 0) << 8) | (message[3] ?? 0);
-      return { from, sourcePort, at };
+      return { from, sourcePort, isAccepted: ((message[13] ?? 0) & RST) === 0, at };
     });
   }
 }

@@ -6,7 +6,7 @@ export class RowTotals {
   backends = 0;
   /** The number of backends that run on this node. */
   localBackends = 0;
-  /** The number of rows whose backend nodes are all unreachable. */
+  /** The number of rows whose usable tasks are all unreachable. */
   lost = 0;
   /** The number of rows with no backend for new connections. */
   idle = 0;

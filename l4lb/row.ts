@@ -1,4 +1,5 @@
 import type { TaskFact } from "../facts/fact.ts";
+import { isReachable, prefer } from "../facts/reachable.ts";
 import type { Family, Ip } from "../lib/address.ts";
 import type { BalanceOptions } from "./balance.ts";
 import type { Drain } from "./drain.ts";
@@ -20,9 +21,7 @@ export interface Member {
   /** Other endpoints of the same ports. They get no new connections, and keep their open TCP connections. */
   readonly spare?: readonly Omit<Backend, "weight">[];
   readonly balance: BalanceOptions;
-  /** The task's node is unreachable. */
-  readonly lost: boolean;
-  /** The node became unreachable only recently, so the task's TCP connections stay open. */
+  /** The task became unreachable only recently, so its TCP connections stay open. */
   readonly keepsConnections: boolean;
   readonly drain: Drain | undefined;
 }
@@ -38,7 +37,7 @@ export interface VipRow {
   readonly service: Service;
   /** All member tasks, including those that are not currently backends. */
   readonly members: readonly Member[];
-  /** No reachable node has a usable backend, so the last known backends are kept. */
+  /** No usable task is reachable, so the unreachable tasks get the new connections. */
   readonly lost: boolean;
   /** Messages about conflicting labels. */
   readonly problems: readonly string[];
@@ -49,15 +48,14 @@ const NO_AFFINITY = 0;
 const NO_PROBLEMS: readonly string[] = [];
 
 /**
- * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. Tasks on
- * unreachable nodes get new connections only as a last resort. `all` must be sorted by task key, and
- * must not change afterward.
+ * Builds the row for a virtual IP at `ip`, or returns undefined if no task has an endpoint in that family. `all` must be
+ * sorted by task key, and must not change afterward.
  */
 export function buildRow(vip: Vip, ip: Ip, all: readonly Member[]): VipRow | undefined {
   const isInFamily = (member: Member): boolean => hasEndpoint(member, ip.family);
   const members = all.every(isInFamily) ? all : all.filter(isInFamily);
   if (members.length === 0) return undefined;
-  const lost = needsLostMembers(members);
+  const lost = !prefer(members, isActive).some(({ fact }) => isReachable(fact));
   const problems: string[] = [];
   const scheduler =
     resolveOption<Scheduler>("L4LB_SCHEDULER", members, ({ scheduler }) => scheduler, problems) ?? "wlc";
@@ -72,14 +70,8 @@ export function buildRow(vip: Vip, ip: Ip, all: readonly Member[]): VipRow | und
   };
 }
 
-/**
- * During a deployment, all reachable tasks can be starting or stopping. A node that has only just become unreachable is
- * then a better choice than a refusal, because its agent may merely be busy or restarting.
- */
-function needsLostMembers(members: readonly Member[]): boolean {
-  const isActive = ({ drain, balance }: Member): boolean => drain === undefined && balance.weight > 0;
-  if (members.some((member) => !member.lost && isActive(member))) return false;
-  return members.every(({ lost }) => lost) || members.some((member) => member.keepsConnections && isActive(member));
+function isActive({ drain, balance }: Member): boolean {
+  return drain === undefined && balance.weight > 0;
 }
 
 export function hasEndpoint({ endpoints }: Member, family: Family): boolean {
@@ -89,7 +81,7 @@ export function hasEndpoint({ endpoints }: Member, family: Family): boolean {
 /** Returns the weight of a member's backends, or undefined if the service omits them. */
 function findWeight(member: Member, isRowLost: boolean, protocol: VipProtocol): number | undefined {
   const { drain, balance } = member;
-  const isBypassed = member.lost && !isRowLost;
+  const isBypassed = !isRowLost && !isReachable(member.fact);
   if (drain === undefined && !isBypassed) return balance.weight;
   // UDP has no connections to wait for, so its flows move immediately.
   return protocol === "udp" || drain?.isOver || (isBypassed && !member.keepsConnections) ? undefined : 0;
@@ -115,12 +107,12 @@ function listSpareBackends(spare: NonNullable<Member["spare"]>, family: Family):
   return spare.flatMap(({ ip, port }) => (ip.family === family ? { ip, port, weight: 0 } : []));
 }
 
-/** Returns a row's sorted backends with their tasks. Omits the backends of unreachable nodes that the row bypasses. */
+/** Returns a row's sorted backends with their tasks. Omits the unreachable backends that the row bypasses. */
 export function collectBackends({ members, lost, service }: VipRow): VipBackend[] {
   const backends = new Map<string, VipBackend>();
   for (const member of members) {
     const weight = findWeight(member, lost, service.protocol);
-    if (weight === undefined || (member.lost && !lost)) continue;
+    if (weight === undefined || !(lost || isReachable(member.fact))) continue;
     for (const { ip, port } of member.endpoints) {
       if (ip.family !== service.ip.family) continue;
       const name = backendName({ ip, port });

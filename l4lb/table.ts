@@ -2,6 +2,7 @@ import type { VipPools } from "../cluster/networks/vip-pools.ts";
 import type { Entry } from "../facts/delta.ts";
 import { DrainIndex } from "../facts/drained.ts";
 import type { TaskFact } from "../facts/fact.ts";
+import { isReachable } from "../facts/reachable.ts";
 import type { Task } from "../facts/task.ts";
 import type { TrieMap } from "../facts/trie.ts";
 import type { Snapshot, ViewDelta } from "../facts/view.ts";
@@ -44,8 +45,8 @@ export interface VipChanges {
 }
 
 /**
- * How long TCP connections to the tasks of an unreachable node stay open, unless the drain timeout is shorter. The
- * tasks keep running while their node's agent restarts. If the host has failed, its clients get a reset only afterward.
+ * How long TCP connections to an unreachable task stay open, unless the drain timeout is shorter. They survive a short
+ * outage of the path. If the host has failed, its clients get a reset only afterward.
  */
 const LOST_GRACE_MS = 60_000;
 
@@ -57,17 +58,14 @@ export class VipTable {
   readonly #options: VipTableOptions;
   readonly #names: VipNames;
   readonly #drains: Drains;
-  /** The grace periods of the tasks on unreachable nodes. */
+  /** The grace periods of the unreachable tasks. */
   readonly #losses: Drains<"lost">;
   /** The tasks that have an entry in `#drains` or `#losses`. */
   readonly #timedTasks = new Map<string, TaskFact>();
   readonly #drainRequests = new DrainIndex();
   readonly #localAddresses: readonly string[];
   /** Tasks with invalid labels. */
-  readonly #labelProblems = new Map<
-    string,
-    { readonly fact: TaskFact; readonly lost: boolean; readonly problems: readonly string[] }
-  >();
+  readonly #labelProblems = new Map<string, { readonly fact: TaskFact; readonly problems: readonly string[] }>();
   /** The tasks that this node has reached at their overlay address only because encryption was required. */
   readonly #encrypted = new Map<string, Task>();
   readonly #vips = new KnownVips();
@@ -96,31 +94,20 @@ export class VipTable {
     const nodes = { ...none, added: entries(snapshot.nodes) };
     this.#names.change({ ...none, added: entries(snapshot.vips) }, nodes);
     this.#drainRequests.change({ ...none, added: entries(snapshot.drains) }, nodes);
-    for (const fact of snapshot.lostTasks.values()) this.#putTask(fact, true, fact.observedAt);
-    for (const fact of snapshot.tasks.values()) this.#putTask(fact, false, fact.observedAt);
+    for (const fact of snapshot.tasks.values()) this.#putTask(fact, fact.observedAt);
     return this.#applyPendingChanges();
   }
 
   /** Applies a view delta. New drains start at the current time. */
-  change({ tasks, lostTasks, vips, drains, nodes }: ViewDelta): VipChanges {
+  change({ tasks, vips, drains, nodes }: ViewDelta): VipChanges {
     const now = this.#options.now();
     this.#names.change(vips, nodes);
     const haveDrainsChanged = this.#drainRequests.change(drains, nodes);
-    const previous = [tasks, lostTasks].flatMap(({ removed, changed }) => [
-      ...removed.map(({ value }) => value),
-      ...changed.map(({ before }) => before),
-    ]);
-    const forgotten = new Set(previous.map(({ key }) => key));
-    for (const fact of previous) this.#removeMembers(fact);
-    const put = (fact: TaskFact, lost: boolean): void => {
-      forgotten.delete(fact.key);
-      this.#putTask(fact, lost, now);
-    };
-    for (const { value } of lostTasks.added) put(value, true);
-    for (const { after } of lostTasks.changed) put(after, true);
-    for (const { value } of tasks.added) put(value, false);
-    for (const { after } of tasks.changed) put(after, false);
-    for (const key of forgotten) this.#forgetTask(key);
+    for (const { value } of tasks.removed) this.#removeMembers(value);
+    for (const { before } of tasks.changed) this.#removeMembers(before);
+    for (const { value } of tasks.added) this.#putTask(value, now);
+    for (const { after } of tasks.changed) this.#putTask(after, now);
+    for (const { key } of tasks.removed) this.#forgetTask(key);
     if (haveDrainsChanged) this.#updateAllDrains(now);
     return this.#applyPendingChanges();
   }
@@ -135,7 +122,7 @@ export class VipTable {
     return this.#applyPendingChanges();
   }
 
-  /** The number of tasks that are draining or lost. Call `tick` periodically while it is nonzero. */
+  /** The number of tasks that are draining or unreachable. Call `tick` periodically while it is nonzero. */
   get draining(): number {
     return this.#drains.size + this.#losses.size;
   }
@@ -162,7 +149,7 @@ export class VipTable {
   hasLocalBackend({ name, family }: NameKey): boolean {
     const { node } = this.#options;
     const isHosted = (member: Member): boolean =>
-      !member.lost && member.fact.owner === node && hasEndpoint(member, family);
+      isReachable(member.fact) && member.fact.owner === node && hasEndpoint(member, family);
     return this.#vips.named(name).some(({ members }) => members.some(isHosted));
   }
 
@@ -206,7 +193,7 @@ export class VipTable {
   }
 
   /** Call `#removeMembers` with the task's previous fact first. */
-  #putTask(fact: TaskFact, lost: boolean, since: number): void {
+  #putTask(fact: TaskFact, since: number): void {
     const {
       key,
       body: { state, ports },
@@ -220,9 +207,9 @@ export class VipTable {
     const bypassesDocker = isOwn && fact.body.runtime === "docker" && this.#options.bypassesDocker?.() === true;
     const check = (host: VipHost) => this.#options.rules?.check(host, fact.body);
     const { memberships, problems } = parseTaskVips(fact.body, isOwn, this.#names.families, bypassesDocker, check);
-    if (problems.length > 0) this.#labelProblems.set(key, { fact, lost, problems });
+    if (problems.length > 0) this.#labelProblems.set(key, { fact, problems });
     else this.#labelProblems.delete(key);
-    this.#updateTimers(fact, lost, since);
+    this.#updateTimers(fact, since);
     const drain = this.#drains.of(key);
     const keepsConnections = this.#losses.of(key)?.isOver === false;
     const other = this.#findOtherPath(fact);
@@ -231,7 +218,7 @@ export class VipTable {
       const spare = spares?.find((each) => each.id === id)?.endpoints;
       const endpoints = targets.map(({ ip, port }) => ({ ip, port, weight: balance.weight }));
       const known = this.#vips.find(vip) ?? this.#createVip(vip);
-      this.#vips.addMember(known, { fact, endpoints, balance, lost, keepsConnections, drain, ...(spare && { spare }) });
+      this.#vips.addMember(known, { fact, endpoints, balance, keepsConnections, drain, ...(spare && { spare }) });
     }
   }
 
@@ -265,8 +252,8 @@ export class VipTable {
   #updateAllDrains(now: number): void {
     const changed: TaskFact[] = [];
     for (const { members } of this.#vips) {
-      for (const { fact, lost, drain } of members) {
-        this.#updateTimers(fact, lost, now);
+      for (const { fact, drain } of members) {
+        this.#updateTimers(fact, now);
         if (!Bun.deepEquals(drain, this.#drains.of(fact.key))) changed.push(fact);
       }
     }
@@ -280,15 +267,15 @@ export class VipTable {
   }
 
   /** A drain starts at `since` or at the operator's request, whichever is earlier. A grace period starts now. */
-  #updateTimers(fact: TaskFact, lost: boolean, since: number): void {
+  #updateTimers(fact: TaskFact, since: number): void {
     const { key } = fact;
     const requestedAt = this.#drainRequests.since(key, fact);
     const cause = findDrainCause(fact, requestedAt);
-    if (cause !== undefined || lost) this.#timedTasks.set(key, fact);
+    if (cause !== undefined || !isReachable(fact)) this.#timedTasks.set(key, fact);
     else if (!this.#timedTasks.delete(key)) return;
     const now = this.#options.now();
     this.#drains.update(key, cause, Math.min(since, requestedAt ?? since), now);
-    this.#losses.update(key, lost ? "lost" : undefined, now, now);
+    this.#losses.update(key, isReachable(fact) ? undefined : "lost", now, now);
   }
 
   /** Checks the labels again if the rules have changed. Only a binding can affect a name. */
@@ -298,14 +285,14 @@ export class VipTable {
     const [before, { bindings, revision }] = [this.#checkedWith, rules];
     this.#checkedWith = { bindings, revision };
     if (before === undefined || (before.bindings === bindings && before.revision === revision)) return;
-    const affected = new Map<string, Pick<Member, "fact" | "lost">>(this.#labelProblems);
+    const affected = new Map<string, Pick<Member, "fact">>(this.#labelProblems);
     for (const { vip, members } of this.#vips) {
       if (vip.host.kind === "name" && before.bindings === bindings) continue;
       for (const member of members) affected.set(member.fact.key, member);
     }
-    for (const { fact, lost } of affected.values()) {
+    for (const { fact } of affected.values()) {
       this.#removeMembers(fact);
-      this.#putTask(fact, lost, now());
+      this.#putTask(fact, now());
     }
   }
 

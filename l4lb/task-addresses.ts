@@ -12,21 +12,14 @@ export class TaskAddresses {
   /** The number of tasks on each host address. */
   readonly #hosts = new Map<string, number>();
 
-  constructor({ tasks, lostTasks }: Snapshot) {
-    for (const fact of [...tasks.values(), ...lostTasks.values()]) this.#update(fact, 1);
+  constructor({ tasks }: Snapshot) {
+    for (const fact of tasks.values()) this.#update(fact, 1);
   }
 
   /** Applies a delta. Returns the addresses whose description may have changed. */
-  change({ tasks, lostTasks }: ViewDelta): string[] {
-    const tables = [tasks, lostTasks];
-    const removed = tables.flatMap((table) => [
-      ...table.removed.map(({ value }) => value),
-      ...table.changed.map(({ before }) => before),
-    ]);
-    const added = tables.flatMap((table) => [
-      ...table.added.map(({ value }) => value),
-      ...table.changed.map(({ after }) => after),
-    ]);
+  change({ tasks }: ViewDelta): string[] {
+    const removed = [...tasks.removed.map(({ value }) => value), ...tasks.changed.map(({ before }) => before)];
+    const added = [...tasks.added.map(({ value }) => value), ...tasks.changed.map(({ after }) => after)];
     return [...removed.flatMap((fact) => this.#update(fact, -1)), ...added.flatMap((fact) => this.#update(fact, 1))];
   }
 

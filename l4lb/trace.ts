@@ -1,3 +1,4 @@
+import { isReachable } from "../facts/reachable.ts";
 import { formatIp, tryParseIp } from "../lib/address.ts";
 import { formatAge } from "../lib/age.ts";
 import { formatCount } from "../lib/count.ts";
@@ -74,13 +75,13 @@ function traceRow(row: VipRow, input: VipTraceInput): TraceHop[] {
   ];
 }
 
-function traceTask({ fact, lost, drain }: Member, input: VipTraceInput): TraceHop {
+function traceTask({ fact, drain }: Member, input: VipTraceInput): TraceHop {
   const { body, owner, observedAt } = fact;
   const health = body.health === "unknown" ? "" : `, ${body.health}`;
   const reported = `reported by ${formatNode(owner, input.nodeOf)} ${formatAge(input.now - observedAt)} ago`;
   const drained =
     drain === undefined ? "" : `; draining for ${formatAge(input.now - drain.since)} because ${CAUSES[drain.cause]}`;
-  const unreachableNote = lost ? "; that node is unreachable" : "";
+  const unreachableNote = isReachable(fact) ? "" : "; the task is unreachable from this node";
   return pass("task", `task ${body.id} is ${body.state}${health}, ${reported}${drained}${unreachableNote}`);
 }
 

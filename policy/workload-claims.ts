@@ -13,8 +13,6 @@ export interface IndexedWorkload extends Workload {
   readonly name: string;
   /** The number of labels and groups that exceeded the limits and cannot be selected. */
   readonly omittedLabels: number;
-  /** True if the node is unreachable, so that this is the last known state. */
-  readonly isLost: boolean;
 }
 
 /** The facts that describe one task or container. A labeled Docker container has both a task and an endpoint. */
@@ -22,7 +20,6 @@ export interface WorkloadFacts {
   task?: TaskFact | undefined;
   endpoint?: EndpointFact | undefined;
   attachment?: AttachmentFact | undefined;
-  isLost: boolean;
 }
 
 export type WorkloadFact = TaskFact | EndpointFact | AttachmentFact;
@@ -70,7 +67,7 @@ export function buildClaims(key: string, facts: WorkloadFacts, context: ClaimCon
   const fact = task ?? facts.endpoint ?? facts.attachment;
   // Docker reports the container before and after Mesos does, under a name that the task's policies do not select.
   if (fact === undefined || (fact.kind === "endpoint" && fact.body.runtime === "mesos")) return [];
-  const common = describeFact(fact, facts.isLost, context);
+  const common = describeFact(fact, context);
   const all = [
     ...listTaskAddresses(task, common.node === context.self, context),
     ...listEndpointAddresses(facts.endpoint),
@@ -91,7 +88,7 @@ function describesContainer({ id, framework, state }: Task): boolean {
 }
 
 /** Returns a workload without a network or addresses. */
-export function describeFact(fact: WorkloadFact, isLost: boolean, context: ClaimContext): IndexedWorkload {
+export function describeFact(fact: WorkloadFact, context: ClaimContext): IndexedWorkload {
   const { labels = NO_LABELS, groups = NONE, omitted = 0 } = fact.body.identity ?? {};
   const isTask = fact.kind === "task";
   return {
@@ -106,7 +103,6 @@ export function describeFact(fact: WorkloadFact, isLost: boolean, context: Claim
     omittedLabels: omitted,
     addresses: NONE,
     ports: isTask ? listPorts(fact) : NONE,
-    isLost,
   };
 }
 

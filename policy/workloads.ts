@@ -36,14 +36,8 @@ interface Entry extends WorkloadFacts {
   claims: readonly Claim[];
 }
 
-/** The tables of the view that describe workloads, and whether their nodes are unreachable. */
-const TABLES = [
-  ["tasks", false],
-  ["lostTasks", true],
-  ["endpoints", false],
-  ["lostEndpoints", true],
-  ["attachments", false],
-] as const;
+/** The tables of the view that describe workloads. An unreachable workload keeps its identity. */
+const TABLES = ["tasks", "endpoints", "attachments"] as const;
 
 /** Tasks per turn of the event loop. One batch takes a few milliseconds. */
 const BATCH_SIZE = 500;
@@ -78,7 +72,7 @@ export class WorkloadIndex extends AddressHolders {
     this.#overlays = options.overlays;
     const snapshot = options.view.snapshot();
     this.#readNodes();
-    for (const [table, isLost] of TABLES) for (const fact of snapshot[table].values()) this.#putFact(fact, isLost);
+    for (const table of TABLES) for (const fact of snapshot[table].values()) this.#putFact(fact);
     for (const fact of snapshot.hostPorts.values()) this.#setHostPorts(fact, fact.body.ranges);
     this.#unsubscribe = options.view.subscribe((delta) => this.#applyDelta(delta));
     this.#settle();
@@ -101,8 +95,8 @@ export class WorkloadIndex extends AddressHolders {
 
   /** Yields the tasks that share their node's addresses, which policies cannot control. Scans all tasks. */
   *hostModeTasks(): Generator<IndexedWorkload> {
-    for (const { task, isLost } of this.#entries.values())
-      if (task?.body.mode === "host" && task.body.state === "running") yield describeFact(task, isLost, this.#context);
+    for (const { task } of this.#entries.values())
+      if (task?.body.mode === "host" && task.body.state === "running") yield describeFact(task, this.#context);
   }
 
   /** Calls `reader` after each change, possibly during an update of the view. It must return promptly and not throw. */
@@ -136,16 +130,12 @@ export class WorkloadIndex extends AddressHolders {
   }
 
   #applyDelta(delta: ViewDelta): void {
-    // A fact that moves between two tables is removed from one and added to the other.
-    for (const [table] of TABLES) {
-      const { removed, changed }: Changes<WorkloadFact> = delta[table];
+    for (const table of TABLES) {
+      const { added, changed, removed }: Changes<WorkloadFact> = delta[table];
       for (const { value } of removed) this.#removeFact(value);
       for (const { before } of changed) this.#removeFact(before);
-    }
-    for (const [table, isLost] of TABLES) {
-      const { added, changed }: Changes<WorkloadFact> = delta[table];
-      for (const { value } of added) this.#putFact(value, isLost);
-      for (const { after } of changed) this.#putFact(after, isLost);
+      for (const { value } of added) this.#putFact(value);
+      for (const { after } of changed) this.#putFact(after);
     }
     this.#applyHostPorts(delta.hostPorts);
     const { added, removed, changed } = delta.nodes;
@@ -180,10 +170,10 @@ export class WorkloadIndex extends AddressHolders {
       if (task?.body.observer === "master" && task.body.agent.addresses.some(hasChanged)) this.#dirty.add(key);
   }
 
-  #putFact(fact: WorkloadFact, isLost: boolean): void {
+  #putFact(fact: WorkloadFact): void {
     const key = containerKey(fact);
-    const entry = this.#entries.get(key) ?? { isLost, claims: [] };
-    this.#entries.set(key, Object.assign(entry, { [fact.kind]: fact, isLost }));
+    const entry = this.#entries.get(key) ?? { claims: [] };
+    this.#entries.set(key, Object.assign(entry, { [fact.kind]: fact }));
     this.#dirty.add(key);
   }
 

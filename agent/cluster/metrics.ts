@@ -1,5 +1,6 @@
 import type { GossipReport } from "../../cluster/source.ts";
-import { KINDS, type TaskFact } from "../../facts/fact.ts";
+import { KINDS, type TableName, type TaskFact } from "../../facts/fact.ts";
+import { countUnreachable, isReachable } from "../../facts/reachable.ts";
 import { TrieMap } from "../../facts/trie.ts";
 import { countBy, counter, gauge, labelled, type Metric } from "../http/metric.ts";
 import type { ApiState } from "../http/state.ts";
@@ -7,7 +8,8 @@ import type { ApiState } from "../http/state.ts";
 const STATUSES = ["alive", "remembered", "unreachable", "left"] as const;
 const TASK_STATES = ["preparing", "running", "killing", "terminal"] as const;
 const TASK_COUNTERS = TASK_STATES.map(
-  (state) => [state, TrieMap.createCounter<TaskFact>(({ body }) => body.state === state)] as const,
+  (state) =>
+    [state, TrieMap.createCounter<TaskFact>((fact) => fact.body.state === state && isReachable(fact))] as const,
 );
 
 /** Most gossip metrics have no samples in a static cluster. */
@@ -66,7 +68,9 @@ export const GOSSIP_METRICS: readonly Metric[] = [
 export const FACT_METRICS: readonly Metric[] = [
   labelled("gauge", "dcos_net_facts", "kind", "Number of facts in the cluster view.", ({ state }) => {
     const snapshot = state.facts();
-    return KINDS.map(({ kind, table }) => [kind, snapshot[table].size]);
+    const countOmitted = (table: TableName): number =>
+      table === "tasks" || table === "endpoints" ? countUnreachable(snapshot[table]) : 0;
+    return KINDS.map(({ kind, table }) => [kind, snapshot[table].size - countOmitted(table)]);
   }),
   counter(
     "dcos_net_facts_changes_total",
@@ -84,6 +88,11 @@ export const FACT_METRICS: readonly Metric[] = [
   ),
   labelled("gauge", "dcos_net_tasks", "state", "Number of distinct tasks in the cluster.", ({ state }) =>
     TASK_COUNTERS.map(([name, count]) => [name, count(state.facts().tasks)]),
+  ),
+  gauge(
+    "dcos_net_unreachable_tasks",
+    "Number of tasks that this node cannot reach. dcos_net_tasks omits them.",
+    ({ state }) => countUnreachable(state.facts().tasks),
   ),
   labelled("gauge", "dcos_net_source_tasks", "source", "Number of tasks from each local source.", ({ state }) =>
     [...state.sources()].map(({ name, tasks }) => [name, tasks] as const),

@@ -6,15 +6,14 @@ export interface UnreachableNode {
   readonly since: number;
   /** Name of the live node that now has this address. Probes of the address reach that node. */
   readonly successor?: string;
-  /** The host will not be probed, because the underlay is IPv6 or too many nodes are unreachable. */
-  readonly isUnprobed?: true;
-  /** Whether the host responds to ping on the underlay. Omitted until the probe completes. */
+  /** Whether the host answers probes through the tunnel or the underlay. Omitted until the probes have a result. */
   readonly answersPings?: boolean;
   /** Result of connecting to the gossip port: `connected`, `no answer` or an errno name. */
   readonly port?: string;
   readonly gossipPort: number;
-  /** Number of tasks on the node. */
+  /** The numbers of the node's unreachable and reachable tasks. */
   readonly tasks: number;
+  readonly servedTasks?: number;
 }
 
 /** The input about unreachable nodes that every rule receives. */

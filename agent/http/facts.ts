@@ -11,11 +11,15 @@ export interface FactPage {
   readonly next?: string;
 }
 
-/** Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one. */
+/**
+ * Indexes facts by kind and view key. A fact's own key is not unique, because two owners may use the same one.
+ * Unreachable tasks and endpoints are omitted.
+ */
 const indexByName = memoByObject((snapshot: Snapshot): ReadonlyMap<string, Fact> => {
   const facts = new Map<string, Fact>();
   for (const { kind, table } of KINDS) {
-    for (const [key, entry] of snapshot[table]) facts.set(`${kind}/${key}`, "fact" in entry ? entry.fact : entry);
+    for (const [key, entry] of snapshot[table])
+      if (!("reachable" in entry)) facts.set(`${kind}/${key}`, "fact" in entry ? entry.fact : entry);
   }
   return new Map([...facts].sort(([a], [b]) => (a < b ? -1 : 1)));
 });

@@ -1,7 +1,8 @@
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
 import type { KnownMember } from "../../cluster/member.ts";
 import type { AssignmentFact, NodeFact } from "../../facts/fact.ts";
-import type { Snapshot } from "../../facts/view.ts";
+import type { HostState } from "../../facts/reachable.ts";
+import type { NodeView, Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import type { MemberStatus } from "../../gossip/membership.ts";
 import { contains, formatIp, parseIp, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
@@ -30,6 +31,8 @@ export interface NodeEntry {
   readonly since?: string;
   /** Seconds elapsed since the status change. */
   readonly age?: number;
+  /** The result of this node's probes. Omitted if the host serves and its agent is alive, and in older releases. */
+  readonly host?: HostState;
   readonly addresses: readonly string[];
   readonly versions?: Readonly<Record<string, string>>;
   /** Tunnel endpoint: `44.128.0.2/20` and `70:b3:d5:80:00:02`. */
@@ -84,6 +87,7 @@ export function listNodeEntries(state: ApiState): NodeEntry[] {
         ...factFields(fact, members.get(id)?.address ?? (record && formatIp(record.address))),
         id,
         ...statusFields(members.get(id), state.now()),
+        ...hostField(nodes.get(id)),
         ...assignmentFields(assignments.get(id)),
         ...Object.assign({}, ...fields.map((read) => read(id))),
         ...(fact === undefined && record?.restored && { restored: true }),
@@ -154,6 +158,10 @@ function statusFields(member: KnownMember | undefined, now: number) {
   if (member === undefined) return { status: "unknown" } as const;
   const { status, since } = member;
   return { status, since: new Date(since).toISOString(), age: Math.max(0, Math.round((now - since) / 1000)) };
+}
+
+function hostField(node: NodeView | undefined) {
+  return node === undefined || (node.liveness === "alive" && node.host === "serving") ? {} : { host: node.host };
 }
 
 function assignmentFields(assignment: AssignmentFact | undefined) {

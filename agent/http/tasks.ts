@@ -1,13 +1,14 @@
 import type { TaskFact } from "../../facts/fact.ts";
+import { type Flagged, isReachable } from "../../facts/reachable.ts";
 import { discoveryName, type Task } from "../../facts/task.ts";
 import { redactTask } from "../../facts/task-shape.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { memoByObject, paginate, readPage } from "./page.ts";
-import { readQuery } from "./query.ts";
+import { readChoice, readQuery } from "./query.ts";
 import type { ApiState } from "./state.ts";
 
 /** An entry of `GET /v1/tasks`. */
-export interface TaskEntry extends Task {
+export interface TaskEntry extends Task, Flagged {
   /** ID of the node that published the task. */
   readonly owner: string;
   /** Time at which the owner observed this state (RFC 3339, UTC). */
@@ -22,14 +23,17 @@ export interface TaskPage {
   readonly next?: string;
 }
 
+const QUERY_KEYS = ["framework", "name", "node", "all", "limit", "after"] as const;
+
 const sortedKeys = memoByObject((tasks: Snapshot["tasks"]): readonly string[] => [...tasks.keys()].sort());
 
 /**
  * Returns a page of tasks, sorted by framework ID and task ID. Supports the filters `framework` (ID or name), `name`
- * (task or discovery name) and `node` (ID, name or address).
+ * (task or discovery name) and `node` (ID, name or address). Unreachable tasks are listed only with `all=true`.
  */
 export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage {
-  const { framework, name, node, limit, after } = readQuery(query, ["framework", "name", "node", "limit", "after"]);
+  const { framework, name, node, all, limit, after } = readQuery(query, QUERY_KEYS);
+  const listsAll = readChoice("all", all, ["true", "false"]) === "true";
   const snapshot = state.facts();
   const { tasks, generation } = snapshot;
   const matches = ({ owner, body }: TaskFact): boolean =>
@@ -38,7 +42,7 @@ export function buildTaskPage(state: ApiState, query: URLSearchParams): TaskPage
     (node === undefined || isOnNode(owner, body, node, snapshot));
   const find = (key: string): TaskFact | undefined => {
     const fact = tasks.get(key);
-    return fact !== undefined && matches(fact) ? fact : undefined;
+    return fact !== undefined && (listsAll || isReachable(fact)) && matches(fact) ? fact : undefined;
   };
   const { entries, total, next } = paginate(sortedKeys(tasks), find, readPage(limit, after));
   return { generation, total, tasks: entries.map(toTaskEntry), ...(next !== undefined && { next }) };
@@ -53,6 +57,7 @@ function isOnNode(owner: string, { agent, observer }: Task, node: string, { node
   return observer === "node" && (owner === node || nodes.get(owner)?.fact.body.name === node);
 }
 
-function toTaskEntry({ owner, observedAt, body }: TaskFact): TaskEntry {
-  return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString() };
+function toTaskEntry({ owner, observedAt, body, reachable }: TaskFact): TaskEntry {
+  const flag = reachable === undefined ? {} : { reachable };
+  return { ...redactTask(body), owner, observedAt: new Date(observedAt).toISOString(), ...flag };
 }

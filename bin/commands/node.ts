@@ -74,7 +74,7 @@ function formatNodeDetails(node: NodeEntry): string[] {
     `${hostname || "?"} (${id})${node.self ? ", this node" : ""}${node.restored ? ", restored from a backup" : ""}`,
     ...fields({
       role: node.leader ? "master, leader" : node.role,
-      status: seconds === undefined ? status : `${status} for ${formatAge(seconds * 1000)}`,
+      status: (seconds === undefined ? status : `${status} for ${formatAge(seconds * 1000)}`) + formatHostState(node),
       addresses: node.addresses.join(" "),
       tunnel: node.vtep?.join(" "),
       encryption: node.encryption && formatEncryption(node),
@@ -96,7 +96,7 @@ export function formatNodes(nodes: readonly NodeEntry[]): string[] {
     node.id,
     node.leader === true ? "master, leader" : (node.role ?? (node.restored ? "-" : "?")),
     node.private_ip,
-    node.age === undefined ? node.status : `${node.status} ${formatAge(node.age * 1000)}`,
+    (node.age === undefined ? node.status : `${node.status} ${formatAge(node.age * 1000)}`) + formatHostState(node),
     node.vtep?.[0] ?? "-",
     ...(hasEncryption ? [formatEncryption(node)] : []),
     ...(hasPaths ? [formatPath(node)] : []),
@@ -108,6 +108,15 @@ export function formatNodes(nodes: readonly NodeEntry[]): string[] {
   const header = ["NODE", "ID", "ROLE", "ADDRESS", "STATUS", "TUNNEL", ...pathColumns, "SUBNETS"];
   const notes = nodes.some(({ restored }) => restored) ? [RESTORED_NOTE] : [];
   return [...table(header, rows), ...nodes.flatMap(formatRejections), ...notes];
+}
+
+function formatHostState({ status, host }: NodeEntry): string {
+  if (host === undefined || status === "left") return "";
+  return {
+    serving: ", host serving",
+    "host-only": ", no tunnel",
+    silent: status === "alive" ? ", no path" : ", host down",
+  }[host];
 }
 
 /** Formats the tunnel's round-trip time and packet loss: `0.3 ms` or `0.3 ms, 20 % lost`. */

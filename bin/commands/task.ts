@@ -11,6 +11,7 @@ interface Options extends ApiOptions {
   readonly framework?: string;
   readonly name?: string;
   readonly node?: string;
+  readonly all?: boolean;
 }
 
 /** Explains why the task list can be empty while containers are running. */
@@ -26,6 +27,7 @@ export function addTask(program: Command, app: App): void {
     .option("--framework <framework>", "filter by framework ID or name")
     .option("--name <name>", "filter by task name or discovery name")
     .option("--node <node>", "filter by node ID, name or address")
+    .option("--all", "also list the tasks that this node cannot reach")
     .action((options: Options) => list(app, options));
   withApi(task.command("show"))
     .description("show a task's ports, virtual IPs and reporting node, or list all tasks if you omit the task")
@@ -83,13 +85,13 @@ function formatIdentity({ identity: { labels, groups, omitted } = {} }: TaskEntr
   return { ...(all.length > 0 && { labels: all.join(" ") }), ...(groups && { groups: groups.join(" ") }) };
 }
 
-function formatState({ state, health }: TaskEntry): string {
-  return health === "unknown" ? state : `${state}, ${health}`;
+function formatState({ state, health, reachable }: TaskEntry): string {
+  return [state, ...(health === "unknown" ? [] : [health]), ...(reachable === false ? ["unreachable"] : [])].join(", ");
 }
 
 async function list(app: App, options: Options): Promise<void> {
-  const { framework, name, node } = options;
-  const filters = { framework, name, node };
+  const { framework, name, node, all } = options;
+  const filters = { framework, name, node, all: all ? "true" : undefined };
   const tasks = await queryAgentPages(app, options, "/v1/tasks", filters, (page: TaskPage) => page.tasks);
   show(app.out, options.json === true, tasks, formatTasks);
   if (tasks.length === 0 && options.json !== true) app.out.note(TASK_SOURCES_HINT);

@@ -20,7 +20,7 @@ export const vipLabelCheck: UpgradeCheck = {
   remedy: "move each virtual IP to an unused address; where a binding helps, add it on the first upgraded node",
   async find(context) {
     const view = await context.view();
-    const claims = [...view.tasks.values(), ...view.lostTasks.values()].flatMap(({ body }) =>
+    const claims = [...view.tasks.values()].flatMap(({ body }) =>
       body.state === "running" ? listLiteralClaims(body) : [],
     );
     if (claims.length === 0) return [];

@@ -88,7 +88,7 @@ export class DcosCluster {
     );
   }
 
-  /** Hides the tasks on unmigrated hosts that cannot reply. Call after facts or the cluster definition change. */
+  /** Flags the tasks on unmigrated hosts that cannot reply. Call after facts or the cluster definition change. */
   update(): void {
     const { config, member, definition } = this.#options;
     const early = config.dcos_publisher === "off" ? definition.list(earlyHostKind) : undefined;

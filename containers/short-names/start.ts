@@ -85,7 +85,8 @@ export class RunningShortNames implements RunningFeature, DnsCompanion {
     const endpoints = this.#listEndpoints();
     if (endpoints.length === 0 && !this.#shortNames.hasClients()) return undefined;
     const snapshot = source.facts.view.snapshot();
-    const facts = { endpoints: [...snapshot.endpoints.values()], lostEndpoints: [...snapshot.lostEndpoints.values()] };
+    // After a rollback, the standby responder runs an earlier release, which requires the second list.
+    const facts = { endpoints: [...snapshot.endpoints.values()], lostEndpoints: [] };
     const closedOverlays = [...this.#closedOverlays];
     const runtimeRoot = endpoints.length === 0 ? undefined : this.#findEngineRoot();
     return { self: source.self.id, closedOverlays, endpoints, runtimeRoot, facts };

@@ -2,6 +2,7 @@ import type { Config } from "../../agent/config/config.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { bridgeName, findOverlayContaining } from "../../cluster/networks/subnet.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Task } from "../../facts/task.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { contains, formatIp, parseIp, tryParseIp } from "../../lib/address.ts";
@@ -96,9 +97,10 @@ function listOverflowedSockets(inspections: readonly ContainerInspection[], { fa
     }),
   );
   if (byAddress.size === 0) return [];
-  return [...facts().tasks.values()].flatMap(({ body: { id: task, state, addresses } }) => {
+  return [...facts().tasks.values()].flatMap((fact) => {
+    const { id: task, state, addresses } = fact.body;
     const address = addresses.find((each) => byAddress.has(each.address))?.address;
-    if (address === undefined || state !== "running") return [];
+    if (address === undefined || state !== "running" || !isReachable(fact)) return [];
     return byAddress.get(address)?.map((socket) => ({ task, address, socket })) ?? [];
   });
 }
@@ -113,7 +115,7 @@ function findMissingListeners(
     inspections.flatMap((inspection) => inspection.addresses.map(({ ip }) => [ip, inspection] as const)),
   );
   const found: ListenerMismatch[] = [];
-  for (const { body, observedAt } of facts().tasks.values()) {
+  for (const { body, observedAt } of facts().tasks.values().filter(isReachable)) {
     if (!body.addresses.some(({ address }) => byAddress.has(address))) continue;
     if (body.state !== "running" || now() - observedAt < LISTEN_GRACE_MS) continue;
     for (const expected of listExpectedEndpoints(body)) {

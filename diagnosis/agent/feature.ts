@@ -7,6 +7,7 @@ import { FINDINGS_STATE } from "../../agent/http/state.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { wireguardFeature } from "../../overlay/encryption/agent/wireguard/feature.ts";
 import { PATH_FIELDS } from "../paths/agent/node-fields.ts";
+import { reachabilityFeature } from "../paths/agent/reachability-feature.ts";
 import { buildHealthBody } from "./health.ts";
 import { DIAGNOSIS_METRICS } from "./metrics.ts";
 import type { RunningDiagnosis } from "./start.ts";
@@ -32,26 +33,27 @@ declare module "../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
 }
 
-/** Probes and findings. */
+/** Host checks and findings. */
 export const diagnosisFeature: Feature<RunningFeature & Pick<RunningDiagnosis, "latestFindings">> = {
   name: "diagnosis",
   since: "a5a9f4e",
-  needs: [clusterFeature, overlayFeature],
+  needs: [clusterFeature, overlayFeature, reachabilityFeature],
   settings: SETTINGS,
   async start(context) {
     const { source } = context.get(clusterFeature);
+    const probes = context.get(reachabilityFeature);
     const diagnosis = new (await import("./start.ts")).RunningDiagnosis({
       ...context,
       source,
+      probes,
       encryption: () => context.find(wireguardFeature)?.routing,
     });
     context.get(overlayFeature).usePathMtus(() => diagnosis.narrow());
     return {
-      state: { ...FINDINGS_STATE.provide(() => diagnosis), ...PATH_STATE.provide(() => diagnosis.paths()) },
+      state: { ...FINDINGS_STATE.provide(() => diagnosis), ...PATH_STATE.provide(() => probes.paths()) },
       latestFindings: () => diagnosis.latestFindings(),
       ready: () => diagnosis.expire(),
       overlayApplied: () => diagnosis.expire(),
-      stop: () => diagnosis.stop(),
     };
   },
   routes: (state) => [

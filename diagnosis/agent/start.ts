@@ -7,10 +7,11 @@ import { type BoundProcess, findPortHolder } from "../../agent/host/port-holder.
 import type { ApiState } from "../../agent/http/state.ts";
 import type { KnownMember } from "../../cluster/member.ts";
 import type { EncryptedRouting } from "../../cluster/networks/applied.ts";
-import { type Cluster, vtepName } from "../../cluster/networks/cluster.ts";
+import type { Cluster } from "../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
 import type { NodeProblem } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { probe } from "../../kernel/probe.ts";
@@ -20,10 +21,9 @@ import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { memoLast, memoUntilChange } from "../../lib/memo.ts";
 import { readText } from "../../lib/text-file.ts";
-import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { withAgentUnit } from "../migrated-remedies.ts";
-import type { MisroutedSubnet, Observations, PathObservation } from "../observations.ts";
-import type { Peer } from "../paths/prober.ts";
+import type { MisroutedSubnet, Observations } from "../observations.ts";
+import type { RunningReachability } from "../paths/agent/reachability.ts";
 import type { CapacityObservations } from "../rules/capacity.ts";
 import { toReport } from "../rules/remote.ts";
 import { AddressPools } from "./address-pools.ts";
@@ -42,7 +42,7 @@ import { collectDiagnosisRules, isCurrentMember, observe } from "./observe.ts";
 import { PathMtuTracker } from "./path-mtu.ts";
 import { findLocalPeerAddresses } from "./peer-addresses.ts";
 import { ReceptionCheck } from "./reception.ts";
-import { ConfirmedProbes, ConnectionProbes, limitProbeSize, Probes } from "./tunnel-probes.ts";
+import { ConnectionProbes } from "./tunnel-probes.ts";
 
 /** Interval between kernel and host checks. */
 const POLL_INTERVAL_MS = 2000;
@@ -50,10 +50,8 @@ const POLL_INTERVAL_MS = 2000;
 const POLLS_PER_SLOW_CHECK = 3;
 /** Number of consecutive polls in which a subnet must be misrouted before the agent reports it. */
 const MIN_MISROUTED_POLLS = 3;
-/** Maximum number of unreachable nodes to probe. */
+/** Maximum number of unreachable nodes whose gossip port is tested. */
 const MAX_PROBED_HOSTS = 8;
-/** Size of underlay pings, which test only reachability. */
-const PING_BYTES = 576;
 /** These finding kinds affect other nodes, so the agent publishes them to the cluster. */
 const PUBLISHED_KINDS: ReadonlySet<string> = new Set([
   "dropped",
@@ -72,14 +70,13 @@ const MAX_PROC_BYTES = 1 << 20;
 export interface DiagnosisDependencies
   extends Pick<FeatureContext, "config" | "kernel" | "files" | "log" | "clock" | "state" | "features"> {
   readonly source: ClusterSource;
+  readonly probes: Pick<RunningReachability, "arePathsHealthy" | "paths">;
   readonly encryption?: () => EncryptedRouting | undefined;
 }
 
 /** Monitors the health of a running agent. */
 export class RunningDiagnosis {
   readonly #dependencies: DiagnosisDependencies;
-  readonly #tunnelPings: ConfirmedProbes;
-  readonly #underlayPings: Probes;
   readonly #underlayTcpProbes: ConnectionProbes;
   readonly #foreignRules: ForeignRules;
   readonly #reception: ReceptionCheck;
@@ -91,7 +88,6 @@ export class RunningDiagnosis {
   readonly #containerChanges = new ContainerChanges();
   readonly #containerInspector: ContainerInspector;
   readonly #containerFaults = new ContainerFaults();
-  readonly #listTunnelEndpoints = memoLast(listTunnelEndpoints);
   readonly #failedChecks = new Set<string>();
   #portHolders = new Map<string, BoundProcess | undefined>();
   readonly #checkResults: Observations & CapacityObservations = {};
@@ -103,7 +99,6 @@ export class RunningDiagnosis {
   readonly #inspectReception;
   readonly #inspectFirewall;
   readonly #startRouteRound;
-  readonly #readTunnelLink;
   #pollCount = 0;
   /** Number of consecutive polls in which each node was misrouted. */
   #misroutedPolls = new Map<string, number>();
@@ -114,17 +109,12 @@ export class RunningDiagnosis {
   constructor(dependencies: DiagnosisDependencies) {
     const { clock, kernel, config, features, state } = dependencies;
     this.#dependencies = dependencies;
-    this.#tunnelPings = new ConfirmedProbes(
-      dependencies,
-      (node) => (state.gossip() && listGossipPorts(state.members()).get(node)) ?? config.gossip_port,
-    );
     this.#addressPools = new AddressPools(dependencies.files, kernel, config.data_dir);
     this.#failedAdds = new FailedAdds(config.cni_log_file);
     this.#backendChecks = new BackendChecks(async (address, port) => {
       const { result } = await probe({ kernel, clock }, parseIp(address), port, BACKEND_CONNECT_MS);
       return result === "connected";
     });
-    this.#underlayPings = new Probes(dependencies);
     this.#underlayTcpProbes = new ConnectionProbes(dependencies, config.gossip_port);
     this.#foreignRules = new ForeignRules(kernel);
     this.#reception = new ReceptionCheck(kernel);
@@ -140,12 +130,6 @@ export class RunningDiagnosis {
     this.#startRouteRound = memoUntilChange(kernel, (cluster: Cluster, _hasWireguard: boolean) => ({
       remaining: countBatches(cluster),
     }));
-    // WireGuard has the smaller MTU.
-    this.#readTunnelLink = memoUntilChange(
-      kernel,
-      (vni: number, hasWireguard: boolean) =>
-        (hasWireguard ? kernel.link(WIREGUARD_DEVICE) : undefined) ?? kernel.link(vtepName(vni)),
-    );
     this.#containerInspector = new ContainerInspector(kernel);
     this.#findingTracker = new FindingTracker(
       () => this.#collectObservations(state),
@@ -153,11 +137,6 @@ export class RunningDiagnosis {
       collectDiagnosisRules(features),
     );
     every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
-  }
-
-  stop(): void {
-    this.#tunnelPings.stop();
-    this.#underlayPings.stop();
   }
 
   /** Returns the current findings, most severe first. */
@@ -176,11 +155,6 @@ export class RunningDiagnosis {
     this.#findingTracker.expire();
   }
 
-  /** Returns the tunnel probe results for each node. */
-  paths(): readonly PathObservation[] {
-    return this.#tunnelPings.report();
-  }
-
   /** Returns the path MTUs that are below the link MTU, in bytes, keyed by node. */
   narrow(): ReadonlyMap<string, number> {
     return this.#pathMtus.mtus;
@@ -191,10 +165,10 @@ export class RunningDiagnosis {
   }
 
   #collectObservations(state: ApiState): Observations {
-    const { source, features } = this.#dependencies;
+    const { source, features, probes } = this.#dependencies;
     // If all paths are healthy, skip the per-node ping report, which is expensive to build in a large cluster.
-    const allPathsHealthy = this.#tunnelPings.areAllHealthy && this.#pathMtus.mtus.size === 0;
-    const paths = allPathsHealthy ? [] : this.#tunnelPings.report();
+    const allPathsHealthy = probes.arePathsHealthy && this.#pathMtus.mtus.size === 0;
+    const paths = allPathsHealthy ? [] : probes.paths();
     this.#pathMtus.update(paths);
     const host: HostObservations = {
       hasDefaultRoute: this.#hasDefaultRoute,
@@ -213,11 +187,11 @@ export class RunningDiagnosis {
   }
 
   #poll(state: ApiState): void {
-    const { source, kernel, config } = this.#dependencies;
+    const { source, kernel, config, probes } = this.#dependencies;
     const cluster = source.current()?.cluster;
     const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
     this.#pollCount += 1;
-    const isTroubled = !this.#tunnelPings.areAllHealthy || listMissingMembers(state).length > 0;
+    const isTroubled = !probes.arePathsHealthy || listMissingMembers(state).length > 0;
     this.#runCheck("own address", () => this.#inspectUplink(state.self.address));
     this.#runCheck("reception", () =>
       this.#inspectReception(state.self.address, isTroubled || isSlowCheckDue ? this.#pollCount : undefined),
@@ -226,7 +200,7 @@ export class RunningDiagnosis {
     if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
     if (cluster !== undefined) {
       if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
-      this.#runCheck("tunnel", () => this.#updateTunnelProbes(cluster, state));
+      this.#pathMtus.retain(cluster.nodes);
       this.#runCheck("peer addresses", () => {
         const nameOf = createNameLookup(state.facts());
         this.#record({
@@ -240,7 +214,6 @@ export class RunningDiagnosis {
         this.#inspectFirewall(cluster, gossip, this.#dependencies.encryption?.(), kernel.nftables.generation());
       });
     }
-    this.#runCheck("missing nodes", () => this.#probeMissing(state));
     source.publishProblems(problemsToPublish(this.findings()));
   }
 
@@ -344,48 +317,33 @@ export class RunningDiagnosis {
     }
   }
 
-  #updateTunnelProbes(cluster: Cluster, state: ApiState): void {
-    const { source, config } = this.#dependencies;
-    const members = state.gossip() === undefined ? undefined : state.members();
-    const { own, peers } = this.#listTunnelEndpoints(cluster, source.self.id, state.facts().nodes, members);
-    this.#pathMtus.retain(cluster.nodes);
-    const link = this.#readTunnelLink(cluster.vni, this.#hasWireguard());
-    if (own === undefined || link === undefined) return;
-    this.#tunnelPings.follow(own, limitProbeSize(config, link.mtu), peers);
-  }
-
-  /** Pings unreachable nodes to distinguish a failed host from a stopped agent or a firewall. */
-  #probeMissing(state: ApiState): void {
-    const own = tryParseIp(state.self.address);
-    const targets = selectProbedHosts(state);
-    if (own === undefined || targets.length === 0) this.#underlayPings.stop();
-    else this.#underlayPings.follow(own, PING_BYTES, targets);
-  }
-
   #describeUnreachableNodes(state: ApiState): UnreachableNode[] {
-    if (listMissingMembers(state).length === 0) return [];
-    const pinged = new Map(this.#underlayPings.report().map((path) => [path.node, path]));
-    const nameOf = createNameLookup(state.facts());
     const missing = listMissingMembers(state);
-    const probed = new Set(selectProbedHosts(state).map(({ node }) => node));
+    if (missing.length === 0) return [];
+    const { view } = this.#dependencies.source.facts;
+    const { nodes } = view.snapshot();
+    const nameOf = createNameLookup({ nodes });
     const alive = [...state.members()].filter(({ status }) => status === "alive");
     const liveIds = new Map(alive.map(({ id, address }) => [parseEndpoint(address).host, id]));
-    return missing.map(({ id, ip, since, gossipPort }) => {
+    return missing.map(({ id, ip, since, gossipPort }, index) => {
       const address = ip === undefined ? "" : formatIp(ip);
       const successor = liveIds.get(address);
-      const path = pinged.get(id);
-      const hasPingResult = path !== undefined && (path.silentMs !== undefined || path.lost < path.sent);
-      const port = path === undefined ? undefined : this.#underlayTcpProbes.resultOf(address, gossipPort);
+      const node = nodes.get(id);
+      // Until gossip gives up on a remembered node, its host counts as serving without any evidence.
+      const host = node?.liveness === "unreachable" ? node.host : undefined;
+      const isProbed = ip !== undefined && index < MAX_PROBED_HOSTS;
+      const port = isProbed ? this.#underlayTcpProbes.resultOf(address, gossipPort) : undefined;
+      const tasks = view.listHosted(id).filter(({ kind }) => kind === "task");
+      const servedTasks = tasks.filter(isReachable).length;
       return {
         node: id,
         name: nameOf(id),
         address,
         since,
         gossipPort,
-        tasks: countLostTasks(state, id),
+        tasks: tasks.length - servedTasks,
+        ...(host !== undefined && { answersPings: host !== "silent", servedTasks }),
         ...(successor !== undefined && { successor: nameOf(successor) }),
-        ...(!probed.has(id) && { isUnprobed: true }),
-        ...(hasPingResult && { answersPings: path.silentMs === undefined }),
         ...(port !== undefined && { port }),
       };
     });
@@ -426,45 +384,12 @@ const filterMissingMembers = memoLast((members: Iterable<KnownMember>, self: str
   }),
 );
 
-const listGossipPorts = memoLast(
-  (members: Iterable<KnownMember>) => new Map([...members].map(({ id, address }) => [id, parseEndpoint(address).port])),
-);
-
-/** Returns the tunnel endpoints of this node and its live peers. In a static cluster, all peers count as live. */
-function listTunnelEndpoints(
-  cluster: Cluster,
-  self: string,
-  nodes: Snapshot["nodes"],
-  members: Iterable<KnownMember> | undefined,
-) {
-  const aliveIds = members && new Set([...members].flatMap(({ id, status }) => (status === "alive" ? id : [])));
-  const nameOf = createNameLookup({ nodes });
-  const peers = cluster.nodes
-    .filter(({ name }) => name !== self && aliveIds?.has(name) !== false)
-    .map(({ name, vtep }): Peer => ({ node: name, name: nameOf(name), endpoint: vtep.ip.ip }));
-  return { own: cluster.nodes.find(({ name }) => name === self)?.vtep.ip.ip, peers };
-}
-
 function createNameLookup({ nodes }: Pick<Snapshot, "nodes">): (node: string) => string {
   return (node) => nodes.get(node)?.fact.body.name ?? node;
-}
-
-function countLostTasks({ facts }: ApiState, node: string): number {
-  let count = 0;
-  for (const { owner } of facts().lostTasks.values()) if (owner === node) count += 1;
-  return count;
 }
 
 function problemsToPublish(findings: readonly Finding[]): NodeProblem[] {
   const reports = findings.filter(({ kind, owner }) => PUBLISHED_KINDS.has(kind) && owner === undefined).map(toReport);
   const omitsTasks = reports.slice(MAX_REPORTED).some(({ task }) => task !== undefined);
   return reports.slice(0, MAX_REPORTED).map((report) => (omitsTasks ? { ...report, omitted: "tasks" } : report));
-}
-
-/** The probes use IPv4. */
-function selectProbedHosts(state: ApiState): Peer[] {
-  const unreachable = listMissingMembers(state).slice(0, MAX_PROBED_HOSTS);
-  if (unreachable.length === 0 || tryParseIp(state.self.address)?.family !== 4) return [];
-  const nameOf = createNameLookup(state.facts());
-  return unreachable.flatMap(({ id, ip }) => (ip?.family === 4 ? [{ node: id, name: nameOf(id), endpoint: ip }] : []));
 }

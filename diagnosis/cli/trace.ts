@@ -65,7 +65,10 @@ async function runTrace(app: App, options: Options, origin: TraceOrigin, destina
   const context = await fetchTraceContext(app, options);
   let tasks: Promise<TaskEntry[]> | undefined = context.hasAgent ? undefined : Promise.resolve([]);
   const listTasks = () => {
-    tasks ??= queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", {}, (page) => page.tasks);
+    const list = (all?: string) =>
+      queryAgentPages<TaskPage, TaskEntry>(app, options, "/v1/tasks", { all }, (page) => page.tasks);
+    // An agent of an older release rejects the parameter.
+    tasks ??= list("true").catch(() => list());
     return tasks;
   };
   const hops = await traceDestination({ context, origin, destination, listTasks }).catch((error: unknown) =>

@@ -42,6 +42,10 @@ export class Path {
   #smallOutcomes: boolean[] = [];
   #lostInRow = 0;
   #silentSince: number | undefined;
+  /** True if a small probe was sent in the current round. */
+  #isAwaited = false;
+  #missedRounds = 0;
+  #hasReplied = false;
   #delay: number | undefined;
   #fullLostInRow = 0;
   #fullPassed: boolean | undefined;
@@ -68,10 +72,26 @@ export class Path {
     return this.#pathMtu === undefined ? [this.#tunnelMtu] : [this.#tunnelMtu, this.#pathMtu];
   }
 
+  /** The number of consecutive rounds with probes but without any reply. Unlike a time, it ignores local stalls. */
+  get missedRounds(): number {
+    return this.#missedRounds;
+  }
+
+  /** True if the last round with probes had a reply. */
+  get isAnswering(): boolean {
+    return this.#hasReplied && this.#missedRounds === 0;
+  }
+
+  /** True if a recent probe of any size is unanswered. */
+  get hasLosses(): boolean {
+    return this.#missedRounds > 0 || this.#smallOutcomes.includes(false) || this.#fullPassed === false;
+  }
+
   /** True if extra probes are needed to confirm packet loss or recovery. */
   get needsExtraProbes(): boolean {
     const lacksSamples = this.#isUrgent && this.#smallOutcomes.length < LOSS_WINDOW;
-    return (lacksSamples || this.#smallOutcomes.includes(false)) && this.#lostInRow < 3 * OUTAGE_THRESHOLD;
+    const isLossy = this.#missedRounds > 0 || this.#smallOutcomes.includes(false);
+    return (lacksSamples || isLossy) && this.#lostInRow < 3 * OUTAGE_THRESHOLD;
   }
 
   /** True if small probes succeed and the result for large ones is uncertain. */
@@ -105,12 +125,17 @@ export class Path {
   /** Records an outgoing probe and returns its sequence number. */
   sent(now: number, bytes: number): number {
     this.#sequence += 1;
+    this.#isAwaited ||= bytes < MIN_SIZE;
     this.#pending.set(this.#sequence, { at: now, bytes });
     return this.#sequence;
   }
 
   /** Records a reply and its round-trip time. */
   returned({ sequence, bytes }: ProbePayload, delayMs: number): void {
+    // A late reply counts as lost, but still shows that the peer is there.
+    this.#hasReplied = true;
+    this.#isAwaited = false;
+    this.#missedRounds = 0;
     if (!this.#pending.delete(sequence)) return;
     if (bytes === this.#tunnelMtu) {
       this.#fullLostInRow = 0;
@@ -132,8 +157,10 @@ export class Path {
     this.#lastPeerProbe = { at: now, clockMs };
   }
 
-  /** Marks overdue probes as lost. Process all received replies before calling this method. */
+  /** Ends a round, and marks overdue probes as lost. Process all received replies before calling this method. */
   expire(now: number): void {
+    if (this.#isAwaited) this.#missedRounds += 1;
+    this.#isAwaited = false;
     for (const [sequence, { at, bytes }] of this.#pending) {
       if (now - at < PROBE_TIMEOUT_MS) return;
       this.#pending.delete(sequence);

@@ -1,14 +1,22 @@
 import type { Echo } from "../../kernel/echo.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { every } from "../../lib/every.ts";
 import type { Services } from "../../lib/services.ts";
 import type { PathObservation } from "../observations.ts";
 import { Path } from "./path.ts";
 import { decodeProbePayload, encodeProbePayload } from "./payload.ts";
+import { Rotation } from "./rotation.ts";
 
-/** Each tick sends one small probe (120 bytes on the wire) to the next peer, regardless of cluster size. */
-const TICK_MS = 500;
+/** The interval between calls of {@link PathProber.tick}. */
+export const TICK_MS = 500;
+/** Each peer gets a small probe (120 bytes on the wire) at least once in this many ticks, within the limits below. */
+export const ROUND_TICKS = 4;
+/** The maximum number of peers of each class that get a small probe in one tick. */
+const MAX_PEERS = { regular: 8, doubted: 16, missing: 32, silent: 8 } as const;
+/** In a larger cluster, a round takes more than {@link ROUND_TICKS}. */
+export const MAX_PEERS_PER_ROUND = ROUND_TICKS * MAX_PEERS.regular;
+/** A path is silent after this many rounds without a reply. Fewer suffice if another source also doubts the peer. */
+export const SILENT_ROUNDS = { usual: 4, doubted: 2 } as const;
 /** Number of ticks between full-size probes. */
 const MTU_PROBE_TICKS = 12;
 /** Lossy paths get extra probes. Each tick sends them to at most `peers` peers, with `probes` probes for each peer. */
@@ -20,7 +28,7 @@ export interface Peer {
   /** The node ID. */
   readonly node: string;
   readonly name: string;
-  /** The peer's tunnel endpoint address. */
+  /** The probed address. */
   readonly endpoint: Ip;
 }
 
@@ -69,17 +77,21 @@ class HighResolutionClock {
 }
 
 /**
- * Measures loss, latency and path MTU by pinging each peer's tunnel endpoint. The peer's kernel sends the replies. The
- * probe rate is constant, so each peer is probed less often in a larger cluster.
+ * Measures reachability, loss, latency and path MTU by pinging each peer. The peer's kernel sends the replies. The probe
+ * rate is limited, so each peer is probed less often in a large cluster.
  */
 export class PathProber {
   readonly #options: ProberOptions;
   readonly #session: number;
-  readonly #stop: () => void;
   readonly #wallClock: HighResolutionClock;
   #peers: readonly Peer[] = [];
   #targets: readonly ProbeTarget[] = [];
   #byEndpoint = new Map<string, ProbeTarget>();
+  #byNode = new Map<string, ProbeTarget>();
+  /** Paths that have losses. */
+  #lossyTargets = new Set<ProbeTarget>();
+  #lossyPeers: readonly Peer[] | undefined;
+  readonly #turns = { regular: new Rotation(), doubted: new Rotation(), silent: new Rotation() };
   /** Paths that need processing on the next tick. */
   #activeTargets = new Set<ProbeTarget>();
   #ticks = 0;
@@ -88,7 +100,6 @@ export class PathProber {
     this.#options = options;
     this.#session = Math.floor(options.random() * 2 ** 32);
     this.#wallClock = new HighResolutionClock(options.clock);
-    this.#stop = every(options.clock, TICK_MS, () => this.#tick());
   }
 
   /** Replaces the set of peers. Peers that stay in the set keep their statistics. */
@@ -103,6 +114,19 @@ export class PathProber {
     });
     this.#byEndpoint = new Map(this.#targets.map((each) => [each.endpoint, each]));
     this.#activeTargets = new Set(this.#targets.filter(({ path }) => !path.isIdle));
+    this.#byNode = new Map(this.#targets.map((each) => [each.peer.node, each]));
+    this.#lossyTargets = new Set(this.#targets.filter(({ path }) => path.hasLosses));
+    this.#lossyPeers = undefined;
+  }
+
+  /** The peers whose paths have losses. The list keeps its identity until it changes. */
+  get lossyPeers(): readonly Peer[] {
+    this.#lossyPeers ??= Array.from(this.#lossyTargets, ({ peer }) => peer);
+    return this.#lossyPeers;
+  }
+
+  pathTo(node: string): Pick<Path, "missedRounds" | "isAnswering"> | undefined {
+    return this.#byNode.get(node)?.path;
   }
 
   /** True if all paths are healthy. */
@@ -120,24 +144,41 @@ export class PathProber {
     }));
   }
 
-  stop(): void {
-    this.#stop();
-  }
-
-  #tick(): void {
+  /** Ends a round of probes and starts the next. The `doubted` nodes are probed in every round, within the limits. */
+  tick(doubted: Iterable<string> = []): void {
     this.#receive();
     const now = this.#options.clock.monotonic();
     const activeTargets = [...this.#activeTargets];
-    for (const { path } of activeTargets) path.expire(now);
-    const scheduled = this.#targets[this.#ticks % this.#targets.length];
-    if (scheduled === undefined) return;
+    for (const each of activeTargets) this.#endRound(each, now);
+    if (this.#targets.length === 0) return;
     this.#ticks += 1;
-    this.#send(scheduled, SMALL_PROBE_BYTES);
+    for (const each of this.#selectTargets(doubted)) this.#send(each, SMALL_PROBE_BYTES);
     const lossyTargets = activeTargets.filter(({ path }) => path.needsExtraProbes).slice(0, EXTRA_PROBES.peers);
     for (const each of lossyTargets)
       for (let count = 0; count < EXTRA_PROBES.probes; count++) this.#send(each, SMALL_PROBE_BYTES);
     this.#sendMtuProbes(activeTargets);
     for (const each of activeTargets) if (each.path.isIdle) this.#activeTargets.delete(each);
+  }
+
+  #endRound(target: ProbeTarget, now: number): void {
+    target.path.expire(now);
+    if (target.path.hasLosses === this.#lossyTargets.has(target)) return;
+    if (!this.#lossyTargets.delete(target)) this.#lossyTargets.add(target);
+    this.#lossyPeers = undefined;
+  }
+
+  /** Each class has its own limit, so that dead hosts cannot delay the detection of another failure. */
+  #selectTargets(doubtedNodes: Iterable<string>): Set<ProbeTarget> {
+    const isSilent = ({ path }: ProbeTarget): boolean => path.missedRounds >= SILENT_ROUNDS.usual;
+    const unanswered = [...this.#lossyTargets].filter(({ path }) => path.missedRounds > 0);
+    const doubted = [...doubtedNodes].flatMap((node) => this.#byNode.get(node) ?? []).filter((each) => !isSilent(each));
+    const regularCount = Math.min(MAX_PEERS.regular, Math.ceil(this.#targets.length / ROUND_TICKS));
+    return new Set([
+      ...this.#turns.regular.take(this.#targets, regularCount),
+      ...this.#turns.doubted.take(doubted, MAX_PEERS.doubted),
+      ...unanswered.filter((each) => !isSilent(each)).slice(0, MAX_PEERS.missing),
+      ...this.#turns.silent.take(unanswered.filter(isSilent), MAX_PEERS.silent),
+    ]);
   }
 
   #sendMtuProbes(activeTargets: readonly ProbeTarget[]): void {
@@ -166,11 +207,14 @@ export class PathProber {
   #receive(): void {
     const { port, clock } = this.#options;
     for (const { type, from, content, at } of port.receive()) {
-      const path = this.#byEndpoint.get(formatIp(from))?.path;
+      const target = this.#byEndpoint.get(formatIp(from));
       const payload = decodeProbePayload(content);
-      if (path === undefined || payload === undefined) continue;
-      if (type === "request") path.recordPeerProbe(clock.monotonic(), payload.at - at);
-      else if (payload.session === this.#session) path.returned(payload, Math.max(0, at - payload.at));
+      if (target === undefined || payload === undefined) continue;
+      if (type === "request") target.path.recordPeerProbe(clock.monotonic(), payload.at - at);
+      else if (payload.session === this.#session) {
+        target.path.returned(payload, Math.max(0, at - payload.at));
+        this.#activeTargets.add(target);
+      }
     }
   }
 }

@@ -8,6 +8,11 @@ import type { EchoPort } from "./prober.ts";
 /** The peer retransmits a lost SYN-ACK after one second. Accepting that copy would hide the loss. */
 const MAX_ANSWER_MS = 950;
 
+/** Like the kernel's initial sequence numbers, the result grows with time, so that conntrack accepts a reused port. */
+export function chooseSequence(clock: Clock): number {
+  return (clock.now() * 250) % 2 ** 32;
+}
+
 /** Carries the prober's probes in TCP SYN segments. An answer has no payload, so its port identifies the probe. */
 export class SynPort implements EchoPort {
   readonly #socket: Pick<SynSocket, "send" | "receive">;
@@ -28,9 +33,7 @@ export class SynPort implements EchoPort {
     const sourcePort = min + (this.#count % (max - min + 1));
     this.#count += 1;
     this.#sent.set(sourcePort, { from: to, identifier, content, at: this.#clock.now() });
-    // Like the kernel's initial sequence numbers, this one grows with time, so conntrack accepts a reused port.
-    const sequence = (this.#clock.now() * 250) % 2 ** 32;
-    return this.#socket.send(to, sourcePort, this.#portOf(to), sequence, bytes);
+    return this.#socket.send(to, sourcePort, this.#portOf(to), chooseSequence(this.#clock), bytes);
   }
 
   receive(): Echo[] {

@@ -55,12 +55,10 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     suppresses: ["tunnel-silent"],
     *find({ missing = [] }) {
       for (const observation of missing) {
-        const { node, name, since, tasks } = observation;
-        const taskImpact =
-          tasks === 0 ? "" : `; virtual IPs prefer other backends to its ${tasks === 1 ? "task" : `${tasks} tasks`}`;
+        const { node, name, since } = observation;
         yield {
           object: `node ${name}`,
-          ...diagnoseUnreachable(observation, taskImpact),
+          ...diagnoseUnreachable(observation, describeTasks(observation)),
           since,
           owner: node,
           scope: node,
@@ -178,6 +176,14 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
   },
 ];
 
+function describeTasks({ tasks, servedTasks = 0 }: UnreachableNode): string {
+  const all = tasks + servedTasks;
+  const select = (count: number): string =>
+    `${count < all ? `${count} of ` : ""}its ${all === 1 ? "task" : `${all} tasks`}`;
+  if (tasks > 0) return `; virtual IPs prefer other backends to ${select(tasks)}`;
+  return all === 0 ? "" : `; ${select(all)} ${all === 1 ? "stays" : "stay"} in service`;
+}
+
 function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
   const { name, address, port, gossipPort, node, successor } = observation;
   const isUp = isHostUp(observation);
@@ -190,15 +196,19 @@ function diagnoseUnreachable(observation: UnreachableNode, taskImpact: string) {
   if (isUp === undefined) {
     return {
       cause: `the node (${address}) is unreachable by gossip${taskImpact}`,
-      remedy: observation.isUnprobed
-        ? `check that the host is running, and run \`dcos-net status\` on ${name}`
-        : "wait a few seconds while the agent probes the node",
+      remedy: "wait a few seconds while the agent probes the node",
     };
   }
   if (!isUp) {
     return {
       cause: `the host does not respond at ${address}: it is down or has a new address, or the path between the nodes is broken${taskImpact}`,
       remedy: `if the host is running, run \`dcos-net status\` there; otherwise bring it online, or if it was decommissioned, run \`dcos-net node forget ${node}\``,
+    };
+  }
+  if (port === undefined) {
+    return {
+      cause: `the host is up, but its agent does not answer gossip${taskImpact}`,
+      remedy: `run \`dcos-net status\` on ${name}`,
     };
   }
   if (port === "ECONNREFUSED") {

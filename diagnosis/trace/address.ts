@@ -127,8 +127,19 @@ function buildOwnerHop({ nodes, kernel }: TraceContext, { ip, tasks }: Target): 
   // A task that has ended can still list an address that another task now uses.
   const task = tasks.find(({ state }) => state === "running") ?? tasks[0];
   const on = node === undefined ? "" : node.self === true ? " on this node" : ` on ${node.hostname}`;
-  if (task !== undefined)
-    return { hop: "task", ok: task.state === "running", text: `${address} is task ${task.id}${on}, ${task.state}` };
+  if (task !== undefined) {
+    const note =
+      task.reachable === false
+        ? ", but unreachable"
+        : node?.status === "unreachable"
+          ? " when its agent last reported"
+          : "";
+    return {
+      hop: "task",
+      ok: task.state === "running",
+      text: `${address} is task ${task.id}${on}, ${task.state}${note}`,
+    };
+  }
   if (node?.addresses.includes(address)) return { hop: "node", ok: true, text: `${address} is node ${node.hostname}` };
   if (node !== undefined)
     return { hop: "address", ok: true, text: `${address} is in the overlay${on}; no task uses this address` };

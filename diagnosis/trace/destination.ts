@@ -2,6 +2,7 @@ import { findNodeByAddress } from "../../agent/http/nodes.ts";
 import type { TaskEntry } from "../../agent/http/tasks.ts";
 import { searchHostsFile } from "../../dns/resolv-conf.ts";
 import { selectReach } from "../../facts/reach.ts";
+import { isReachable, prefer } from "../../facts/reachable.ts";
 import { formatEndpoint } from "../../gossip/endpoint.ts";
 import type { VipTraceBody } from "../../l4lb/api/vip-trace.ts";
 import { formatIp, type Ip, tryParseIp } from "../../lib/address.ts";
@@ -70,7 +71,10 @@ async function traceSelector(search: Search, names: NameTracer): Promise<Hop[] |
   if (node !== undefined)
     return traceAddresses(search, [], selectPerFamily(origin, [node.private_ip, ...node.addresses]));
   const tasks = await search.listTasks();
-  const named = tasks.filter((task) => isNamed(task, host));
+  const named = prefer(
+    tasks.filter((task) => isNamed(task, host)),
+    isReachable,
+  );
   if (named.length === 0) return undefined;
   const text = `${host} is ${named.length === 1 ? "a task" : `${named.length} tasks`} in this cluster`;
   const targets = named.flatMap((task) => buildTaskTargets(search, task, tasks));
@@ -208,7 +212,10 @@ function buildTaskTargets(search: Search, task: TaskEntry, tasks: readonly TaskE
 
 function buildAddressTarget(search: Search, ip: Ip, all: readonly TaskEntry[]): Target {
   const address = formatIp(ip);
-  const tasks = all.filter(({ addresses }) => addresses.some((each) => each.address === address));
+  const tasks = prefer(
+    all.filter(({ addresses }) => addresses.some((each) => each.address === address)),
+    isReachable,
+  );
   const hosted = all.filter(({ agent, state }) => state === "running" && agent.addresses.includes(address));
   const own = tasks.flatMap(({ ports }) => ports.map(({ protocol, container }) => ({ protocol, port: container })));
   const published = hosted.flatMap(({ ports }) => ports.map(({ protocol, host }) => ({ protocol, port: host })));

@@ -78,7 +78,7 @@ export async function traceVipBackends(
 ): Promise<Hop[]> {
   if (isRuledOut(hops)) return [...hops];
   const probed = await probeServices(context, origin, services, requestsRoot);
-  // The backends of an unreachable node still work if only its agent is down.
+  // Backends that count as unreachable can still work, for example if a firewall drops only the agent's probes.
   const works = probed.every(({ ok }) => ok) && probed.some(({ verified }) => verified);
   return [...hops.map((hop) => (hop.ok || !works ? hop : asWarning(hop))), ...probed];
 }

@@ -1,4 +1,5 @@
 import { FAMILIES, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 
 // The nftables table that counts traffic. It only observes: no rule drops or changes a packet.
 
@@ -140,7 +141,10 @@ function buildChains(vxlanPort: number, countsBytes: boolean): Record<string, re
       ...FAMILIES.map((family) => `ct original ${HEADER[family]} saddr @host${family} goto from_host`),
       "accept",
     ],
-    from_host: PROTOCOLS.map((protocol) => `meta l4proto ${protocol} ct original proto-dst @agent_ports accept`),
+    from_host: [
+      ...PROTOCOLS.map((protocol) => `meta l4proto ${protocol} ct original proto-dst @agent_ports accept`),
+      `meta l4proto tcp ct original proto-src ${PROBE_PORTS.task.min}-${PROBE_PORTS.task.max} accept`,
+    ],
     ...Object.fromEntries(KINDS.map((kind, index) => [kind, buildCountRules(index)])),
   };
 }

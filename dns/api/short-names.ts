@@ -3,6 +3,7 @@ import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import { listOverlayAssignments } from "../../cluster/allocation/overlay-entries.ts";
 import type { EndpointLink } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { NetError } from "../../lib/error.ts";
 import { type Attachment, listAttachments, type Scope, ShortNames } from "../short-names.ts";
@@ -17,7 +18,7 @@ export interface ShortNameEntry {
   /** ID of the container's node. `nodeName` falls back to this ID. */
   readonly node: string;
   readonly nodeName: string;
-  /** True if the node's agent is unreachable. The entry then shows the container's last known state. */
+  /** True if the container is unreachable. Its names then resolve only if no reachable container has them. */
   readonly stale: boolean;
   readonly addresses: readonly string[];
   /** The names that resolve to the container besides its own name. */
@@ -34,15 +35,10 @@ export interface ShortNamePage {
 }
 
 /** All attachments by page key, sorted. */
-const indexByKey = memoByObject((live: Snapshot["endpoints"]) =>
-  memoByObject((lost: Snapshot["lostEndpoints"]): ReadonlyMap<string, Attachment> => {
-    const attachments = [
-      ...[...live.values()].flatMap((fact) => listAttachments(fact, "endpoints")),
-      ...[...lost.values()].flatMap((fact) => listAttachments(fact, "lostEndpoints")),
-    ];
-    return new Map(attachments.map((each) => [pageKey(each), each] as const).sort(([a], [b]) => (a < b ? -1 : 1)));
-  }),
-);
+const indexByKey = memoByObject((endpoints: Snapshot["endpoints"]): ReadonlyMap<string, Attachment> => {
+  const attachments = [...endpoints.values()].flatMap(listAttachments);
+  return new Map(attachments.map((each) => [pageKey(each), each] as const).sort(([a], [b]) => (a < b ? -1 : 1)));
+});
 
 /**
  * Lists the containers that have short names, sorted by network and container name. With the parameter `name`, lists
@@ -51,7 +47,7 @@ const indexByKey = memoByObject((live: Snapshot["endpoints"]) =>
 export function buildShortNamePage(state: Pick<ApiState, "facts" | "self">, query: URLSearchParams): ShortNamePage {
   const { network, name, limit, after } = readQuery(query, ["network", "name", "limit", "after"]);
   const snapshot = state.facts();
-  const all = indexByKey(snapshot.endpoints)(snapshot.lostEndpoints);
+  const all = indexByKey(snapshot.endpoints);
   const overlays = listOverlays(snapshot, state.self.id);
   const networks = new Set([...overlays.keys(), ...all.values().map((each) => each.network.overlay)]);
   if (network !== undefined && !networks.has(network)) throw unknownNetworkError(network);
@@ -84,7 +80,8 @@ function pageKey({ node, endpoint, network }: Attachment): string {
   return [network.overlay, endpoint.name.slice(0, 253), node, endpoint.id, network.addresses[0]].join(" ");
 }
 
-function toEntry({ node, endpoint, network, isStale }: Attachment, { nodes }: Snapshot): ShortNameEntry {
+function toEntry(attachment: Attachment, { nodes }: Snapshot): ShortNameEntry {
+  const { node, endpoint, network } = attachment;
   const { overlay, addresses, aliases, links = [] } = network;
   const nodeName = nodes.get(node)?.fact.body.name ?? node;
   const { name: container, id } = endpoint;
@@ -95,7 +92,7 @@ function toEntry({ node, endpoint, network, isStale }: Attachment, { nodes }: Sn
     id,
     node,
     nodeName,
-    stale: isStale,
+    stale: !isReachable(attachment),
     addresses,
     aliases,
     links,

@@ -3,9 +3,10 @@ import { overlayName } from "../fields.ts";
 import { type Identity, identityShape } from "../identity.ts";
 import type { FactHead, KindDefinition } from "../kind.ts";
 import { LIMIT } from "../limit.ts";
+import { type Flagged, markUnreachable } from "../reachable.ts";
 
 /** A running container's names and addresses on overlays. Key: `<owner>~<id>`. Owner: the container's node. */
-export interface EndpointFact extends FactHead {
+export interface EndpointFact extends FactHead, Flagged {
   readonly kind: "endpoint";
   readonly body: Endpoint;
 }
@@ -65,5 +66,8 @@ export const endpoints: KindDefinition<EndpointFact> = {
     identity: maybe(identityShape),
   }),
   keyOf: ({ id }, owner) => `${owner}~${id}`,
-  choose: ([fact], { isCurrent }) => (fact !== undefined && isCurrent(fact.owner) ? fact : undefined),
+  choose([fact], { hasLeft, hostOf, probeResultOf }) {
+    if (fact === undefined || hasLeft(fact.owner)) return undefined;
+    return (probeResultOf(fact) ?? hostOf(fact.owner) === "serving") ? fact : markUnreachable(fact);
+  },
 };

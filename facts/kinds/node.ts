@@ -52,6 +52,8 @@ export interface NodeBody extends NodeMetadata {
   readonly policy?: Enforcement;
   /** Absent in older releases. */
   readonly reserved?: NodeReserved;
+  /** IDs of a few live nodes whose tunnel has just stopped answering this node. Other nodes then probe them at once. */
+  readonly silentPeers?: readonly string[];
   /** The data for which this node is authoritative. The name is part of the released format. */
   readonly speaks: NodeAuthority;
   /** Problems that affect other nodes, most severe first. Absent if none. The name is part of the released format. */
@@ -264,6 +266,7 @@ const nodeBody = object<NodeBody>({
       ),
     }),
   ),
+  silentPeers: maybe(textSet(label, LIMIT.silentPeers)),
   speaks: object<NodeAuthority>({
     agents: textSet(label, LIMIT.agents),
     masterSince: maybe(natural),

@@ -1,4 +1,5 @@
 import type { FeatureFindings } from "../../agent/feature.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import { OVERLAY_STATE } from "../../overlay/agent/state.ts";
 import type { VipState } from "../report.ts";
 import type { VipRow } from "../row.ts";
@@ -49,7 +50,7 @@ function* findIdleVips(rows: Iterable<VipRow>): Generator<IdleVip> {
       unhealthy: count(({ drain }) => drain?.cause === "unhealthy"),
       drained: count(({ drain }) => drain?.cause === "drained"),
       stopping: count(({ drain }) => drain?.cause === "killing"),
-      lost: count((member) => member.lost),
+      lost: count(({ fact }) => !isReachable(fact)),
       ...(keptNodes.size > 0 && { keptNodes: [...keptNodes] }),
     };
   }

@@ -54,7 +54,7 @@ export const VIP_METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_l4lb_unreachable_nodes",
     "Number of unreachable nodes, which are excluded from load balancing.",
-    ({ state }) => [...state.facts().nodes.values()].filter(({ liveness }) => liveness === "unreachable").length,
+    ({ state }) => [...state.facts().nodes.values()].filter(({ host }) => host !== "serving").length,
   ),
   gauge(
     "dcos_net_l4lb_local_backends",

@@ -88,7 +88,7 @@ export function buildVipTrace(state: ApiState, query: VipTraceQuery): VipTrace {
   const vips = requireVips(VIP_STATE.read(state));
   const snapshot = state.facts();
   return vips.trace(query, {
-    tasks: [...snapshot.tasks.values(), ...snapshot.lostTasks.values()],
+    tasks: [...snapshot.tasks.values()],
     nodeOf: (id) => snapshot.nodes.get(id),
     hasDns: DNS_STATE.read(state) !== undefined,
     suggest: (word, among) => findClosestMatch(word, among),

@@ -1,6 +1,7 @@
 import { ERROR_CAUSES } from "../../agent/http/error-cause.ts";
 import { HttpError } from "../../agent/http/http-error.ts";
 import { readChoice, readQuery } from "../../agent/http/query.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import { formatIp } from "../../lib/address.ts";
 import { VIP_ZONE } from "../../lib/dcos-names.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
@@ -150,7 +151,8 @@ function toBackendEntry(
 }
 
 /** Converts a backend task to its API form. `now` is Unix time in milliseconds. */
-export function toVipTaskEntry({ fact: { body, owner, observedAt }, lost, drain }: Member, now: number): VipTaskEntry {
+export function toVipTaskEntry({ fact, drain }: Member, now: number): VipTaskEntry {
+  const { body, owner, observedAt } = fact;
   const ageOf = (since: number): number => Math.max(0, Math.round((now - since) / 1000));
   return {
     task: body.id,
@@ -159,7 +161,7 @@ export function toVipTaskEntry({ fact: { body, owner, observedAt }, lost, drain 
     age: ageOf(observedAt),
     state: body.state,
     health: body.health,
-    lost,
+    lost: !isReachable(fact),
     ...(drain && { drain: { cause: drain.cause, age: ageOf(drain.since), isOver: drain.isOver } }),
   };
 }

@@ -1,5 +1,6 @@
 import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { type Binding, describeBinding, excludes, formatClaimants, formatFrameworks } from "../../lib/bindings.ts";
 import { ShapeError } from "../../lib/shape.ts";
@@ -22,21 +23,16 @@ interface Members {
   readonly backend: Backend;
   readonly services: readonly Matcher[];
   readonly tasks: Map<string, readonly Server[]>;
-  /** The servers of tasks on unreachable nodes. */
-  readonly lostTasks: Map<string, readonly Server[]>;
   /** The matching tasks that the binding excludes. */
   readonly refused: Map<string, TaskFact>;
 }
-
-type TaskTable = "tasks" | "lostTasks";
-const TASK_TABLES: readonly TaskTable[] = ["tasks", "lostTasks"];
 
 /** Maintains the pool for one definition. A task update takes time proportional to the number of services. */
 export class DocumentTable {
   readonly #options: DocumentTableOptions;
   readonly #document: PoolDocument;
   readonly #drainRequests = new DrainIndex();
-  readonly #facts = { tasks: new Map<string, TaskFact>(), lostTasks: new Map<string, TaskFact>() };
+  readonly #facts = new Map<string, TaskFact>();
   #compiled: CompiledPool;
   #members = new Map<string, Members>();
 
@@ -52,19 +48,17 @@ export class DocumentTable {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => Array.from(map, ([key, value]) => ({ key, value }));
     this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
-    for (const table of TASK_TABLES) for (const [key, fact] of snapshot[table]) this.#facts[table].set(key, fact);
+    for (const [key, fact] of snapshot.tasks) this.#facts.set(key, fact);
     this.#rebuild();
   }
 
   /** Applies a delta and returns the backends whose servers changed. */
   change(delta: ViewDelta): ReadonlySet<string> {
     const touched = new Set<string>();
-    for (const table of TASK_TABLES) {
-      const { removed, changed, added } = delta[table];
-      for (const { key } of removed) this.#updateTask(table, key, undefined, touched);
-      for (const { key, after } of changed) this.#updateTask(table, key, after, touched);
-      for (const { key, value } of added) this.#updateTask(table, key, value, touched);
-    }
+    const { removed, changed, added } = delta.tasks;
+    for (const { key } of removed) this.#updateTask(key, undefined, touched);
+    for (const { key, after } of changed) this.#updateTask(key, after, touched);
+    for (const { key, value } of added) this.#updateTask(key, value, touched);
     if (this.#drainRequests.change(delta.drains, delta.nodes)) this.#updateAllTasks(touched);
     return touched;
   }
@@ -104,7 +98,7 @@ export class DocumentTable {
   *sharedServices(): Generator<string> {
     if (this.#options.binding?.() !== undefined) return;
     for (const [name, { services, tasks }] of this.#members) {
-      const facts = [...tasks.keys()].flatMap((key) => this.#facts.tasks.get(key) ?? []);
+      const facts = [...tasks.keys()].flatMap((key) => this.#facts.get(key) ?? []);
       if (facts.every(({ body }) => body.framework.name === facts[0]?.body.framework.name)) continue;
       for (const { serversOf } of services) {
         const matching = facts.filter((fact) => serversOf(fact, false).length > 0);
@@ -145,10 +139,10 @@ export class DocumentTable {
   backend(name: string): Backend | undefined {
     const members = this.#members.get(name);
     if (members === undefined) return undefined;
-    const { backend, tasks, lostTasks } = members;
-    // The tasks of unreachable nodes are the last resort, also while all other tasks start or stop.
-    const isServed = tasks.values().some((servers) => servers.some(({ weight }) => weight > 0));
-    const known = [...tasks, ...(isServed ? [] : lostTasks)];
+    const { backend, tasks } = members;
+    const reachable = [...tasks].filter(([key]) => isReachable(this.#facts.get(key) ?? {}));
+    // Unreachable tasks are the last resort, also while all other tasks start or stop.
+    const known = reachable.some(([, servers]) => servers.some(({ weight }) => weight > 0)) ? reachable : [...tasks];
     const all = known.sort(([a], [b]) => (a < b ? -1 : 1)).flatMap(([, servers]) => servers);
     // If an active and a draining server share an endpoint, the active server is used.
     const ordered = all.sort((a, b) => (a.weight > 0 ? 1 : 0) - (b.weight > 0 ? 1 : 0));
@@ -157,28 +151,24 @@ export class DocumentTable {
 
   #rebuild(): void {
     this.#members = new Map(
-      this.#compiled.backends.map((each) => [
-        each.backend.name,
-        { ...each, tasks: new Map(), lostTasks: new Map(), refused: new Map() },
-      ]),
+      this.#compiled.backends.map((each) => [each.backend.name, { ...each, tasks: new Map(), refused: new Map() }]),
     );
     this.#updateAllTasks(new Set());
   }
 
   #updateAllTasks(touched: Set<string>): void {
-    for (const table of TASK_TABLES)
-      for (const [key, fact] of this.#facts[table]) this.#updateTask(table, key, fact, touched);
+    for (const [key, fact] of this.#facts) this.#updateTask(key, fact, touched);
   }
 
-  #updateTask(table: TaskTable, key: string, fact: TaskFact | undefined, touched: Set<string>): void {
-    if (fact === undefined) this.#facts[table].delete(key);
-    else this.#facts[table].set(key, fact);
-    for (const [name, { services, [table]: tasks, refused }] of this.#members) {
+  #updateTask(key: string, fact: TaskFact | undefined, touched: Set<string>): void {
+    if (fact === undefined) this.#facts.delete(key);
+    else this.#facts.set(key, fact);
+    for (const [name, { services, tasks, refused }] of this.#members) {
       const matched = fact === undefined ? [] : this.#buildServers(key, fact, services);
       const isRefused =
         fact !== undefined && matched.length > 0 && excludes(this.#options.binding?.(), fact.body.framework.name);
-      if (isRefused) refused.set(`${table} ${key}`, fact);
-      else if (refused.size > 0) refused.delete(`${table} ${key}`);
+      if (isRefused) refused.set(key, fact);
+      else if (refused.size > 0) refused.delete(key);
       const servers = isRefused ? [] : matched;
       if (servers.length === 0 && !tasks.has(key)) continue;
       if (servers.length === 0) tasks.delete(key);

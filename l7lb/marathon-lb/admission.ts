@@ -1,4 +1,5 @@
 import type { TaskFact } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Task } from "../../facts/task.ts";
 import type { DefinedCheck, Definition, TaskVerdict } from "./application.ts";
 import { findVerdict } from "./verdicts.ts";
@@ -18,8 +19,6 @@ export interface Candidate {
   readonly fact: TaskFact;
   /** The definition of the task's own application. */
   readonly definition: Definition | undefined;
-  /** True if the task's node is unreachable. */
-  readonly isLost: boolean;
   /** The reason why the task is drained, if it is. */
   readonly drain: string | undefined;
 }
@@ -67,26 +66,30 @@ export function admitTasks(
 
 /** Returns true if a task is known to be healthy and ready, so that it can replace another task. */
 export function isProven(candidate: Candidate, policy: AdmissionPolicy): boolean {
-  const { fact, definition, isLost, drain } = candidate;
+  const { fact, definition, drain } = candidate;
   const verdict = findVerdict(definition, fact.body.id);
-  if (isLost || drain !== undefined || isStopping(fact.body, verdict) || fact.body.health === "unhealthy") return false;
-  if (policy.isStandalone && verdict?.state === "unreachable") return false;
+  if (drain !== undefined || isStopping(fact.body, verdict) || fact.body.health === "unhealthy") return false;
+  if (isUnreachable(fact, verdict, policy)) return false;
   const health = findHealth(fact.body, definition, verdict);
   const isReady = verdict === undefined ? definition?.hasReadinessCheck !== true : verdict.readiness === "ready";
   return isReady && (health === "healthy" || health === "unchecked");
 }
 
 function judge(candidate: Candidate, situation: Situation): Judgment {
-  const { fact, definition, isLost, drain } = candidate;
+  const { fact, definition, drain } = candidate;
   const verdict = findVerdict(definition, fact.body.id);
   const checkId = verdict?.checkId ?? definition?.checkId;
   const skipsCheck = checkId !== undefined && situation.checkId !== undefined && checkId !== situation.checkId;
   if (isStopping(fact.body, verdict)) return { reason: "stopping", skipsCheck };
   if (drain !== undefined) return { reason: drain, skipsCheck };
   const judgment = { ...judgeResults(candidate, verdict, situation, skipsCheck), skipsCheck };
-  // An agent on the task's node knows more than Marathon does.
-  if (!isLost && !(situation.isStandalone && verdict?.state === "unreachable")) return judgment;
+  if (!isUnreachable(fact, verdict, situation)) return judgment;
   return { reason: "node unreachable", skipsCheck, rank: judgment.reason === undefined ? RANK.lost : undefined };
+}
+
+/** Marathon's verdict counts only without a cluster, because the nodes' probes know more than Marathon does. */
+function isUnreachable(fact: TaskFact, verdict: TaskVerdict | undefined, { isStandalone }: AdmissionPolicy): boolean {
+  return !isReachable(fact) || (isStandalone && verdict?.state === "unreachable");
 }
 
 function judgeResults(

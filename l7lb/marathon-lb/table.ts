@@ -47,8 +47,6 @@ type Configuration = Pick<ApplicationState, "labels" | "definition">;
 /** The unit of load balancing: one application, one container of a pod, or a whole deployment group. */
 interface Unit {
   readonly tasks: Map<string, TaskFact>;
-  /** Tasks on unreachable nodes. */
-  readonly lost: Map<string, TaskFact>;
   built: Services;
   /** The pod whose name the unit's backends use. */
   readonly pod: string | undefined;
@@ -77,26 +75,20 @@ export class LabelTable {
   }
 
   /** Loads the initial snapshot. */
-  begin({ tasks, lostTasks, drains, nodes }: Snapshot): void {
+  begin({ tasks, drains, nodes }: Snapshot): void {
     const none = { changed: [], removed: [] };
     const added = <T>(map: Iterable<readonly [string, T]>) => [...map].map(([key, value]) => ({ key, value }));
     this.#drainRequests.change({ ...none, added: added(drains) }, { ...none, added: added(nodes) });
-    for (const [key, fact] of lostTasks) this.#addTask(key, fact, true);
-    for (const [key, fact] of tasks) this.#addTask(key, fact, false);
+    for (const [key, fact] of tasks) this.#addTask(key, fact);
     this.#rebuild(this.#units.keys());
   }
 
-  change({ tasks, lostTasks, drains, nodes }: ViewDelta): TableChange {
+  change({ tasks, drains, nodes }: ViewDelta): TableChange {
     const touched = new Set<string>();
     const touch = (unit: string | undefined): void => void (unit !== undefined && touched.add(unit));
-    for (const [changes, lost] of [[lostTasks, true] as const, [tasks, false] as const]) {
-      for (const { key } of changes.removed) touch(this.#removeTask(key, lost));
-      for (const { key, after } of changes.changed) {
-        touch(this.#removeTask(key, lost));
-        touch(this.#addTask(key, after, lost));
-      }
-      for (const { key, value } of changes.added) touch(this.#addTask(key, value, lost));
-    }
+    for (const { key } of [...tasks.removed, ...tasks.changed]) touch(this.#removeTask(key));
+    for (const { key, after } of tasks.changed) touch(this.#addTask(key, after));
+    for (const { key, value } of tasks.added) touch(this.#addTask(key, value));
     if (this.#drainRequests.change(drains, nodes)) for (const unit of this.#units.keys()) touched.add(unit);
     return this.#rebuild(touched);
   }
@@ -104,8 +96,8 @@ export class LabelTable {
   /** Rebuilds the services of the applications with these IDs or, by default, all services and the shared ports. */
   refresh(ids?: ReadonlySet<string>): TableChange {
     if (ids === undefined) this.#assembled = undefined;
-    const isAffected = ({ tasks, lost }: Unit): boolean =>
-      ids === undefined || [...tasks.values(), ...lost.values()].some(({ body }) => ids.has(applicationOf(body).id));
+    const isAffected = ({ tasks }: Unit): boolean =>
+      ids === undefined || tasks.values().some(({ body }) => ids.has(applicationOf(body).id));
     return this.#rebuild([...this.#units].flatMap(([name, unit]) => (isAffected(unit) ? [name] : [])));
   }
 
@@ -157,22 +149,17 @@ export class LabelTable {
     yield* this.assembled().problems;
   }
 
-  #addTask(key: string, fact: TaskFact, lost: boolean): string | undefined {
+  #addTask(key: string, fact: TaskFact): string | undefined {
     const { l7, state } = fact.body;
     // Unlabeled tasks are served only if the load balancer serves all groups.
     if (l7 === undefined && !this.#options.groups.includes("*")) return undefined;
     if (state !== "running" && state !== "killing") return undefined;
     const { framework, id, pod } = resolveBalancedApplication(fact);
     const name = `${framework}\n${id}`;
-    const unit = this.#units.get(name) ?? {
-      tasks: new Map(),
-      lost: new Map(),
-      built: NO_SERVICES,
-      pod: this.#claimName(pod),
-    };
-    (lost ? unit.lost : unit.tasks).set(key, fact);
+    const unit = this.#units.get(name) ?? { tasks: new Map(), built: NO_SERVICES, pod: this.#claimName(pod) };
+    unit.tasks.set(key, fact);
     this.#units.set(name, unit);
-    this.#unitByTask.set(`${lost} ${key}`, name);
+    this.#unitByTask.set(key, name);
     return name;
   }
 
@@ -187,12 +174,12 @@ export class LabelTable {
     if (pod !== undefined) this.#namedPods.delete(pod);
   }
 
-  #removeTask(key: string, lost: boolean): string | undefined {
-    const name = this.#unitByTask.get(`${lost} ${key}`);
+  #removeTask(key: string): string | undefined {
+    const name = this.#unitByTask.get(key);
     const unit = name === undefined ? undefined : this.#units.get(name);
     if (unit === undefined) return undefined;
-    (lost ? unit.lost : unit.tasks).delete(key);
-    this.#unitByTask.delete(`${lost} ${key}`);
+    unit.tasks.delete(key);
+    this.#unitByTask.delete(key);
     return name;
   }
 
@@ -209,7 +196,7 @@ export class LabelTable {
       pool ||= !Bun.deepEquals(stripServers(before), stripServers(unit.built));
       if (pool) this.#assembled = undefined;
       else for (const service of unit.built.services) this.#updateServers(service);
-      if (unit.tasks.size + unit.lost.size === 0) this.#removeUnit(name, unit);
+      if (unit.tasks.size === 0) this.#removeUnit(name, unit);
     }
     return { backends, pool };
   }
@@ -237,7 +224,7 @@ export class LabelTable {
   #buildUnit(unit: Unit, context: UnitContext): Services {
     let state: ApplicationState | undefined;
     try {
-      state = buildUnitState(unit, context);
+      state = buildUnitState(unit.tasks, context);
       if (state === undefined) return NO_SERVICES;
       if (unit.pod !== undefined) state = { ...state, backendId: unit.pod };
       const built = buildServices(state, this.#options);

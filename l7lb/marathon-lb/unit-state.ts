@@ -1,4 +1,5 @@
 import type { TaskFact } from "../../facts/fact.ts";
+import { isReachable, prefer } from "../../facts/reachable.ts";
 import { type AdmissionPolicy, admitTasks, type Candidate, isProven } from "./admission.ts";
 import { type Application, applicationOf, type Definition, estimateStartTime, podContainerOf } from "./application.ts";
 import { mergeColors } from "./blue-green.ts";
@@ -7,11 +8,7 @@ import type { Instance } from "./servers.ts";
 import type { ApplicationState } from "./service.ts";
 
 /** The tasks of one application, deployment group or pod container, by task key. */
-export interface UnitTasks {
-  readonly tasks: ReadonlyMap<string, TaskFact>;
-  /** Tasks on unreachable nodes. */
-  readonly lost: ReadonlyMap<string, TaskFact>;
-}
+export type UnitTasks = ReadonlyMap<string, TaskFact>;
 
 export interface UnitContext extends AdmissionPolicy {
   /** This node's addresses in canonical form. */
@@ -21,9 +18,9 @@ export interface UnitContext extends AdmissionPolicy {
 }
 
 /** Returns a unit's effective labels and the admission of its tasks, or undefined if the unit has no tasks. */
-export function buildUnitState({ tasks, lost }: UnitTasks, context: UnitContext): ApplicationState | undefined {
-  const [reachable, unreachable] = [listCandidates(tasks, false, context), listCandidates(lost, true, context)];
-  const current = reachable.length > 0 ? reachable : unreachable;
+export function buildUnitState(tasks: UnitTasks, context: UnitContext): ApplicationState | undefined {
+  const all = listCandidates(tasks, context);
+  const current = prefer(all, ({ fact }) => isReachable(fact));
   const [color, ...others] = [...Map.groupBy(current, ({ fact }) => applicationOf(fact.body).id).values()].map(
     (members) => {
       const definition = members[0]?.definition;
@@ -34,14 +31,14 @@ export function buildUnitState({ tasks, lost }: UnitTasks, context: UnitContext)
   const [first] = current;
   if (color === undefined || first === undefined) return undefined;
   const { labels, definition, drained } = mergeColors([color, ...others], (task) => isProven(task, context));
-  const candidates = [...reachable, ...unreachable].map((candidate) =>
+  const candidates = all.map((candidate) =>
     drained.has(candidate) ? { ...candidate, drain: "replaced in a blue-green deployment" } : candidate,
   );
   const admissions = admitTasks(candidates, definition?.checkId, context);
-  const instances = candidates.flatMap(({ fact, isLost }, index): Instance[] => {
+  const instances = candidates.flatMap(({ fact }, index): Instance[] => {
     const admission = admissions[index];
-    // Lost tasks stay in the view until their node is forgotten, so list them only if they matter.
-    if (isLost && reachable.length > 0 && admission?.reason !== undefined) return [];
+    // Unreachable tasks stay in the view until their node is forgotten, so list them only if they matter.
+    if (!isReachable(fact) && isReachable(first.fact) && admission?.reason !== undefined) return [];
     const isOwn = fact.body.agent.addresses.some((address) => context.addresses.includes(address));
     return [{ ...admission, fact, isOwn }];
   });
@@ -58,12 +55,12 @@ export function resolveBalancedApplication({ body }: TaskFact): Application {
   return container === undefined ? { framework, id } : { framework, id: `${id}/${container}`, pod: id };
 }
 
-function listCandidates(facts: ReadonlyMap<string, TaskFact>, isLost: boolean, context: UnitContext): Candidate[] {
+function listCandidates(facts: UnitTasks, context: UnitContext): Candidate[] {
   return [...facts]
     .sort(([a], [b]) => (a < b ? -1 : 1))
     .map(([key, fact]) => {
       const definition = context.definitionOf(applicationOf(fact.body));
-      return { fact, definition, isLost, drain: context.isDrained(key, fact) ? "drained" : undefined };
+      return { fact, definition, drain: context.isDrained(key, fact) ? "drained" : undefined };
     });
 }
 

@@ -119,7 +119,7 @@ export class Attachments {
       if (!ids.has(container) && !tasks.has(key)) this.#owners.delete(key);
     for (const { id, addresses } of containers) {
       const holder = addresses.map((address) => index.at(address)).find((each) => each?.kind === "task");
-      const fact = holder && tasks.get(containerKeyOf(holder));
+      const fact = holder && facts.view.isCurrent(holder.node) ? tasks.get(containerKeyOf(holder)) : undefined;
       // The next container at the address of a task that is still published must not inherit its identity.
       if (!holder || fact?.body.at === undefined || (this.#owners.get(fact.key)?.container ?? id) !== id) continue;
       const identity = extractIdentity(Object.entries(holder.labels), holder.groups);
@@ -128,10 +128,12 @@ export class Attachments {
     }
   }
 
+  /** A local container must not inherit the identity that an absent node has last reported for the address. */
   #lacksIdentity({ addresses }: LocalContainer): boolean {
+    const { index, facts } = this.#options;
     return addresses.some((address) => {
-      const holder = this.#options.index.at(address);
-      return holder === undefined || holder.kind === "attachment" || holder.isLost;
+      const holder = index.at(address);
+      return holder === undefined || holder.kind === "attachment" || !facts.view.isCurrent(holder.node);
     });
   }
 

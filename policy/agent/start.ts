@@ -149,6 +149,14 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     };
   }
 
+  /** Returns true if a policy may refuse or audit connections to a container address. */
+  restrictsIngress(address: string): boolean {
+    const { policies } = this.current();
+    const workload = this.workloads.current?.at(address);
+    const selecting = policies.filter(({ tasks }) => workload === undefined || selects(tasks, workload));
+    return selecting.some(({ ingress }) => ingress !== undefined);
+  }
+
   usesTable(): boolean {
     // The rules of the previous run must stay if the policies cannot be loaded.
     return this.#reconciler !== undefined || !this.#hasCheckedTable;

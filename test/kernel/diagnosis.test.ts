@@ -91,7 +91,7 @@ describe("kernel queries for diagnosis", () => {
   });
 
   it("matches the answers to small and MTU-sized SYN probes by source port", async () => {
-    const socket = kernel.enter(() => SynSocket.open(HERE));
+    const socket = kernel.enter(() => SynSocket.open(HERE, PROBE_PORTS.tunnel));
     try {
       const { min, max } = PROBE_PORTS.tunnel;
       expect(socket.send(THERE, min, 9, 1, 64)).to.equal(undefined);
@@ -99,9 +99,9 @@ describe("kernel queries for diagnosis", () => {
       const answers: ReturnType<SynSocket["receive"]> = [];
       const receive = async () => answers.push(...socket.receive());
       await eventually(HANG_MS, receive, (count) => count === 2);
-      expect(answers.map(({ from, sourcePort }) => [from, sourcePort])).to.have.deep.members([
-        [THERE, min],
-        [THERE, max],
+      expect(answers.map(({ from, sourcePort, isAccepted }) => [from, sourcePort, isAccepted])).to.have.deep.members([
+        [THERE, min, false],
+        [THERE, max, false],
       ]);
     } finally {
       socket.close();

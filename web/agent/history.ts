@@ -1,6 +1,7 @@
 import type { Finding } from "../../agent/health/finding.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { DrainFact, NodeFact, StatusFact, TaskFact } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { NodeView, Snapshot, ViewDelta } from "../../facts/view.ts";
 import { buildLink, findingKey } from "../api/link.ts";
 import type { Condition, EndedTask, HistoryEntry, HistoryMinute, HistoryView } from "../api/shape.ts";
@@ -134,20 +135,17 @@ export class History {
     return { last, minutes, entries: found.slice(0, limit), total: found.length, omitted };
   }
 
-  #recordTasks({ tasks, lostTasks }: ViewDelta, snapshot: Snapshot): void {
-    const lost = new Set(lostTasks.added.map(({ key }) => key));
-    const recovered = new Set(lostTasks.removed.map(({ key }) => key));
-    for (const { key, value } of tasks.added)
-      this.#record("routine", "ok", () =>
-        taskChange(value, recovered.has(key) ? "reachable again" : "started", snapshot),
-      );
-    for (const { key, value } of tasks.removed) {
-      if (lost.has(key)) this.#record("routine", "unknown", () => taskChange(value, "unreachable", snapshot));
-      else this.#recordEnd(value, snapshot);
-    }
+  #recordTasks({ tasks }: ViewDelta, snapshot: Snapshot): void {
+    for (const { value } of tasks.added)
+      if (isReachable(value)) this.#record("routine", "ok", () => taskChange(value, "started", snapshot));
+    for (const { value } of tasks.removed) this.#recordEnd(value, snapshot);
     for (const { before, after } of tasks.changed) {
       const [previous, current] = [before.body, after.body];
-      if (current.health !== previous.health && current.health === "unhealthy")
+      if (isReachable(before) && !isReachable(after))
+        this.#record("routine", "unknown", () => taskChange(after, "unreachable", snapshot));
+      else if (isReachable(after) && !isReachable(before))
+        this.#record("routine", "ok", () => taskChange(after, "reachable again", snapshot));
+      else if (current.health !== previous.health && current.health === "unhealthy")
         this.#record("notable", "failing", () => taskChange(after, "unhealthy", snapshot));
       else if (current.health !== previous.health && previous.health === "unhealthy")
         this.#record("notable", "ok", () => taskChange(after, "healthy again", snapshot));

@@ -3,6 +3,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import { buildQueryBody, readType, requireDns } from "../../dns/api/dns.ts";
 import type { Name } from "../../dns/name.ts";
 import type { DnsState } from "../../dns/report.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import { dcosLabel } from "../../lib/dcos-label.ts";
 import { findClosestMatch } from "../../lib/nearest.ts";
 import { forEachSliced } from "../../lib/time-slice.ts";
@@ -59,11 +60,11 @@ function isClose(a: Name, b: Name): boolean {
 function listAbsentTasks(state: ApiState, name: Name): Link[] {
   const [label] = name.split(".");
   const links: Link[] = [];
-  for (const { fact, lost, condition } of getTaskIndex(state).sorted) {
+  for (const { fact, condition } of getTaskIndex(state).sorted) {
     if (condition === "ok") break;
     const { name: task, state: status } = fact.body;
-    if (dcosLabel(task) !== label || (status === "running" && !lost)) continue;
-    const text = `Task ${task} ${lost ? "is on an unreachable node" : "is not running"}`;
+    if (dcosLabel(task) !== label || (status === "running" && isReachable(fact))) continue;
+    const text = `Task ${task} ${status === "running" ? "is unreachable" : "is not running"}`;
     links.push({ text, link: buildLink("tasks", fact.key) });
   }
   const ended = HISTORY_STATE.get(state).endedTasks();

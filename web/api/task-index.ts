@@ -1,5 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { TaskFact } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Task } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import { compareText } from "../../lib/compare-text.ts";
@@ -9,8 +10,6 @@ import type { Condition } from "./shape.ts";
 /** A task with the fields needed for sorting and filtering. */
 export interface IndexedTask {
   readonly fact: TaskFact;
-  /** True if the task's node is unreachable. */
-  readonly lost: boolean;
   readonly condition: Condition;
   /** Identifies the task's node by node ID, Mesos agent ID or address. */
   readonly nodeKey: string;
@@ -29,7 +28,7 @@ export class TaskIndex {
   readonly #byKey = new Map<string, IndexedTask>();
   readonly #countByNode = new Map<string, number>();
   readonly #countByNetwork = new Map<string, number>();
-  #snapshot: Pick<Snapshot, "tasks" | "lostTasks"> | undefined;
+  #tasks: Snapshot["tasks"] | undefined;
   #ranges = "";
   /** Tasks in the same networks share one list. */
   readonly #networkLists = new Map<string, readonly string[]>();
@@ -39,13 +38,10 @@ export class TaskIndex {
       .map(({ name, any }) => `${name} ${any.range?.subnet} ${any.range6?.subnet}`)
       .join();
     // Rebuild if the overlay ranges changed, because they determine each task's networks.
-    if (this.#snapshot === undefined || ranges !== this.#ranges) this.#rebuild(snapshot, ranges);
-    else {
-      for (const { key } of snapshot.tasks.since(this.#snapshot.tasks)) this.#updateTask(key, snapshot);
-      for (const { key } of snapshot.lostTasks.since(this.#snapshot.lostTasks)) this.#updateTask(key, snapshot);
-    }
-    // Keep only these two tables so that the rest of the snapshot can be garbage collected.
-    this.#snapshot = { tasks: snapshot.tasks, lostTasks: snapshot.lostTasks };
+    if (this.#tasks === undefined || ranges !== this.#ranges) this.#rebuild(snapshot, ranges);
+    else for (const { key } of snapshot.tasks.since(this.#tasks)) this.#updateTask(key, snapshot);
+    // Keep only this table so that the rest of the snapshot can be garbage collected.
+    this.#tasks = snapshot.tasks;
   }
 
   countOnNodes(nodeKeys: Iterable<string>): number {
@@ -61,32 +57,27 @@ export class TaskIndex {
   #rebuild(snapshot: Snapshot, ranges: string): void {
     this.#ranges = ranges;
     for (const map of [this.#byKey, this.#countByNode, this.#countByNetwork, this.#networkLists]) map.clear();
-    for (const [key, fact] of snapshot.tasks) this.#indexTask(key, fact, false, snapshot);
-    for (const [key, fact] of snapshot.lostTasks) this.#indexTask(key, fact, true, snapshot);
+    for (const [key, fact] of snapshot.tasks) this.#indexTask(key, fact, snapshot);
     this.sorted.splice(0, this.sorted.length, ...[...this.#byKey.values()].sort(compare));
   }
 
-  /**
-   * Looks up the task in both `tasks` and `lostTasks`. A task can move from one table to the other, and the removal and
-   * the addition can be processed in either order.
-   */
-  #updateTask(key: string, { tasks, lostTasks, ...others }: Snapshot): void {
+  #updateTask(key: string, snapshot: Snapshot): void {
     const before = this.#byKey.get(key);
     if (before !== undefined) {
       this.sorted.splice(this.#indexOf(before), 1);
       this.#byKey.delete(key);
       this.#count(before, -1);
     }
-    const fact = tasks.get(key) ?? lostTasks.get(key);
+    const fact = snapshot.tasks.get(key);
     if (fact === undefined) return;
-    const task = this.#indexTask(key, fact, !tasks.has(key), others);
+    const task = this.#indexTask(key, fact, snapshot);
     this.sorted.splice(this.#indexOf(task), 0, task);
   }
 
-  #indexTask(key: string, fact: TaskFact, lost: boolean, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
-    const condition = assessTask(fact.body, lost);
+  #indexTask(key: string, fact: TaskFact, snapshot: Pick<Snapshot, "assignments">): IndexedTask {
+    const condition = isReachable(fact) ? assessTask(fact.body) : "unknown";
     const networks = this.#shareList(networkNames(fact, snapshot));
-    const task = { fact, lost, condition, nodeKey: taskNodeKey(fact), networks };
+    const task = { fact, condition, nodeKey: taskNodeKey(fact), networks };
     this.#byKey.set(key, task);
     this.#count(task, 1);
     return task;
@@ -133,8 +124,7 @@ function compare(a: IndexedTask, b: IndexedTask): number {
   );
 }
 
-function assessTask({ health, state }: Task, lost: boolean): Condition {
-  if (lost) return "unknown";
+function assessTask({ health, state }: Task): Condition {
   if (health === "unhealthy") return "failing";
   return state === "running" ? "ok" : "degraded";
 }

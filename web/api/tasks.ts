@@ -2,6 +2,7 @@ import { memoByObject } from "../../agent/http/page.ts";
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
 import type { DrainFact } from "../../facts/fact.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import type { Task, TaskPort } from "../../facts/task.ts";
 import type { Snapshot } from "../../facts/view.ts";
 import type { Rows, TaskRow } from "./shape.ts";
@@ -21,8 +22,8 @@ export function listTasks(state: ApiState, verdicts: Verdicts): readonly Indexed
   return assessed.sort((a, b) => SORT_RANK[a.condition] - SORT_RANK[b.condition]);
 }
 
-export function assessIndexedTask({ fact, lost }: IndexedTask, verdicts: Verdicts): Assessment {
-  if (lost) return { ...verdicts.assessLostTask(fact), condition: "unknown" };
+export function assessIndexedTask({ fact }: IndexedTask, verdicts: Verdicts): Assessment {
+  if (!isReachable(fact)) return { ...verdicts.assessUnreachableTask(fact), condition: "unknown" };
   return combine(assessReportedState(fact.body), verdicts.assessTask(fact));
 }
 

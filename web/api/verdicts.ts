@@ -131,9 +131,13 @@ export class Verdicts {
     return own === OK ? path : combine(path, own);
   }
 
-  assessLostTask(fact: TaskFact): Assessment {
-    const findings = this.about("node", findTaskNode(fact, this.#nodes));
-    return { condition: "failing", state: "node unreachable", findings };
+  assessUnreachableTask(fact: TaskFact): Assessment {
+    const id = findTaskNode(fact, this.#nodes);
+    const node = this.#nodes.get(id);
+    const path = node?.liveness === "alive" ? this.assessPath(id) : OK;
+    if (path.condition === "failing") return path;
+    const state = node?.host === "serving" ? "no answer" : "node unreachable";
+    return { condition: "failing", state, findings: this.about("node", id) };
   }
 
   #assessTaskFindings(fact: TaskFact): Assessment {

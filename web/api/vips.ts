@@ -1,5 +1,6 @@
 import { readQuery } from "../../agent/http/query.ts";
 import type { ApiState } from "../../agent/http/state.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { VIP_STATE } from "../../l4lb/agent/state.ts";
 import { buildVipTraceBody } from "../../l4lb/api/vip-trace.ts";
@@ -164,8 +165,8 @@ function toVipRow(vip: ListedVip, verdicts: Verdicts, counters: CounterLookup): 
 
 function assessEndpoint({ members: [member], weight }: VipBackend, verdicts: Verdicts): Assessment {
   if (member === undefined) return assessAs("unknown", "unknown");
-  const { fact, lost, drain } = member;
-  if (lost) return verdicts.assessLostTask(fact);
+  const { fact, drain } = member;
+  if (!isReachable(fact)) return verdicts.assessUnreachableTask(fact);
   if (drain !== undefined)
     return assessAs(drain.cause === "unhealthy" ? "failing" : "degraded", `${drain.cause}, no new connections`);
   const own = weight > 0 ? assessReportedState(fact.body) : assessAs("degraded", "no new connections");

@@ -17,6 +17,7 @@ export interface DepartureOptions extends Pick<Services, "log" | "clock"> {
   readonly coordinatorRole: () => NodeBody["role"] | undefined;
   readonly members: () => Iterable<KnownMember>;
   readonly nodeOf: (id: string) => NodeBody | undefined;
+  readonly isServing: (id: string) => boolean;
   readonly masters: () => readonly string[];
   /** Rejects unless Mesos returns a complete list. */
   readonly readAgents: () => Promise<readonly MesosAgent[]>;
@@ -25,7 +26,7 @@ export interface DepartureOptions extends Pick<Services, "log" | "clock"> {
 
 /**
  * Forgets the unreachable nodes whose hosts DC/OS has terminated or replaced. Gossip would report such a node for three
- * days, and hide the tasks of a new host at its address. A forgotten node keeps its allocation and can return.
+ * days, and attribute its tasks to a new host at its address. A forgotten node keeps its allocation and can return.
  */
 export function watchDepartures(options: DepartureOptions): Loop {
   const { clock, log, forget } = options;
@@ -45,7 +46,7 @@ export function watchDepartures(options: DepartureOptions): Loop {
 }
 
 async function findDeparted(options: DepartureOptions): Promise<string[]> {
-  const { coordinatorRole, members, nodeOf, masters, readAgents, clock } = options;
+  const { coordinatorRole, members, nodeOf, isServing, masters, readAgents, clock } = options;
   const listMissing = () => [...members()].filter(({ id, status }) => status === "unreachable" && isDcosNodeId(id));
   const role = coordinatorRole();
   if (role === undefined || masters().length === 0 || listMissing().length === 0) return [];
@@ -56,7 +57,7 @@ async function findDeparted(options: DepartureOptions): Promise<string[]> {
     // Without a running master, the facts of the last master may be the only copy of the routes.
     if (node === undefined || masterIds.has(id) || (node.role === "master" && role !== "master")) return false;
     const agents = registered.get(id);
-    if (agents === undefined) return clock.now() - since >= TERMINATED_AFTER_MS;
+    if (agents === undefined) return clock.now() - since >= TERMINATED_AFTER_MS && !isServing(id);
     // A new host registers with a new Mesos agent ID.
     const known = node.speaks.agents;
     return known.length > 0 && agents.every((agent) => agent.id !== undefined && !known.includes(agent.id));

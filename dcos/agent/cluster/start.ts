@@ -7,13 +7,13 @@ import type { ClusterDefinition } from "../../../cluster/definition/definition.t
 import { earlyHostKind } from "../../../cluster/definition/kinds/dcos.ts";
 import { settingKind } from "../../../cluster/definition/kinds/setting.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import type { NodeFact } from "../../../facts/fact.ts";
-import type { Snapshot } from "../../../facts/view.ts";
+import type { NodeFact, TaskFact } from "../../../facts/fact.ts";
+import { isReachable } from "../../../facts/reachable.ts";
+import { TrieMap } from "../../../facts/trie.ts";
 import { formatIp } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { formatList } from "../../../lib/log.ts";
-import { memoLast } from "../../../lib/memo.ts";
 import type { MigrationRequest, MigrationStatus } from "../../api/migration.ts";
 import { describeRefreshFailure } from "../findings.ts";
 import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../state.ts";
@@ -23,6 +23,10 @@ import { buildMigrationStatus } from "./status.ts";
 
 const POLL_MS = 2000;
 
+const listUnreachableTasks = TrieMap.createFilter(
+  (fact: TaskFact) => !isReachable(fact) && fact.body.state === "running",
+);
+
 export type MigrationOptions = Pick<FeatureContext, "own" | "config" | "state" | "clock" | "log" | "retries"> & {
   readonly source: ClusterSource;
 };
@@ -31,10 +35,6 @@ export type MigrationOptions = Pick<FeatureContext, "own" | "config" | "state" |
 export class Migration implements RunningFeature {
   readonly state: SlotValues = { ...DCOS_CLUSTER_STATE.provide(() => this) };
   readonly #options: MigrationOptions;
-  readonly #hostsWithLostTasks = memoLast(
-    (tasks: Snapshot["lostTasks"]) =>
-      new Set(tasks.values().flatMap(({ body }) => (body.state === "running" ? body.agent.addresses : []))),
-  );
 
   constructor(options: MigrationOptions) {
     const { source, clock, log } = options;
@@ -45,6 +45,7 @@ export class Migration implements RunningFeature {
       coordinatorRole: () => (source.isSettled && dcos.isCoordinator ? source.self.role : undefined),
       members: () => source.members(),
       nodeOf: (id) => source.facts.view.snapshot().nodes.get(id)?.fact.body,
+      isServing: (id) => source.facts.view.isServing(id),
       masters: () => dcos.masters.addresses,
       readAgents: () => readAgents(dcos.mesos),
       forget: (ids) => source.forget(ids),
@@ -128,10 +129,11 @@ export class Migration implements RunningFeature {
   #listCutOffHosts(): string[] {
     const { config, source } = this.#options;
     if (config.dcos_publisher === "on" || source.self.role !== "master") return [];
-    const { lostTasks, nodes } = source.facts.view.snapshot();
+    const { tasks, nodes } = source.facts.view.snapshot();
     const early = source.definition.list(earlyHostKind);
     const isCutOff = (id: string): boolean => !early.has(id) && !nodes.has(id);
-    return [...this.#hostsWithLostTasks(lostTasks)].filter((address) => isCutOff(dcosNodeId(address))).sort();
+    const hosts = new Set(listUnreachableTasks(tasks).flatMap(({ body }) => body.agent.addresses));
+    return [...hosts].filter((address) => isCutOff(dcosNodeId(address))).sort();
   }
 }
 

@@ -160,7 +160,7 @@ function assessUnreachable(id: string, isListed: boolean): Verdict {
   return {
     state: "unreachable",
     blocksFinish: isListed,
-    problems: ["the dcos-net agent does not respond, so migrated hosts do not use the tasks of this host"],
+    problems: ["the dcos-net agent does not respond"],
     next: `start the agent; if the host is gone, replaced or rolled back, run \`dcos-net node forget ${id}\``,
   };
 }

@@ -1,6 +1,7 @@
 import { type Subject, subjectsOf } from "../../../agent/health/finding.ts";
 import type { Cluster, ClusterNode, Overlay } from "../../../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../../../cluster/networks/subnet.ts";
+import { isReachable } from "../../../facts/reachable.ts";
 import type { VipReport } from "../../../l4lb/report.ts";
 import { collectBackends, type VipRow } from "../../../l4lb/row.ts";
 import { type Backend, backendName } from "../../../l4lb/service.ts";
@@ -93,7 +94,7 @@ export class CanaryBackends {
       const host = member?.fact.body.agent.addresses.values().map((each) => this.#indexNodes(scope.cluster).get(each));
       const node = host?.find((each) => each !== undefined);
       const endpoint = backendName({ ip, port });
-      if (!member || !node || weight === 0 || member.lost || !isWanted({ ip, port, weight }, node.name))
+      if (!member || !node || weight === 0 || !isReachable(member.fact) || !isWanted({ ip, port, weight }, node.name))
         yield undefined;
       else if (!scope.isAlive(node.name) || !mayReach(scope, node, ip)) yield undefined;
       else {

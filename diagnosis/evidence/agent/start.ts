@@ -1,6 +1,7 @@
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
+import { isReachable } from "../../../facts/reachable.ts";
 import { findPortTarget } from "../../../l4lb/api/vip-trace.ts";
 import { parseIp } from "../../../lib/address.ts";
 import { CAPTURE_STATE } from "../../agent/state.ts";
@@ -85,7 +86,7 @@ export class RunningEvidence implements RunningFeature {
   }
 
   #listTaskAddresses(address: string): string[] {
-    for (const { body } of this.context.state.facts().tasks.values()) {
+    for (const { body } of this.context.state.facts().tasks.values().filter(isReachable)) {
       const addresses = body.addresses.map((each) => each.address);
       if (body.state === "running" && addresses.includes(address)) return addresses;
     }

@@ -13,7 +13,7 @@ import {
 } from "../../../policy/workload-claims.ts";
 import { portKey, type Target } from "./targets.ts";
 
-const TABLES = ["tasks", "lostTasks", "endpoints", "lostEndpoints", "attachments"] as const;
+const TABLES = ["tasks", "endpoints", "attachments"] as const;
 /** A short job ends before its traffic is read, and clients keep trying a task that has ended. */
 const ENDED_MEMORY_MS = 120_000;
 const MAX_ENDED = 2000;
@@ -101,7 +101,7 @@ export class HolderFinder {
 
   #claimAddresses(fact: WorkloadFact, { keys }: Search, claims: Map<string, Claim[]>): void {
     if (!listAddresses(fact).some((address) => keys.has(address))) return;
-    for (const claim of buildClaims(containerKey(fact), { [fact.kind]: fact, isLost: false }, this.#context))
+    for (const claim of buildClaims(containerKey(fact), { [fact.kind]: fact }, this.#context))
       for (const address of claim.workload.addresses) claims.set(address, [...(claims.get(address) ?? []), claim]);
   }
 
@@ -113,7 +113,7 @@ export class HolderFinder {
       if (published === undefined || !ports.has(published)) continue;
       const port = task.mode === "host" && task.agentPorts.includes(container) ? 0 : container;
       for (const key of task.agent.addresses.map((address) => portKey(address, protocol, published)))
-        if (keys.has(key)) holders.set(key, { name: formatWorkload(describeFact(fact, false, this.#context)), port });
+        if (keys.has(key)) holders.set(key, { name: formatWorkload(describeFact(fact, this.#context)), port });
     }
   }
 }

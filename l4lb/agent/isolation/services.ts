@@ -82,8 +82,7 @@ export class IsolationServices {
     this.#ranges = ranges;
     this.sets.removeOwners("task ");
     if (ranges.length > 0) {
-      const { tasks, lostTasks } = view.snapshot();
-      for (const [key, fact] of [...lostTasks, ...tasks]) this.#putTask(key, fact);
+      for (const [key, fact] of view.snapshot().tasks) this.#putTask(key, fact);
       this.#unsubscribe = view.subscribe((delta) => this.#changeTasks(delta));
     }
     this.settle();
@@ -140,11 +139,10 @@ export class IsolationServices {
     return errors;
   }
 
-  /** The tasks of an unreachable node stay shared, because their containers usually still run. */
-  #changeTasks({ tasks, lostTasks }: ViewDelta): void {
-    for (const { key } of [...tasks.removed, ...lostTasks.removed]) this.sets.put(`task ${key}`, []);
-    for (const { key, value } of [...lostTasks.added, ...tasks.added]) this.#putTask(key, value);
-    for (const { key, after } of [...lostTasks.changed, ...tasks.changed]) this.#putTask(key, after);
+  #changeTasks({ tasks }: ViewDelta): void {
+    for (const { key } of tasks.removed) this.sets.put(`task ${key}`, []);
+    for (const { key, value } of tasks.added) this.#putTask(key, value);
+    for (const { key, after } of tasks.changed) this.#putTask(key, after);
     this.sets.commit();
   }
 

@@ -33,9 +33,9 @@ export interface IdleVip {
   readonly drained: number;
   /** Absent in the status of release a5a9f4e. */
   readonly stopping?: number;
-  /** Number of tasks on unreachable nodes. */
+  /** Number of unreachable tasks. */
   readonly lost: number;
-  /** IDs of the unreachable nodes whose tasks remain backends, because the virtual IP has no other task. */
+  /** IDs of the nodes whose unreachable tasks remain backends, because the virtual IP has no other task. */
   readonly keptNodes?: readonly string[];
 }
 
@@ -122,7 +122,6 @@ export const VIP_RULES: readonly DiagnosisRule<VipObservations>[] = [
   },
 ];
 
-/** Containers keep running without their agent, so the virtual IP fails only if no host is found to be up. */
 function diagnoseKeptBackends(
   nodes: readonly string[],
   missing: readonly UnreachableNode[],
@@ -133,15 +132,10 @@ function diagnoseKeptBackends(
     MAX_NODES_SHOWN,
   );
   const [noun, verb] = nodes.length === 1 ? ["node", "does"] : ["nodes", "do"];
-  const remedy = `see the findings for ${noun} ${names}, or start a task on another node`;
-  if (observed.every((node) => node !== undefined && (node.isUnprobed || isHostUp(node) === false)))
-    return { cause: `all backends are on ${noun} ${names}, which ${verb} not respond`, remedy };
+  const isDown = observed.every((node) => node !== undefined && isHostUp(node) === false);
   return {
-    severity: "degraded",
-    area: "network",
-    cause: `all backends are on ${noun} ${names}, which ${verb} not report the state of tasks; the virtual IP keeps its last known backends`,
-    impact: "connections work only while those tasks keep running",
-    remedy,
+    cause: `all backends are on ${noun} ${names}, ${isDown ? `which ${verb} not respond` : "and this node cannot reach them"}`,
+    remedy: `see the findings for ${noun} ${names}, or start a task on another node`,
   };
 }
 

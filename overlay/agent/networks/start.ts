@@ -63,16 +63,19 @@ export function startNetworks(options: NetworksOptions): RunningFeature {
   const forward = (request: NetworkRequest) => forwardToLeader(options, request);
   const ensureContext = { source, clock, applied: () => applied, forwardToLeader: forward };
   // The endpoints are an argument only to invalidate the cache.
-  const findDuplicates = memoLast((_endpoints: object, overlays: readonly Overlay[] | undefined) =>
+  const findDuplicates = memoLast((_endpoints: object, _nodes: object, overlays: readonly Overlay[] | undefined) =>
     findDuplicateAddresses(source, overlays ?? []),
   );
   const networks: NetworksState = {
-    observe: () => ({
-      file: file?.unapplied,
-      conflicts: report.conflicts(),
-      olderNodes: report.olderNodes(),
-      duplicates: findDuplicates(source.facts.view.snapshot().endpoints, applied?.cluster.overlays),
-    }),
+    observe() {
+      const { endpoints, nodes } = source.facts.view.snapshot();
+      return {
+        file: file?.unapplied,
+        conflicts: report.conflicts(),
+        olderNodes: report.olderNodes(),
+        duplicates: findDuplicates(endpoints, nodes, applied?.cluster.overlays),
+      };
+    },
     checkStaticAddress: (network, address) => checkStaticAddress(options, network, address),
     list: () => report.list(),
     inspect: async (name) => addDelays(source, report.inspect(name)),

@@ -1,7 +1,7 @@
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { type ChangeSource, nodeName } from "../../../cluster/change-support.ts";
 import type { Overlay } from "../../../cluster/networks/cluster.ts";
-import { type AddressHolder, listStaticHolders } from "../../../cluster/static-addresses.ts";
+import { type AddressHolder, listLiveStaticHolders, listStaticHolders } from "../../../cluster/static-addresses.ts";
 import { NetError } from "../../../lib/error.ts";
 import { pollUntil } from "../../../lib/poll.ts";
 import type { NetworkObservation } from "./rules.ts";
@@ -21,7 +21,7 @@ export async function checkStaticAddress(
     throw new NetError("unsupported", { tried, said, remedy: 'set "docker_tasks": "on", and restart the agent' });
   }
   const findHolder = () =>
-    listStaticHolders(source.facts.view.snapshot().endpoints.values(), [{ name, static: [address] }]).find(
+    listLiveStaticHolders(source.facts.view.snapshot(), [{ name, static: [address] }]).find(
       ({ node }) => node !== source.self.id,
     );
   await pollUntil(clock, RELEASE_WAIT_MS, () => source.isSettled && findHolder() === undefined);
@@ -41,8 +41,7 @@ export function requireUnusedAddresses(
 ): void {
   const changed = [...new Set(before).symmetricDifference(new Set(after))];
   if (changed.length === 0) return;
-  const { endpoints, lostEndpoints } = source.facts.view.snapshot();
-  const [holder] = listStaticHolders([...endpoints.values(), ...lostEndpoints.values()], [{ name, static: changed }]);
+  const [holder] = listStaticHolders(source.facts.view.snapshot().endpoints.values(), [{ name, static: changed }]);
   if (holder === undefined) return;
   const change = after.includes(holder.address) ? "become" : "stop being";
   throw new NetError("busy", {
@@ -57,7 +56,7 @@ export function findDuplicateAddresses(
   source: ChangeSource,
   overlays: readonly Overlay[],
 ): NonNullable<NetworkObservation["duplicates"]> {
-  const holders = listStaticHolders(source.facts.view.snapshot().endpoints.values(), overlays);
+  const holders = listLiveStaticHolders(source.facts.view.snapshot(), overlays);
   return [...Map.groupBy(holders, ({ address }) => address)]
     .filter(([, all]) => all.some(({ node }) => node !== all[0]?.node))
     .map(([address, all]) => ({ address, holders: all.map((holder) => describeHolder(source, holder)) }));

@@ -17,7 +17,7 @@ export function nameSources(facts: readonly EndpointFact[]): NameSources {
   const zones = localZones();
   zones.put("test", [{ name: CLUSTER_NAME, ttl: 5, data: { type: "A", address: "11.0.0.1" } }]);
   return {
-    shortNames: new ShortNames({ self: "n1", isClosed: () => true }, { endpoints: facts, lostEndpoints: [] }),
+    shortNames: new ShortNames({ self: "n1", isClosed: () => true }, { endpoints: facts }),
     cluster: {
       serves: (name) => zones.zoneOf(name) !== undefined,
       answer(message, transport) {

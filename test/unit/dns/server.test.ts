@@ -175,7 +175,7 @@ describe("the server", () => {
       endpointFact("there", "db", { overlay: "shop", addresses: ["9.0.2.2"] }),
       endpointFact("there", "mail", { overlay: "blog", addresses: ["9.1.2.2"] }),
     ];
-    const shortNames = new ShortNames({ self: "here", isClosed: () => true }, { endpoints, lostEndpoints: [] });
+    const shortNames = new ShortNames({ self: "here", isClosed: () => true }, { endpoints });
     const known = createClientNames({ shortNames, isLoading: () => false, isLive: true });
     const empty = new ShortNames({ self: "here", isClosed: () => true });
     const unknown = createClientNames({ shortNames: empty, isLoading: () => false, isLive: true });

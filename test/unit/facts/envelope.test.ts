@@ -13,11 +13,11 @@ function receive(key: string, text: string) {
   const errors: string[] = [];
   const values = [{ key, value: new TextEncoder().encode(text) }];
   view.apply(changesFromGossip("n1", values, ({ message }) => errors.push(message)));
-  const { tasks, lostTasks, endpoints } = view.snapshot();
+  const { tasks, endpoints } = view.snapshot();
   return {
     errors,
     markers: view.ownedBy("n1", "task").length,
-    tasks: tasks.size + lostTasks.size,
+    tasks: tasks.size,
     endpoints: endpoints.size,
   };
 }

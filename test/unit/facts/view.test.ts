@@ -30,9 +30,10 @@ function viewOf(...changes: readonly FactChange[]): FactView {
   return view;
 }
 
-/** Returns the owner of the visible report, if any. */
+/** Returns the owner of the visible report, if the task is reachable. */
 function ownerOf(view: FactView, task: Task): string | undefined {
-  return view.snapshot().tasks.get(keyOfTask(task))?.owner;
+  const fact = view.snapshot().tasks.get(keyOfTask(task));
+  return fact?.reachable === false ? undefined : fact?.owner;
 }
 
 const TASK = sampleTask();
@@ -68,11 +69,11 @@ describe("FactView with a task reported by its node and a master", () => {
     expect(ownerOf(view, TASK)).to.equal("master-1");
   });
 
-  it("hides an unreachable node's tasks until it recovers", () => {
+  it("flags the tasks of an unreachable node that is not probed, until it recovers", () => {
     for (const node of [AUTHORITATIVE_NODE, nodeFact("node-a")]) {
       const view = viewOf(put(FROM_MASTER), put(OWN), put(node), judge("node-a", "unreachable"));
       expect(ownerOf(view, TASK)).to.equal(undefined);
-      expect(view.snapshot().lostTasks.has(keyOfTask(TASK))).to.equal(true);
+      expect(view.snapshot().tasks.get(keyOfTask(TASK))?.reachable).to.equal(false);
       view.apply([judge("node-a", "alive")]);
       expect(ownerOf(view, TASK)).to.equal("node-a");
     }
@@ -139,8 +140,9 @@ describe("FactView with a task reported by its node and a master", () => {
   });
 });
 
-describe("FactView lost tasks", () => {
-  const lostOwner = (view: FactView): string | undefined => view.snapshot().lostTasks.get(keyOfTask(TASK))?.owner;
+describe("FactView unreachable tasks", () => {
+  const lostOwner = (view: FactView): string | undefined =>
+    ownerOf(view, TASK) === undefined ? view.snapshot().tasks.get(keyOfTask(TASK))?.owner : undefined;
 
   it("keep the last report until the node recovers or is forgotten", () => {
     const view = viewOf(put(OWN), put(AUTHORITATIVE_NODE));
@@ -178,7 +180,7 @@ describe("FactView", () => {
     const view = viewOf(put(node), put(assignment), put(status));
     view.apply([judge("node-a", "unreachable"), judge("master-1", "unreachable")]);
     const { nodes, assignments, statuses } = view.snapshot();
-    expect(nodes.get("node-a")).to.deep.equal({ fact: node, liveness: "unreachable" });
+    expect(nodes.get("node-a")).to.deep.equal({ fact: node, liveness: "unreachable", host: "silent" });
     expect(assignments.get("node-a")).to.equal(assignment);
     expect(statuses.get("node-a/dcos")).to.equal(status);
   });
@@ -277,12 +279,19 @@ const factChange: fc.Arbitrary<FactChange> = fc.oneof(
 );
 /** Returns the subject of a change. Later changes to a subject override earlier ones. */
 function subjectOf(change: FactChange): string {
-  if (change.type === "owner") return change.owner;
+  if (change.type === "owner" || change.type === "host") return `${change.type} ${change.owner}`;
+  if (change.type === "probe") return `probe ${change.fact.key}`;
   return change.type === "put" ? `${change.fact.owner} ${factName(change.fact)}` : `${change.owner} ${change.name}`;
 }
-const verdict = fc
-  .record({ owner, alive: fc.boolean() })
-  .map(({ owner, alive }) => judge(owner, alive ? "alive" : "unreachable"));
+const verdict = fc.oneof(
+  fc.record({ owner, alive: fc.boolean() }).map(({ owner, alive }) => judge(owner, alive ? "alive" : "unreachable")),
+  fc
+    .record({ owner, state: fc.constantFrom("serving", "host-only", "silent", undefined) })
+    .map((result): FactChange => ({ type: "host", ...result })),
+  fc
+    .record({ key: fc.constantFrom("F/t1", "G/t2"), isReachable: fc.constantFrom(true, false, undefined) })
+    .map(({ key, isReachable }): FactChange => ({ type: "probe", fact: { kind: "task", key }, isReachable })),
+);
 
 function contentOf({ generation: _, ...tables }: Snapshot): unknown {
   return Object.values(tables).map((table) => [...(table as TrieMap<unknown>)]);
@@ -307,7 +316,7 @@ function fold<T>(table: TrieMap<T>, { added, changed, removed }: Changes<T>): Tr
 }
 
 function foldDelta(snapshot: Snapshot, delta: ViewDelta): Snapshot {
-  const tables = [...KINDS.map(({ table }) => table), "lostTasks" as const, "lostEndpoints" as const];
+  const tables = KINDS.map(({ table }) => table);
   const folded = tables.map((table) => [table, fold<unknown>(snapshot[table], delta[table])]);
   return { generation: delta.generation, ...Object.fromEntries(folded) };
 }

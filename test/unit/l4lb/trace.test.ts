@@ -46,12 +46,12 @@ function trace(scenario: Scenario, query: Partial<VipTraceQuery> = {}): readonly
   table.begin(view.snapshot());
   const services = new Map([...table.rows].map(({ service }) => [serviceName(service), service]));
   scenario.damage?.(services);
-  const { tasks, lostTasks, nodes } = view.snapshot();
+  const { tasks, nodes } = view.snapshot();
   return traceVip(
     { name: "app.marathon", port: undefined, protocol: undefined, ...query },
     {
       table,
-      tasks: [...tasks.values(), ...lostTasks.values()],
+      tasks: [...tasks.values()],
       nodeOf: (id) => nodes.get(id),
       kernel: { problem: undefined, missing: [], services, ...scenario.kernel },
       hasDns: scenario.inDns !== "off",

@@ -65,7 +65,7 @@ describe("workload index", () => {
     const container = endpointFact("b", "web", { overlay: "dcos", addresses: ["9.0.1.7"] });
     view.apply([put(task("b", "db", ["9.0.1.6"])), put(container)]);
     view.apply([{ type: "owner", owner: "b", liveness: "unreachable" }]);
-    expect([...index.all()].map(({ isLost }) => isLost)).to.deep.equal([true, true]);
+    expect([...index.all()].map(({ node }) => node)).to.deep.equal(["b", "b"]);
     expect(deltas.flatMap(({ addresses }) => addresses).every(({ after }) => after !== undefined)).to.equal(true);
     view.apply([{ type: "owner", owner: "b", liveness: "forgotten" }]);
     expect([...index.all()]).to.deep.equal([]);
@@ -152,7 +152,7 @@ describe("workload index", () => {
       expect(index.at("9.0.1.7")?.groups).to.deep.equal(["x"]);
       expect(view.getFact("b", factName(old))).to.equal(old);
       view.apply([{ type: "owner", owner: "b", liveness: "unreachable" }, put(nodeFact("b"))]);
-      expect(index.at("9.0.1.7")).to.deep.include({ groups: ["x"], isLost: true });
+      expect(index.at("9.0.1.7")).to.deep.include({ groups: ["x"] });
     }
   });
 

@@ -71,28 +71,21 @@ describe("a finding", () => {
     expect(kindsOf(example("node-address-local"), example("node-missing"))).to.deep.equal(["node-address-local"]);
   });
 
-  it("about a host that filters pings does not call the host or its virtual IPs dead", () => {
-    const node = { node: "n2-84c6", name: "n2", address: "192.168.7.12", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
-    const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
-    const findings = find({
-      missing: [{ ...node, answersPings: false, port: "ECONNREFUSED" }],
-      vips: { labels: [], idle: [idle] },
-    });
-    expect(findings.map(({ severity, area }) => `${severity} ${area}`)).to.deep.equal(
-      Array(2).fill("degraded network"),
-    );
-    expect(findings[0]?.cause).to.match(/^the host is up/);
+  it("about a host that filters pings does not call the host dead", () => {
+    const node = { node: "n2-84c6", name: "n2", address: "192.168.7.12", since: SEEN_AT, gossipPort: 62_501, tasks: 0 };
+    const findings = find({ missing: [{ ...node, servedTasks: 2, answersPings: false, port: "ECONNREFUSED" }] });
+    expect(findings.map(({ severity, area }) => `${severity} ${area}`)).to.deep.equal(["degraded network"]);
+    expect(findings[0]?.cause).to.match(/^the host is up.*; its 2 tasks stay in service$/);
   });
 
-  it("about a host that is not probed fails its virtual IPs, and does not promise a probe", () => {
+  it("about a host that is up fails the virtual IPs whose tasks do not answer", () => {
     const node = { node: "n2-84c6", name: "n2", address: "fd00::2", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
     const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
-    const findings = find({ missing: [{ ...node, isUnprobed: true }], vips: { labels: [], idle: [idle] } });
-    expect(findings.map(({ kind, severity }) => `${kind} ${severity}`)).to.have.members([
-      "vip-idle failing",
-      "node-missing degraded",
+    const missing = [{ ...node, servedTasks: 2, answersPings: true }];
+    expect(find({ missing, vips: { labels: [], idle: [idle] } }).map(({ severity, cause }) => `${severity}: ${cause}`)).to.have.members([
+      "failing: all backends are on node n2, and this node cannot reach them",
+      "degraded: the host is up, but its agent does not answer gossip; virtual IPs prefer other backends to 1 of its 3 tasks",
     ]);
-    expect(findings.find(({ kind }) => kind === "node-missing")?.remedy).to.match(/^check that the host is running/);
   });
 
   it("about an application leaves the node healthy, and is listed separately", () => {

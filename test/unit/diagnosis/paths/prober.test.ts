@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { decodeProbePayload, encodeProbePayload } from "../../../../diagnosis/paths/payload.ts";
-import { type EchoPort, PathProber } from "../../../../diagnosis/paths/prober.ts";
+import { type EchoPort, PathProber, TICK_MS } from "../../../../diagnosis/paths/prober.ts";
 import type { Echo } from "../../../../kernel/echo.ts";
 import { formatIp, type Ip, parseIp } from "../../../../lib/address.ts";
+import { every } from "../../../../lib/every.ts";
 import { type FakeClock, fakeClock } from "../../../support/fake-clock.ts";
 import { seededRandom } from "../../../support/random.ts";
 
@@ -48,6 +49,7 @@ function started(peers = 2) {
     endpoint: parseIp(`44.128.${index >> 7}.${(index & 127) + 2}`),
   }));
   prober.setPeers(all);
+  every(clock, TICK_MS, () => prober.tick());
   return { clock, network, prober };
 }
 

@@ -9,7 +9,7 @@ const PEER = parseIp("44.128.0.2");
 /** Returns the number of replies if the answer arrives after `delayMs`, and the agent reads it much later. */
 async function countReplies(delayMs: number): Promise<number> {
   const clock = fakeClock();
-  const answer = { from: PEER, sourcePort: PROBE_PORTS.tunnel.min, at: clock.now() + delayMs };
+  const answer = { from: PEER, sourcePort: PROBE_PORTS.tunnel.min, isAccepted: true, at: clock.now() + delayMs };
   const port = new SynPort({ send: () => undefined, receive: () => [answer] }, clock, () => 62_501);
   port.send(PEER, 1, new Uint8Array(), 64);
   await clock.advance(5000);

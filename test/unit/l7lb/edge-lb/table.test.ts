@@ -57,11 +57,9 @@ describe("DocumentTable", () => {
     const table = createTable({}, {}, [a, b]);
     const none = { added: [], changed: [], removed: [] };
     const change = (changes: object) =>
-      table.change({ tasks: none, lostTasks: none, drains: none, nodes: none, ...changes } as never);
-    const lose = (value: typeof a) => {
-      const entries = [{ key: value.key, value }];
-      return change({ tasks: { ...none, removed: entries }, lostTasks: { ...none, added: entries } });
-    };
+      table.change({ tasks: none, drains: none, nodes: none, ...changes } as never);
+    const lose = (before: typeof a) =>
+      change({ tasks: { ...none, changed: [{ key: before.key, before, after: { ...before, reachable: false } }] } });
     expect([...lose(a)]).to.deep.equal(["shop"]);
     expect(listTasks(table)).to.deep.equal(["b"]);
     const stopping = { ...b, body: { ...b.body, state: "killing" } };
@@ -69,7 +67,7 @@ describe("DocumentTable", () => {
     expect(listTasks(table)).to.have.members(["a", "b"]);
     lose(b);
     expect(listTasks(table)).to.deep.equal(["a", "b"]);
-    change({ lostTasks: { ...none, removed: [a, b].map((value) => ({ key: value.key, value })) } });
+    change({ tasks: { ...none, removed: [a, b].map((value) => ({ key: value.key, value })) } });
     expect(listTasks(table)).to.deep.equal([]);
   });
 

@@ -42,8 +42,8 @@ describe("the task index", () => {
         expect(followed.networks).to.deep.equal(fresh.networks);
         for (const nodeKey of ["n1", "n2"])
           expect(followed.countOnNodes([nodeKey])).to.equal(fresh.countOnNodes([nodeKey]));
-        const { tasks, lostTasks } = view.snapshot();
-        expect(followed.sorted).to.have.lengthOf(tasks.size + lostTasks.size);
+        const { tasks } = view.snapshot();
+        expect(followed.sorted).to.have.lengthOf(tasks.size);
       }),
     );
   });

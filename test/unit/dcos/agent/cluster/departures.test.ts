@@ -28,6 +28,7 @@ async function run(changes: Partial<DepartureOptions> = {}): Promise<string[][]>
     coordinatorRole: () => "master",
     members: () => hosts.filter(({ id }) => !forgotten.includes(id)),
     nodeOf: (id) => hosts.find((host) => host.id === id)?.body,
+    isServing: () => false,
     masters: () => ["10.0.0.1"],
     readAgents: async () => hosts.flatMap(({ address, registered: id }) => (id ? { id, address } : [])),
     forget: async (ids) => void forgotten.push(...ids),
@@ -45,6 +46,10 @@ async function run(changes: Partial<DepartureOptions> = {}): Promise<string[][]>
 describe("unreachable DC/OS nodes", () => {
   it("are forgotten once the host is replaced, or ten minutes after it is terminated", async () => {
     expect(await run()).to.deep.equal([["dcos-10.0.0.4"], ["dcos-10.0.0.2", "dcos-10.0.0.5"]]);
+  });
+
+  it("are kept while their host answers, unless it has been replaced", async () => {
+    expect(await run({ isServing: () => true })).to.deep.equal([["dcos-10.0.0.4"], []]);
   });
 
   it("are kept if they are masters and no migrated master runs", async () => {
