@@ -39,7 +39,7 @@ export function listLiveStaticHolders(view: Snapshot, overlays: readonly Reserva
 
 /**
  * Returns the node to which `self` routes each static address that is in use. A live node precedes one whose agent is
- * absent, and then the lowest node ID wins. A local container precedes both, because it answers ARP requests regardless.
+ * absent, and then the lowest node ID wins. A local container precedes both, because it always answers ARP requests.
  */
 export function locateStaticAddresses(view: Snapshot, overlays: readonly Overlay[], self: string): Map<string, string> {
   const all = listStaticHolders(view.endpoints.values(), overlays);

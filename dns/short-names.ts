@@ -1,4 +1,4 @@
-import { type Changes, hasNoChanges } from "../facts/delta.ts";
+import type { Changes } from "../facts/delta.ts";
 import type { Endpoint, EndpointFact, EndpointNetwork } from "../facts/fact.ts";
 import { type Flagged, isReachable, prefer } from "../facts/reachable.ts";
 
@@ -201,12 +201,12 @@ export class ShortNames {
     for (const fact of endpoints.values()) this.#index(fact, "add");
   }
 
-  #apply({ endpoints }: EndpointTables<Changes<EndpointFact>>): void {
-    if (hasNoChanges(endpoints)) return;
-    for (const { value } of endpoints.removed) this.#index(value, "delete");
-    for (const { before } of endpoints.changed) this.#index(before, "delete");
-    for (const { after } of endpoints.changed) this.#index(after, "add");
-    for (const { value } of endpoints.added) this.#index(value, "add");
+  #apply({ endpoints: { added, changed, removed } }: EndpointTables<Changes<EndpointFact>>): void {
+    if (added.length + changed.length + removed.length === 0) return;
+    for (const { value } of removed) this.#index(value, "delete");
+    for (const { before } of changed) this.#index(before, "delete");
+    for (const { after } of changed) this.#index(after, "add");
+    for (const { value } of added) this.#index(value, "add");
     for (const listener of [...this.#listeners]) listener();
   }
 

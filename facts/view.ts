@@ -293,7 +293,7 @@ export class FactView {
     return this.#hosts.get(node) ?? (this.isCurrent(node) ? "serving" : "silent");
   }
 
-  /** A host that has lost both its agent and its tunnel may have rebooted, so its answers do not count for its tasks. */
+  /** A host that has lost both its agent and its tunnel may have rebooted, which has ended its tasks. */
   readonly #hostStateForTasks = (node: string): HostState => {
     const state = this.#hostStateOf(node);
     return state === "host-only" && !this.isCurrent(node) ? "silent" : state;

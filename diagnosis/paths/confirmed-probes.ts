@@ -18,7 +18,7 @@ interface OpenProber {
   readonly prober: PathProber;
 }
 
-/** Pings peers from one local address, and repeats the measurement over TCP for each peer whose pings show a problem. */
+/** Pings peers from one local address, and repeats the measurement over TCP for each peer that loses pings. */
 export class ConfirmedProbes {
   readonly #host: ProbeHost;
   readonly #portOf: (peer: Ip) => number;

@@ -77,8 +77,8 @@ class HighResolutionClock {
 }
 
 /**
- * Measures reachability, loss, latency and path MTU by pinging each peer. The peer's kernel sends the replies. The probe
- * rate is limited, so each peer is probed less often in a large cluster.
+ * Measures reachability, loss, latency and path MTU by pinging each peer. The peer's kernel sends the replies. The
+ * probe rate is limited, so each peer is probed less often in a large cluster.
  */
 export class PathProber {
   readonly #options: ProberOptions;

@@ -16,8 +16,8 @@ export interface CheckResult {
 }
 
 /**
- * Judges one container by its answers. Firewalls and unused ports are common, so only an answer that is weaker than an
- * earlier one shows that the container has exited.
+ * Judges one container by its answers. Firewalls and unused ports are common, so it usually takes an answer that is
+ * weaker than an earlier one to show that the container has exited.
  */
 export class TaskCheck implements CheckResult {
   expected: Answer;
@@ -61,7 +61,7 @@ export class TaskCheck implements CheckResult {
       this.expected = answer;
       this.isReachable = true;
       this.#misses = 0;
-    } else if (++this.#misses >= MAX_MISSES && (this.expected !== ANSWER.none || this.target?.kind === "backend"))
+    } else if (++this.#misses >= MAX_MISSES && (this.expected !== ANSWER.none || this.target?.mustAnswer))
       this.isReachable = false;
   }
 }

@@ -1,6 +1,7 @@
 import type { Cluster, ClusterNode } from "../../cluster/networks/cluster.ts";
 import { findOverlayContaining } from "../../cluster/networks/subnet.ts";
 import { selectReach } from "../../facts/reach.ts";
+import { isPoolTask, type TaskPort } from "../../facts/task.ts";
 import type { HostedFact } from "../../facts/view.ts";
 import { contains, type Ip, parseIp } from "../../lib/address.ts";
 import { isOpenOverlay } from "../../overlay/canary.ts";
@@ -12,13 +13,10 @@ const DISCARD_PORT = 9;
 export interface TaskTarget {
   readonly ip: Ip;
   readonly port: number;
-  /**
-   * - `backend`: a port with a virtual IP on an open overlay, which every node must be able to reach.
-   * - `port`: another declared port of a container, which a firewall may block.
-   * - `address`: a container without a declared TCP port.
-   * - `host-port`: a port at the host's address.
-   */
-  readonly kind: "backend" | "port" | "address" | "host-port";
+  /** A container's declared port, a closed port of a container that declares none, or a port of the host. */
+  readonly kind: "port" | "address" | "host-port";
+  /** True if the task is useless to this node without an answer, even if it has never given one. */
+  readonly mustAnswer: boolean;
 }
 
 export interface TargetScope {
@@ -42,15 +40,15 @@ export function selectTarget(fact: HostedFact, scope: TargetScope): TaskTarget |
   if (addresses.some((address) => (cluster?.staticNodes?.get(address) ?? node) !== node)) return "replaced";
   if (addresses.some(scope.isRestricted)) return undefined;
   const listeners = listListeners(fact);
-  for (const { address, port, hasVip } of [...listeners, ...addresses.map(toClosedPort)]) {
+  for (const { address, port, isEssential } of [...listeners, ...addresses.map(toClosedPort)]) {
     const ip = parseIp(address);
     if (ip.family !== 4) continue;
-    if (scope.addresses.includes(address)) return { ip, port, kind: "host-port" };
+    if (scope.addresses.includes(address)) return { ip, port, kind: "host-port", mustAnswer: isEssential };
     const overlay = cluster && findOverlayContaining(cluster.overlays, ip);
     const subnet = overlay && scope.subnets?.get(overlay.name)?.v4;
     if (overlay === undefined || subnet === undefined || !contains(subnet, ip)) continue;
-    if (listeners.every((each) => each.address !== address)) return { ip, port, kind: "address" };
-    return { ip, port, kind: hasVip && isOpenOverlay(overlay) ? "backend" : "port" };
+    const kind = listeners.some((each) => each.address === address) ? "port" : "address";
+    return { ip, port, kind, mustAnswer: isEssential && isOpenOverlay(overlay) };
   }
   return undefined;
 }
@@ -58,11 +56,12 @@ export function selectTarget(fact: HostedFact, scope: TargetScope): TaskTarget |
 interface Listener {
   readonly address: string;
   readonly port: number;
-  readonly hasVip: boolean;
+  /** True if all of the task's virtual IPs depend on the port. */
+  readonly isEssential: boolean;
 }
 
 function toClosedPort(address: string): Listener {
-  return { address, port: DISCARD_PORT, hasVip: false };
+  return { address, port: DISCARD_PORT, isEssential: false };
 }
 
 function listAddresses({ kind, body }: HostedFact): string[] {
@@ -74,10 +73,12 @@ function listAddresses({ kind, body }: HostedFact): string[] {
 /** Lists the TCP ports as the load balancer reaches them, with the ports of virtual IPs first. */
 function listListeners({ kind, body }: HostedFact): Listener[] {
   if (kind !== "task") return [];
-  const listeners = body.ports.flatMap((declared) => {
+  const labeled = body.ports.filter(({ vips }) => vips.length > 0);
+  // One process serves all ports of a pool.
+  const isEssential = (port: TaskPort) => labeled.includes(port) && (labeled.length === 1 || isPoolTask(body));
+  return [...new Set([...labeled, ...body.ports])].flatMap((declared) => {
     const { addresses, port } = selectReach(body, declared, { isOwn: false });
     if (declared.protocol !== "tcp" || port === undefined) return [];
-    return addresses.map((address) => ({ address, port, hasVip: declared.vips.length > 0 }));
+    return addresses.map((address) => ({ address, port, isEssential: isEssential(declared) }));
   });
-  return listeners.sort((a, b) => Number(b.hasVip) - Number(a.hasVip));
 }

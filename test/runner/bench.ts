@@ -7,6 +7,7 @@ import { DNS_FORWARD } from "../bench/dns-forward.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
+import { FAILOVER } from "../bench/failover.ts";
 import { GROWTH, LOAD } from "../bench/growth.ts";
 import { IDLE } from "../bench/idle.ts";
 import { L7, L7_THROUGHPUT } from "../bench/l7.ts";
@@ -62,6 +63,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   LOAD,
   DNS_LOCAL,
   VIP_EVENT,
+  FAILOVER,
   L7,
   L7_ROLLING,
   L7_THROUGHPUT,

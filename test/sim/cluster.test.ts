@@ -175,6 +175,23 @@ describe("a simulated cluster", () => {
     agree(run, 1_000);
   });
 
+  it("keeps a dead node while its facts are in use, even if other nodes let it expire", () => {
+    const settings = { ...DEFAULT_SETTINGS, forgetAfterMs: 120_000 };
+    let isServing = true;
+    // Like an older release, node-2 never keeps a member.
+    const run = cluster(6, { seed: 9, settings, isInUse: ({ name }) => isServing && name !== "node-2" });
+    const listHolders = () => run.world.up().filter(({ node }) => node?.replica.get("node-4", "task") !== undefined);
+    run.world.kill(host(run.world, 4));
+    for (let minute = 0; minute < 10; minute++) {
+      run.world.run(60_000);
+      expect(listHolders().filter(({ name }) => name !== "node-2")).to.have.length(4);
+    }
+    agree(run, 60_000);
+    isServing = false;
+    run.world.run(180_000);
+    expect(listHolders()).to.deep.equal([]);
+  });
+
   it("forgets a dead node everywhere on request, refuses a live node, and allows a rejoin", () => {
     const run = cluster(10, { seed: 10 });
     expect(() => run.world.forget(host(run.world, 1), "node-2")).to.throw("the node is alive");

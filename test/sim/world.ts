@@ -26,6 +26,8 @@ export interface WorldOptions {
   /** Maximum datagram latency in milliseconds. The minimum is 1. */
   readonly delayMs?: number;
   readonly settings?: GossipSettings;
+  /** Returns true if a host still uses the facts of an unreachable member. */
+  readonly isInUse?: (host: Host, member: string) => boolean;
   /** Encode and decode every packet instead of passing the object directly. */
   readonly codec?: boolean;
   /** Receives packets for addresses outside the simulation. If unset, they are dropped. */
@@ -201,6 +203,7 @@ export class World {
       random,
       settings: this.settings,
       names: this.names,
+      isInUse: (member) => this.#options.isInUse?.(host, member) === true,
       emit: (event) => this.#onEvent(host, event),
       ...state,
     });

@@ -22,7 +22,7 @@ const KERNEL_USERS =
   /^(?:overlay\/(?:apply|leftovers|flow-cache\/)|dns\/(?:apply|server|fast\/worker|sandbox\/)|l4lb\/dataplanes\/)/;
 const KERNEL_TYPES = /^kernel\/(?:kernel|nft\/nftables|conntrack|ipvs|wireguard)\.ts$/;
 /** Shared helpers that interpret facts. */
-const FACT_HELPERS = /^facts\/(?:task|reach|drained)\.ts$/;
+const FACT_HELPERS = /^facts\/(?:task|reach|reachable|drained)\.ts$/;
 /** The web UI is compiled for browsers, so it shares only these types and formats with the agent. */
 const PAGE_TYPES = "web/api/shape.ts";
 const SHARED_WITH_PAGE = /^diagnosis\/traffic\/(?:report|format|pairs)\.ts$/;

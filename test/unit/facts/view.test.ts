@@ -168,6 +168,42 @@ describe("FactView unreachable tasks", () => {
   });
 });
 
+describe("FactView with a Mesos task whose node has lost its agent", () => {
+  const RUNNING = { at: 2_000_000 };
+  const serving: FactChange = { type: "host", owner: "node-a", state: "serving" };
+  const withMaster = (report: Partial<Task>, ...changes: FactChange[]) => {
+    const own = [put(taskFact("node-a", sampleTask(RUNNING))), put(AUTHORITATIVE_NODE), serving];
+    const master = taskFact("master-1", sampleTask({ ...RUNNING, observer: "master", ...report }));
+    const fact = viewOf(...own, put(master), ...changes)
+      .snapshot()
+      .tasks.get(keyOfTask(TASK));
+    return fact && `${fact.owner} ${fact.body.state}${fact.reachable === false ? " unreachable" : ""}`;
+  };
+  const absent = judge("node-a", "unreachable");
+
+  it("keeps the node's report while the master agrees or lags", () => {
+    expect(withMaster({}, absent)).to.equal("node-a running");
+    expect(withMaster({ state: "preparing", at: 1 }, absent)).to.equal("node-a running");
+  });
+
+  it("applies the master's later reports", () => {
+    expect(withMaster({ state: "killing", at: 2_000_001 }, absent)).to.equal("master-1 killing");
+    expect(withMaster({ state: "terminal", at: 2_000_001 }, absent)).to.equal(undefined);
+  });
+
+  it("believes that the master has lost the task, unlike a live node", () => {
+    expect(withMaster({ state: "preparing" }, absent)).to.equal("master-1 preparing");
+    expect(withMaster({ state: "terminal" }, absent)).to.equal(undefined);
+    for (const state of ["preparing", "terminal"] as const) expect(withMaster({ state })).to.equal("node-a running");
+  });
+
+  it("flags the master's report by the state of the task's host", () => {
+    const later = { at: 2_000_001 };
+    expect(withMaster(later, absent)).to.equal("master-1 running");
+    expect(withMaster(later, absent, { ...serving, state: "silent" })).to.equal("master-1 running unreachable");
+  });
+});
+
 describe("FactView", () => {
   it("shows two tasks when one task id is in two frameworks", () => {
     const other = sampleTask({ framework: { id: "F-0001", name: "marathon" } });
@@ -375,7 +411,7 @@ describe("FactView with random updates", () => {
     fc.assert(
       fc.property(fc.array(fc.oneof(factChange, verdict), { maxLength: 40 }), (changes) => {
         const view = viewOf(...changes, ...OWNERS.map((name) => judge(name, "forgotten")));
-        expect(contentOf(view.snapshot())).to.deep.equal(Array(13).fill([]));
+        expect(contentOf(view.snapshot())).to.deep.equal(Array(KINDS.length).fill([]));
         view.apply([put(FROM_MASTER), put(assignmentFact("master-1", "node-a", 1))]);
         expect([view.snapshot().tasks.size, view.snapshot().assignments.size]).to.deep.equal([1, 1]);
       }),

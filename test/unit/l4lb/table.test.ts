@@ -197,7 +197,7 @@ describe("VipTable", () => {
     expect(bench.services()).to.deep.equal([]);
   });
 
-  it("uses a node that has just become unreachable while all other tasks start or stop", () => {
+  it("uses an unreachable task while all other tasks start or stop", () => {
     const others = [put(task("n3", 3, { state: "killing" })), put(task("n3", 4, { health: "unhealthy" }))];
     const bench = new Bench([put(task("n2", 2)), ...others]).applyFacts(judge("n2", "unreachable"));
     expect(bench.services()).to.deep.equal([`tcp ${APP}:80 → 9.0.0.2:80*1 9.0.0.3:80*0 9.0.0.4:80*0`]);
@@ -206,7 +206,7 @@ describe("VipTable", () => {
     bench.applyFacts(others[1] as FactChange);
     bench.now += 5000;
     bench.table.tick();
-    expect(bench.services().join()).to.not.include("9.0.0.2");
+    expect(bench.services().join()).to.include("9.0.0.2:80*1");
   });
 
   it("gives a dual-stack name an address in each family", () => {

@@ -28,6 +28,18 @@ describe("GET /v1/tasks", () => {
     expect(tasks).to.deep.equal([{ ...task, owner: "n2", observedAt: "1970-01-01T00:00:01.000Z" }]);
   });
 
+  it("lists unreachable tasks only on request", () => {
+    const { state, learn } = sampleState();
+    learn(taskFact("m1", sampleTask({ id: "a" })), { ...taskFact("n2", sampleTask({ id: "b" })), reachable: false });
+    const list = (query: string) =>
+      buildTaskPage(state, new URLSearchParams(query)).tasks.map(({ id, reachable }) => [id, reachable]);
+    expect(list("")).to.deep.equal([["a", undefined]]);
+    expect(list("all=true")).to.deep.equal([
+      ["a", undefined],
+      ["b", false],
+    ]);
+  });
+
   for (const [query, ids] of [
     ["", ["F-0000/a", "F-0000/b", "F-0000/c", "F-0001/a"]],
     ["framework=F-0001", ["F-0001/a"]],
@@ -56,6 +68,6 @@ describe("GET /v1/tasks", () => {
   });
 
   it("rejects an unknown filter", () => {
-    expect(() => sample()("frame=x")).to.throw("use one of framework, name, node, limit, after");
+    expect(() => sample()("frame=x")).to.throw("use one of framework, name, node, all, limit, after");
   });
 });

@@ -1,5 +1,6 @@
 import { expect } from "chai";
 import { assessReachability, isCutOff } from "../../../../cluster/dcos/reachability.ts";
+import { isReachable } from "../../../../facts/reachable.ts";
 import { FactView } from "../../../../facts/view.ts";
 import { assignmentFact, nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
 
@@ -21,7 +22,10 @@ function visibleTasks(host: string, silent: readonly string[] = [], early?: read
   view.apply(facts.map((fact) => ({ type: "put", fact })));
   const reachability = assessReachability(view.snapshot(), node.key, silent, early && new Set(early));
   view.setCutOff((task) => isCutOff(reachability, task));
-  return [...view.snapshot().tasks.values()].map(({ body }) => body.id).sort();
+  return [...view.snapshot().tasks.values()]
+    .filter(isReachable)
+    .map(({ body }) => body.id)
+    .sort();
 }
 
 describe("tasks on unmigrated hosts", () => {
@@ -30,11 +34,11 @@ describe("tasks on unmigrated hosts", () => {
     expect(visibleTasks("10.0.0.2", [], ["dcos-10.0.0.2"])).to.deep.equal(["calico", "host", "overlay"]);
   });
 
-  it("are hidden while the host is silent", () => {
+  it("are unreachable while the host is silent", () => {
     expect(visibleTasks("10.0.0.2", ["10.0.0.2"])).to.deep.equal([]);
   });
 
-  it("are hidden on the overlay if the host has no imported allocation, or was added after the finish", () => {
+  it("are unreachable on the overlay if the host has no imported allocation, or was added after the finish", () => {
     expect(visibleTasks("10.0.0.3")).to.deep.equal(["calico", "host"]);
     expect(visibleTasks("10.0.0.2", [], [])).to.deep.equal(["calico", "host"]);
   });

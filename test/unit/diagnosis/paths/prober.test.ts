@@ -1,6 +1,6 @@
 import { expect } from "chai";
 import { decodeProbePayload, encodeProbePayload } from "../../../../diagnosis/paths/payload.ts";
-import { type EchoPort, PathProber, TICK_MS } from "../../../../diagnosis/paths/prober.ts";
+import { type EchoPort, MAX_PEERS_PER_ROUND, PathProber, TICK_MS } from "../../../../diagnosis/paths/prober.ts";
 import type { Echo } from "../../../../kernel/echo.ts";
 import { formatIp, type Ip, parseIp } from "../../../../lib/address.ts";
 import { every } from "../../../../lib/every.ts";
@@ -67,12 +67,14 @@ describe("tunnel probes", () => {
     expect(network.sizes.reduce((sum, bytes) => sum + bytes, 0) / 60).to.be.below(500);
   });
 
-  it("use the same bandwidth for any number of peers", async () => {
-    const { clock, network } = started(300);
-    await clock.advance(300_000);
-    network.sizes.length = 0;
-    await clock.advance(60_000);
-    expect(network.sizes.reduce((sum, bytes) => sum + bytes, 0) / 60).to.be.below(500);
+  it("use the same bandwidth for any number of peers that exceeds one round", async () => {
+    for (const peers of [MAX_PEERS_PER_ROUND, 300]) {
+      const { clock, network } = started(peers);
+      await clock.advance(300_000);
+      network.sizes.length = 0;
+      await clock.advance(60_000);
+      expect(network.sizes.reduce((sum, bytes) => sum + bytes, 0) / 60).to.be.within(1200, 1300);
+    }
   });
 
   it("detect an outage, its start time and the recovery within seconds", async () => {
