@@ -356,6 +356,7 @@ export class FactView {
     if (liveness === "forgotten") {
       for (const fact of [...this.#owned.at(owner)]) this.#replace(fact, undefined);
       this.#liveness.delete(owner);
+      this.#hosts.delete(owner);
       return;
     }
     if (this.#liveness.get(owner) === liveness) return;

@@ -46,9 +46,9 @@ With ZooKeeper, the node becomes an additional master. The node keeps its subnet
       `
 Run this command on any node, even if no master is running. You cannot forget a node that is alive,
 because its containers would keep using released addresses.
-An unreachable node is dropped from the membership automatically after three days, but its subnets
-stay reserved until you run this command. A DC/OS host keeps its subnets for as long as the Mesos
-overlay module lists the host.`,
+A node whose host is down is dropped from the membership automatically after three days, but its
+subnets stay reserved until you run this command. A DC/OS host keeps its subnets for as long as the
+Mesos overlay module lists the host.`,
     )
     .action((id: string, options: ApiOptions) => forget(app, id, options));
   return node;

@@ -301,6 +301,7 @@ paths:
         - { name: framework, in: query, schema: { type: string } }
         - { name: name, in: query, schema: { type: string } }
         - { name: node, in: query, schema: { type: string } }
+        - { name: all, in: query, schema: { type: boolean } }
         - { $ref: "#/components/parameters/limit" }
         - { $ref: "#/components/parameters/after" }
       responses:
@@ -528,6 +529,7 @@ components:
         id: { type: string }
         role: { enum: [master, agent] }
         status: { enum: [alive, remembered, unreachable, left, unknown] }
+        host: { enum: [serving, host-only, silent] }
         since: { type: string }
         age: { type: integer }
         addresses: { $ref: "#/components/schemas/Texts" }
@@ -570,6 +572,7 @@ components:
         health: { enum: [healthy, unhealthy, unknown] }
         owner: { type: string }
         observedAt: { type: string }
+        reachable: { const: false }
     Fact: { type: object, required: [kind, owner, key, version, observedAt, body], properties: { kind: { type: string }, owner: { type: string }, key: { type: string }, version: { type: integer }, observedAt: { type: integer }, body: { type: object } } }
     Finding:
       type: object

@@ -49,7 +49,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} nodes are unreachable"
-          description: "A host or its network is down. Run `dcos-net node ls` to list the nodes."
+          description: "An agent, a host or its network is down. Run `dcos-net node ls` to list the nodes."
       - alert: DcosNetNodeAlone
         expr: dcos_net_gossip_settled == 0
         for: 1m

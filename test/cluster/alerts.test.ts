@@ -209,10 +209,12 @@ describeLab("Prometheus alerts on a real cluster", function () {
     await lab.plug(2, true);
     await lab.signal(3, "SIGKILL");
     await sees(3, ["DcosNetAgentDown"], (page) => page === undefined);
+    await lab.plug(3, false);
     await sees(1, ["DcosNetNodeUnreachable", "DcosNetVipUnreachable"], (page) => {
       const nodes = value(page, 'dcos_net_gossip_members{status="unreachable"}');
       return nodes > 0 && value(page, "dcos_net_l4lb_unreachable_vips") > 0;
     });
+    await lab.plug(3, true);
     const secret = lab.path(3, "secret");
     writeFileSync(secret, Buffer.alloc(32, 7).toString("base64"), { mode: 0o600 });
     lab.configure(3, { ...lab.config(3), cluster_secret_file: secret, dns_listen: UNUSED_ADDRESS });

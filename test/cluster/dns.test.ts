@@ -112,7 +112,6 @@ describeLab("DNS names in a three-host cluster", function () {
     });
   }
 
-  // The names of a dead host's own tasks are removed.
   itAtFullLevel("keep resolving while the only master is down and the local agent restarts", async () => {
     await labs.ok("lab", "run", "--node", "3", "--name", "far", "--", "sleep", "1h");
     const far = [`far.lab.containerip.dcos.${DIRECTORY}`, `${await cluster.addressOf("far")}\n`] as const;

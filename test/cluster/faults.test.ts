@@ -71,7 +71,7 @@ describeLab("fault diagnosis in a cluster", () => {
       }
     });
 
-    it("blames the node for a virtual IP whose backend has lost its agent, and fails only with the host", async () => {
+    it("keeps a virtual IP whose backend has lost its agent, and fails it only with the host", async () => {
       const serve = ["--", "dcos-net", "lab", "serve", "--port", "80"];
       await lab.labs.ok("lab", "run", "--node", "3", "--name", "orphan", "--vip", "11.9.9.9:80", ...serve);
       const fetch = () => lab.onHost(1, "curl", "-sSf", "-m", String(REPLY_SECONDS), "http://11.9.9.9/");
@@ -84,12 +84,10 @@ describeLab("fault diagnosis in a cluster", () => {
       await retry(fetch);
       await lab.signal(3, "SIGKILL");
       await Remedies.inLab(lab, 1).command("node-missing", "systemctl restart");
-      expect(await awaitVipFinding(/node n3, .* keeps its last known/)).to.include({
-        severity: "degraded",
-        area: "network",
-      });
       await fetch();
-      await lab.command(1, "status");
+      expect(await lab.command(1, "status"))
+        .to.include("its task stays in service")
+        .and.not.include("11.9.9.9");
       await lab.plug(3, false);
       expect(await awaitVipFinding(/node n3, which does not respond/)).to.include({ severity: "failing" });
       await lab.plug(3, true);

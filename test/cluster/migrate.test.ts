@@ -171,6 +171,21 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     await expectTraffic();
   });
 
+  it("loses no request while all agents are cut off from gossip", async () => {
+    const listNodes = (host: Host) => run(host, "dcos-net node ls");
+    const drop = "meta l4proto { tcp, udp } th dport $(dcos-net config get gossip_port) drop";
+    const table = `table ip cut { chain in { type filter hook input priority 0; ${drop}; }; }`;
+    await onAllHosts((host) => run(host, `nft "${table}"`));
+    try {
+      await onAllHosts((host) => retry(async () => expect(await listNodes(host)).to.match(/(host serving[\s\S]*){4}/)));
+      await expectTraffic();
+    } finally {
+      await onAllHosts((host) => run(host, "nft delete table ip cut"));
+    }
+    await onAllHosts((host) => retry(async () => expect(await listNodes(host)).to.match(/(\balive\b[\s\S]*){5}/)));
+    await expectTraffic();
+  });
+
   it("stops the publishers on all hosts when it finishes, and can start them again", async () => {
     const host = cluster.hosts[4] as Host;
     const publishers = () =>

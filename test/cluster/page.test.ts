@@ -227,11 +227,14 @@ describeLab("the web UI in a browser", function () {
   it("marks a dead node and its containers", async () => {
     await show("nodes");
     await lab.signal(2, "SIGKILL");
+    await shows("agent unreachable, host serving");
+    await lab.plug(2, false);
     await shows("unreachable");
     await page.getByRole("link", { name: "n2" }).click();
     await shows("node unreachable");
     await show("now");
     await shows("n2");
+    await lab.plug(2, true);
     await lab.start(2);
     await lab.agree([1, 2, 3], 3);
     await show("tasks");

@@ -111,7 +111,7 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     await lab.agree();
   });
 
-  it("open connections to a node's tasks survive while its agent is absent", async () => {
+  it("open connections to a node's tasks survive an absent agent and a short outage of the host", async () => {
     const { b, c, client } = containers;
     declareTask(lab, c, { vips: VIPS });
     await has([2], TCP_SERVICE, [c]);
@@ -119,9 +119,13 @@ describeLab("virtual IPs in a cluster of three hosts", function () {
     declareTask(lab, b, { vips: VIPS });
     await has([2], TCP_SERVICE, [b, c]);
     await lab.signal(3, "SIGTERM");
+    await lab.agree([1, 2], 2, 1);
+    for (const service of [TCP_SERVICE, UDP_SERVICE]) await has([2], service, [b, c]);
+    await lab.plug(3, false);
     await has([2], UDP_SERVICE, [b]);
     await waitForBackends(lab, 2, TCP_SERVICE, { ...weights(b), [c.address]: 0 });
     expect(await client.peer.probe(TCP, 20)).to.deep.equal({ [b.address]: 20 });
+    await lab.plug(3, true);
     expect(await connection.exchange("absent")).to.equal(`${c.address} absent`);
     await lab.start(3);
     await lab.agree();

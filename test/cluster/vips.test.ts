@@ -177,10 +177,10 @@ describeLab("virtual IPs on three hosts", function () {
     await isBackedBy(3);
   });
 
-  it("drop the backends of an unreachable agent unless no other backends remain", async () => {
+  it("drop the backends of a dead host unless no other backends remain", async () => {
     await serve(3, "lone3", "lone:80", "80", "lone");
     await named(/^nothing$/, "lone.lab:80");
-    await lab.signal(3, "SIGKILL");
+    await Promise.all([lab.plug(3, false), lab.signal(3, "SIGKILL")]);
     await eventually(
       HANG_MS,
       async () => servers(await fetch("client", 30)),
@@ -191,8 +191,9 @@ describeLab("virtual IPs on three hosts", function () {
       () => lab.tryCommand(1, "trace", "vip", "lone.lab:80"),
       (result) => result.stdout.includes("are unreachable"),
     );
-    expect(stdout).to.match(/^first warning: task: .*unreachable \(node n3\); keeping the last known backends/m);
+    expect(stdout).to.match(/^first broken hop: task: .*unreachable \(node n3\); keeping the last known backends/m);
     await named(/^nothing$/, "web.lab:80");
+    await lab.plug(3, true);
     await lab.start(3);
     await isBackedBy(3);
     await stop("lone3");

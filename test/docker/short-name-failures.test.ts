@@ -100,8 +100,15 @@ atFullLevel(() => {
       });
     }
 
-    it("keeps the names of a node whose agent is down, but prefers live replicas", async () => {
+    it("keeps all replicas of a node whose agent is down", async () => {
       await a.must("systemctl stop dcos-net-agent");
+      await waitFor(b, "dcos-net node ls | grep 'node-a.*unreachable.*host serving'");
+      await expectListing(["app", "db", "web-a", "web-b"]);
+      await expectName("web", ["web-a", "web-b"]);
+    });
+
+    it("keeps the names of a host that is down, but prefers live replicas", async () => {
+      await a.must("ip link set eth0 down");
       await expectListing(["app", "db?", "web-a?", "web-b"]);
       await expectName("db", ["db"]);
       await expectName("web", ["web-b"]);
@@ -115,8 +122,12 @@ atFullLevel(() => {
       await expectName("db", ["db"]);
     });
 
-    it("corrects the names when the node returns", async () => {
-      await a.must("kill -KILL $(docker inspect -f '{{.State.Pid}}' db); systemctl start dcos-net-agent");
+    it("notices a container that exits, and corrects the names when the agent returns", async () => {
+      await a.must("ip link set eth0 up");
+      await expectListing(["app", "db", "web-a", "web-b"]);
+      await a.must("kill -KILL $(docker inspect -f '{{.State.Pid}}' db)");
+      await expectListing(["app", "db?", "web-a", "web-b"]);
+      await a.must("systemctl start dcos-net-agent");
       await expectListing(["app", "web-a", "web-b"]);
       await expectName("web", ["web-a", "web-b"]);
     });

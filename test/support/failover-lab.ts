@@ -19,8 +19,9 @@ export const LAYERS = {
   async l7(lab: ClusterLab): Promise<string[]> {
     const send = createSocketSender(systemClock);
     const table = await send(lab.path(1, "run/l7/external/runtime.sock"), "show servers state");
-    // The columns after the address are the operational state, the administrative state and the weight.
-    return Array.from(table.matchAll(/ (9\.\S+) 2 0 [1-9]/g), ([, address = ""]) => address).sort();
+    // The columns after the address are the operational state, the administrative state and the weight. The flag 4
+    // only records that the configuration file has the server disabled.
+    return Array.from(table.matchAll(/ (9\.\S+) 2 [04] [1-9]/g), ([, address = ""]) => address).sort();
   },
 } as const;
 

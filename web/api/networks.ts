@@ -110,9 +110,14 @@ export function assessSubnet(
   verdicts: Verdicts,
 ): Assessment {
   if (overlay.refusal !== undefined) return assessAs("failing", `refused: ${overlay.refusal}`);
-  if (nodes.get(node)?.liveness === "unreachable") {
+  const view = nodes.get(node);
+  if (view?.liveness === "unreachable") {
     const { findings } = assessFindings(verdicts.about("node", node));
-    return { condition: "degraded", state: "node unreachable", findings };
+    return {
+      condition: "degraded",
+      state: view.host === "serving" ? "agent unreachable" : "node unreachable",
+      findings,
+    };
   }
   const status = findStatus(statuses, node, overlay.name);
   const reported = {

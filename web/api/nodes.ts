@@ -32,6 +32,8 @@ import { hasWords, paginateRows, readWindow, sortRows, toFactSource, toSortKey, 
 /** Sort order, most urgent first. */
 const ORDER: readonly NodeState[] = ["unreachable", "unknown", "left", "remembered", "alive"];
 
+const AGENT_ABSENT = { condition: "degraded", state: "agent unreachable, host serving" } as const;
+
 /** The fields needed to sort and filter nodes. Full rows are built only for the visible page. */
 export interface ListedNode {
   readonly id: string;
@@ -59,7 +61,10 @@ export function listNodes(state: ApiState, verdicts: Verdicts): ListedNode[] {
   return Array.from(ids, (id) => {
     const name = nodes.get(id)?.fact.body.name ?? id;
     const membership = members.get(id)?.status ?? "unknown";
-    const assessment = assessNode(id, membership, failures.get(id), verdicts);
+    const assessment =
+      membership === "unreachable" && nodes.get(id)?.host === "serving"
+        ? { ...assessFindings(verdicts.about("node", id)), ...AGENT_ABSENT }
+        : assessNode(id, membership, failures.get(id), verdicts);
     const listed: ListedNode = { id, name, state: membership, assessment };
     return { listed, rank: nodeSortRank(listed), sortable: toSortKey(name) };
   })
