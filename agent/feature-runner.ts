@@ -7,10 +7,7 @@ import { keepsResources } from "./config/node.ts";
 import type { Feature, FeatureContext, RunningFeature, StopReason } from "./feature.ts";
 import { createFeatureClock } from "./feature-clock.ts";
 
-/**
- * Time limit for stopping one feature. A hung feature must not prevent the other features from stopping. In particular,
- * the DNS feature must get the chance to start its standby responder.
- */
+/** Time limit for stopping one feature. A hung feature must not prevent the other features from stopping. */
 const STOP_TIMEOUT_MS = 30_000;
 
 interface Run {

@@ -38,7 +38,7 @@ function servePlugin(name: PluginName): never {
 /**
  * This is a multi-call executable. netavark, the network backend of Podman 5, runs it as `dcos` with a verb. If the
  * executable runs under a CNI plugin name or with CNI_COMMAND set, it loads only that plugin, to keep container startup
- * fast. Otherwise it runs the agent's CNI server or the CLI.
+ * fast. Otherwise it runs the CNI server, the DNS process or the CLI.
  */
 const name = process.argv0.slice(process.argv0.lastIndexOf("/") + 1);
 const [, , verb, netns] = process.argv;
@@ -55,6 +55,7 @@ await main();
 
 function loadMain(args: readonly string[]): Promise<{ main(): Promise<void> }> {
   if (name === SERVER_NAME) return import("../containers/cni-server/main.ts");
+  if (args[0] === "dns" && args[1] === "process") return import("../dns/agent/process/main.ts");
   const isAgent = args[args[0] === "--config" ? 2 : 0] === "agent" && !args.includes("-h") && !args.includes("--help");
   return isAgent ? import("./agent-main.ts") : import("./cli.ts");
 }

@@ -7,7 +7,7 @@ import type { App } from "../agent/feature.ts";
 import { isAlive, type ProcessId } from "../agent/host/process.ts";
 import { requireRoot } from "../agent/host/self.ts";
 import { applyEdit, recordEdits } from "../agent/rollback/journal.ts";
-import { markRollback } from "../agent/rollback/marker.ts";
+import { clearRollbackMarker, markRollback } from "../agent/rollback/marker.ts";
 import { findRunningAgent } from "../agent/rollback/running-agent.ts";
 import { holdRunDir } from "../agent/run-dir.ts";
 import { systemClock } from "../lib/clock.ts";
@@ -76,11 +76,12 @@ export async function rollBack(app: App, release: Release, options: RollbackOpti
   await pinDefaults(files, settings.config.state_dir);
   if (!isDowngraded) markRollback(files, settings.config.run_dir, release);
   if (agent !== undefined && agent.release === undefined) await drain(app, plan, agent.process);
-  // The stopping agent starts the standby DNS responder from the installed executable. That can already be the earlier
-  // release, which needs the converted settings.
+  // A stopping agent of release 0.3.0 starts its standby DNS server from the installed executable. That can already be
+  // the earlier release, which needs the converted settings.
   for (const edit of plan.edits) if (!edit.needsStoppedAgent) await applyEdit(files, edit);
   const lock = isDowngraded ? undefined : await stopAgent(app, settings.config, configFile, agent?.process);
   try {
+    clearRollbackMarker(files, settings.config.run_dir);
     for (const edit of plan.edits) if (edit.needsStoppedAgent) await applyEdit(files, edit);
     const steps = await cleanUp(await plan.listResourcesAgain(), { dryRun: false, force: true });
     const success = isDowngraded ? "cleaned" : "prepared";

@@ -48,7 +48,7 @@ function readNodeDns({ network }: Call, host: Host, path: string): NodeDns | und
   return { servers: readList(settings, "nameservers", asIp), isExclusive: settings.fields["isExclusive"] === true };
 }
 
-/** The host's servers can follow the node's, so that running tasks resolve external names while the agent is down. */
+/** The host's servers can follow the node's, so that running tasks resolve external names if DNS is disabled. */
 function extendHostDns(files: Files, { servers, isExclusive }: NodeDns, configured: ResultDns): ResultDns {
   const [server] = servers;
   if (server === undefined) return configured;

@@ -35,8 +35,12 @@ export function assessHealth(
   };
   const findings = diagnose(observed, () => now, [...CORE_RULES, ...VIP_RULES]);
   const known = new Set(findings.map(({ kind, object }) => `${kind} ${object}`));
-  const reported = (status?.findings ?? []).filter(({ kind, object }) => !known.has(`${kind} ${object}`));
-  const all = [...findings, ...reported].sort(compareFindings);
+  const reported = (status?.findings ?? []).filter(
+    ({ kind, object }) => !known.has(`${kind} ${object}`) && (kind !== "starting" || observed.agent.isAlive),
+  );
+  // The findings of an agent that has ended or hangs may be outdated, so they must not determine the verdict.
+  const rank = ({ kind }: Finding): number => (kind === "agent-ended" || kind === "agent-hung" ? 0 : 1);
+  const all = [...findings, ...reported].sort((one, other) => rank(one) - rank(other) || compareFindings(one, other));
   const failing = all.filter(isNetworkFailure);
   return {
     healthy: failing.length === 0,

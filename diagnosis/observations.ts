@@ -18,7 +18,7 @@ export interface Observations {
   readonly agent?: AgentObservation;
   /** The errors in the node's settings. An agent cannot start until they are corrected. */
   readonly invalidSettings?: readonly string[];
-  /** True if the agent is this node's only DNS server: DNS is enabled and no standby responder is running. */
+  /** True if DNS is enabled and no DNS process answers, so that only a running agent can restore DNS. */
   readonly dnsNeedsAgent?: boolean;
   /** True if `dcos-net leave` has started on this host and has not finished. */
   readonly isLeaving?: boolean;

@@ -20,8 +20,8 @@ export interface ClientNamesOptions {
   readonly shortNames: Lookups;
   /** Returns true while names may still be missing after a start. */
   readonly isLoading: () => boolean;
-  /** False if the endpoints are a fixed copy, so that waiting for a new container is useless. */
-  readonly isLive: boolean;
+  /** Returns false while the agent is away, so that waiting for a new container is useless. */
+  readonly isLive: () => boolean;
 }
 
 /** Resolves short names for local containers that query the node's DNS server: those of Podman and nerdctl. */
@@ -31,7 +31,7 @@ export function createClientNames({ shortNames, isLoading, isLive }: ClientNames
     const isQualified = name.endsWith(SUFFIX);
     const client = shortNames.hasClients() ? shortNames.clientAt(address()) : undefined;
     // Only containers have the search domain. A new container's first query can arrive before its record is read.
-    if (client === undefined) return isQualified && isLive ? "pending" : undefined;
+    if (client === undefined) return isQualified && isLive() ? "pending" : undefined;
     if (isQualified) return answerName(shortNames, client, query, name.slice(0, -SUFFIX.length));
     if (type === TYPE.PTR) return answerAddress(shortNames, client, query);
     if (!SHORT_NAME_TYPES.has(type)) return undefined;

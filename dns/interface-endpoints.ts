@@ -21,7 +21,6 @@ export class InterfaceEndpoints {
   /** The server never closes a socket, so an address that disappears stays here, and works again if it returns. */
   readonly #all = new Map<string, Endpoint>();
   #current: readonly Endpoint[] = [];
-  #new: Endpoint[] = [];
 
   constructor(kernel: Pick<Kernel, "link" | "addresses">, settings: ListenSettings) {
     this.#kernel = kernel;
@@ -38,13 +37,6 @@ export class InterfaceEndpoints {
     return [...this.#all.values()];
   }
 
-  /** Returns the endpoints found since the last call. */
-  takeNew(): readonly Endpoint[] {
-    const endpoints = this.#new;
-    this.#new = [];
-    return endpoints;
-  }
-
   /**
    * Reads the host's addresses. Skips `upstreams`, because listening there would create a forwarding loop. If there are
    * too many addresses, keeps those that fit and throws a NetError `exhausted`.
@@ -57,10 +49,7 @@ export class InterfaceEndpoints {
     for (const ip of this.#listAddresses()) {
       const text = formatEndpoint({ ip, port });
       if (skipped.has(text)) continue;
-      if (!this.#all.has(text) && this.#all.size + listen.length < MAX_SOCKETS) {
-        this.#all.set(text, { ip, port });
-        this.#new.push({ ip, port });
-      }
+      if (!this.#all.has(text) && this.#all.size + listen.length < MAX_SOCKETS) this.#all.set(text, { ip, port });
       const endpoint = this.#all.get(text);
       if (endpoint === undefined) surplus.push(formatIp(ip));
       else current.add(endpoint);

@@ -1,5 +1,7 @@
+import type { HistogramValues } from "../lib/histogram.ts";
+import type { ListenerReport } from "../lib/listeners/stats.ts";
 import type { Alias } from "./answer.ts";
-import type { ForwardExplanation, ForwarderStatus, ZoneTimes } from "./forward/forwarder.ts";
+import type { ForwardExplanation, ForwarderStatus } from "./forward/forwarder.ts";
 import type { ExternalAnswer } from "./forward/lookup.ts";
 import type { Name } from "./name.ts";
 import type { DnsRecord } from "./record.ts";
@@ -16,20 +18,34 @@ export interface DnsState {
   /** Traces a name's records to the facts that produced them. */
   readonly trace: (name: Name, type: number) => NameTrace;
   /** Describes how an external name is forwarded. Returns undefined if it has no upstreams. */
-  readonly explain: (name: Name, type: number) => ForwardExplanation | undefined;
+  readonly explain: (name: Name, type: number) => Promise<ForwardExplanation | undefined>;
   /** Queries the upstreams for an external name, or answers from the cache. */
-  readonly lookUp: (name: Name, type: number) => Promise<ExternalAnswer>;
+  readonly lookUp: (name: Name, type: number) => Promise<ExternalAnswer | undefined>;
+  /** Returns a report that can be 2 s old, unless `refresh` has just resolved. */
   readonly report: () => DnsReport;
+  readonly refresh: () => Promise<void>;
   /** Returns the recent repairs of the DNS device and rules, newest first. */
   readonly repairs?: () => readonly DnsRepair[];
   /** Returns the addresses of the upstreams of all forward zones. */
   readonly upstreams: () => readonly string[];
-  /** Returns true while the server leaves its addresses to the standby responder or to `dcos-net migrate`. */
-  readonly isDeferring?: () => boolean;
+  readonly process: () => ProcessState;
   /** Returns name and record counts by zone. */
   readonly zoneCounts: () => ReadonlyMap<Name, ZoneCount>;
-  /** Returns response times by forward zone. */
-  readonly times: () => ReadonlyMap<Name, ZoneTimes>;
+  readonly times: () => readonly ForwardTimes[];
+  readonly listeners: () => readonly ListenerReport[];
+}
+
+/** The state of the DNS process. While it does not serve and has no problem, it is starting. */
+export interface ProcessState {
+  readonly isServing: boolean;
+  readonly problem?: string | undefined;
+}
+
+/** The response times and the failure count of a forward zone. */
+export interface ForwardTimes {
+  readonly zone: Name;
+  readonly durations: HistogramValues;
+  readonly failures: number;
 }
 
 export interface DnsRepair {

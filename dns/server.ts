@@ -22,7 +22,7 @@ import { LARGE_BYTES, RateLimit } from "./rate.ts";
 import { emptyReply, type Reply } from "./reply.ts";
 import { type Authority, encode, respond, type Transport } from "./respond.ts";
 import { listenTcp, type TcpServer } from "./tcp.ts";
-import type { Zones } from "./zones.ts";
+import type { ServedZones } from "./zones.ts";
 
 /** Interval between attempts to bind an address that is in use or not assigned yet. */
 const RETRY_MS = 2000;
@@ -52,7 +52,7 @@ type QuerySource = Uint8Array | string;
 
 export interface DnsServerOptions extends Pick<Services, "log" | "clock"> {
   readonly listen: readonly Endpoint[];
-  readonly zones: Zones;
+  readonly zones: ServedZones;
   readonly authority: Omit<Authority, "zones" | "recursion">;
   /** If undefined, queries for external names are refused. */
   readonly forward: Forwarding | undefined;
@@ -119,7 +119,7 @@ export class DnsServer {
   }
 
   /** Adds names that depend on the client. They take precedence over upstream servers, but not over the zones. */
-  setClientNames(clientNames: ClientNames): void {
+  setClientNames(clientNames: ClientNames | undefined): void {
     this.#clientNames = clientNames;
   }
 

@@ -47,6 +47,12 @@ export interface ZoneLookup {
   exists(name: Name): boolean;
 }
 
+/** The zones as a server uses them. See {@link Zones} for the methods. */
+export type ServedZones = ZoneLookup & Pick<Zones, "settle" | "follow" | "outline">;
+
+/** Receives the origin of changed records, or the name of a zone that has opened or closed. */
+export type ZonesObserver = (table: "records" | "zones", key: string) => void;
+
 /**
  * Stores all local zones. Records belong to origins (a task, a virtual IP, the cluster), and identical records are
  * shared and reference-counted. Update cost is proportional to the change. Lookups return immutable data, so a reader
@@ -65,11 +71,17 @@ export class Zones implements ZoneLookup {
   readonly #counts = new Map<number, { names: number; records: number }>();
   /** Nodes changed since the last `settle`. Each node stays referenced until `settle` yields its name. */
   #touched: number[] = [];
-  #revision = 0;
+  #observer: ZonesObserver | undefined;
 
   constructor(zones: readonly Zone[]) {
     for (const zone of zones) this.prepare(zone);
     for (const zone of zones) this.open(zone);
+  }
+
+  /** Reports changes to `observer` instead of `settle`, for zones that another process serves. */
+  observe(observer: ZonesObserver): void {
+    this.settle(() => false).toArray();
+    this.#observer = observer;
   }
 
   /**
@@ -80,6 +92,7 @@ export class Zones implements ZoneLookup {
     if (!this.#zones.has(zone.name)) this.#counts.set(this.#tree.intern(zone.name), { names: 0, records: 0 });
     this.#zones.set(zone.name, zone);
     this.#unopened.add(zone.name);
+    this.#observer?.("zones", zone.name);
   }
 
   /**
@@ -99,6 +112,7 @@ export class Zones implements ZoneLookup {
     const apex = this.#tree.find(name);
     this.#counts.delete(apex);
     this.#tree.release(apex);
+    this.#observer?.("zones", name);
   }
 
   /**
@@ -108,12 +122,14 @@ export class Zones implements ZoneLookup {
   put(origin: string, records: readonly DnsRecord[]): number {
     const stored = this.#store(records);
     for (const record of this.#origins.swap(origin, stored)) this.#remove(record);
+    this.#observer?.("records", origin);
     return records.length - stored.length;
   }
 
   /** Like {@link put}, but keeps the origin's other records. */
   add(origin: string, records: readonly DnsRecord[]): void {
     this.#origins.swap(origin, this.#store(records).concat(this.#origins.swap(origin, [])));
+    this.#observer?.("records", origin);
   }
 
   #store(records: readonly DnsRecord[]): number[] {
@@ -123,6 +139,12 @@ export class Zones implements ZoneLookup {
   /** Every origin that has records. */
   origins(): Iterable<string> {
     return this.#origins.keys();
+  }
+
+  /** Returns undefined if the origin has no records. */
+  recordsOf(origin: string): DnsRecord[] | undefined {
+    const records = this.#records;
+    return this.#origins.get(origin)?.map((each) => records.read(each, this.#tree.nameOf(records.ownerOf(each))));
   }
 
   /**
@@ -151,6 +173,12 @@ export class Zones implements ZoneLookup {
     return node !== NULL && this.#lists.length(node + NODE.records) > 0 && this.#setFlag(node, FOLLOWED);
   }
 
+  /** Undoes `follow`. */
+  unfollow(name: Name): void {
+    const node = this.#tree.find(name);
+    if (node !== NULL) this.#arena.set(node + NODE.flags, this.#arena.get(node + NODE.flags) & ~FOLLOWED);
+  }
+
   /** Returns false if the flag was already set. */
   #setFlag(node: number, flag: number): boolean {
     const flags = this.#arena.get(node + NODE.flags);
@@ -159,16 +187,8 @@ export class Zones implements ZoneLookup {
   }
 
   zoneOf(name: Name): Zone | undefined {
-    const zone = this.#findEnclosingZone(name);
+    const zone = findEnclosingZone(this.#zones, name);
     return zone === undefined || this.#unopened.has(zone.name) ? undefined : zone;
-  }
-
-  #findEnclosingZone(name: Name): Zone | undefined {
-    for (let rest = name; rest !== ""; rest = parentName(rest)) {
-      const zone = this.#zones.get(rest);
-      if (zone !== undefined) return zone;
-    }
-    return this.#zones.get("");
   }
 
   get(name: Name): NameData | undefined {
@@ -203,7 +223,7 @@ export class Zones implements ZoneLookup {
 
   #buildNameData(name: Name, records: readonly DnsRecord[]): NameData | undefined {
     if (records.length === 0) return undefined;
-    const zone = this.#findEnclosingZone(name);
+    const zone = findEnclosingZone(this.#zones, name);
     if (zone === undefined) throw new Error(`${name} is outside all zones`);
     return { zone, sets: groupRecordSets(records) };
   }
@@ -211,11 +231,6 @@ export class Zones implements ZoneLookup {
   exists(name: Name): boolean {
     const node = this.#tree.find(name);
     return node !== NULL && this.#arena.get(node + NODE.namesWithRecords) > 0;
-  }
-
-  /** Changes whenever a record is added or removed. */
-  get revision(): number {
-    return this.#revision;
   }
 
   /** Memory used by names, records and origins. */
@@ -283,8 +298,7 @@ export class Zones implements ZoneLookup {
   #updateCounts(node: number, apex: number, change: 1 | -1): void {
     const count = this.#counts.get(apex);
     if (count === undefined) throw new Error(`${this.#tree.nameOf(node)} is outside all zones`);
-    if (this.#setFlag(node, TOUCHED)) this.#touched.push(this.#tree.hold(node));
-    this.#revision++;
+    if (this.#observer === undefined && this.#setFlag(node, TOUCHED)) this.#touched.push(this.#tree.hold(node));
     count.records += change;
     if (this.#lists.length(node + NODE.records) > 0) return;
     count.names += change;
@@ -313,6 +327,15 @@ export class Zones implements ZoneLookup {
     }
     return { index: low, same: NULL };
   }
+}
+
+/** Returns the longest zone that contains the name. */
+export function findEnclosingZone(zones: Pick<ReadonlyMap<Name, Zone>, "get">, name: Name): Zone | undefined {
+  for (let rest = name; rest !== ""; rest = parentName(rest)) {
+    const zone = zones.get(rest);
+    if (zone !== undefined) return zone;
+  }
+  return zones.get("");
 }
 
 const ZERO_COUNT: ZoneCount = { names: 0, records: 0 };

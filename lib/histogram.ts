@@ -1,3 +1,5 @@
+export type HistogramValues = Pick<Histogram, "bounds" | "sum" | "cumulative">;
+
 /** A Prometheus-style histogram of durations. */
 export class Histogram {
   /** Ascending upper bounds in seconds. A final +Inf bucket is implicit. */

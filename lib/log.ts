@@ -22,12 +22,19 @@ export function createJsonLog(
   now: () => Date,
   write: (line: string, level: Level) => void,
 ): Log {
-  const createLevelWriter =
-    (level: Level) =>
-    (event: string, fields: Fields = {}) => {
-      if (RANK[level] < RANK[typeof minLevel === "function" ? minLevel() : minLevel]) return;
-      write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`, level);
-    };
+  return createLog(minLevel, (level, event, fields) =>
+    write(`${JSON.stringify({ time: now().toISOString(), level, component, event, ...fields })}\n`, level),
+  );
+}
+
+/** Creates a logger that passes the entries of at least `minLevel` to `write`. */
+export function createLog(
+  minLevel: Level | (() => Level),
+  write: (level: Level, event: string, fields: Fields | undefined) => void,
+): Log {
+  const createLevelWriter = (level: Level) => (event: string, fields?: Fields) => {
+    if (RANK[level] >= RANK[typeof minLevel === "function" ? minLevel() : minLevel]) write(level, event, fields);
+  };
   return {
     debug: createLevelWriter("debug"),
     info: createLevelWriter("info"),

@@ -101,7 +101,7 @@ before_removal() {
   fi
   dcos-net cleanup && return 0
   # The cleanup may have failed early, and the host must still resolve names without the agent.
-  dcos-net dns resolvconf --restore >/dev/null || true
+  dcos-net dns remove >/dev/null || true
   mkdir -p "${cleanup_program%/*}"
   ln -f /usr/bin/dcos-net "$cleanup_program" 2>/dev/null || cp /usr/bin/dcos-net "$cleanup_program"
   echo "some network resources are still in use; after stopping all containers, run: $cleanup_program cleanup"

@@ -50,12 +50,21 @@ export function isSystemdHost(): boolean {
   );
 }
 
-/** Moves a process from the caller's unit to a transient scope unit. Does nothing if the host has no system bus. */
-export async function moveToScope(pid: number, name: string, description: string): Promise<void> {
+/**
+ * Moves a process from the caller's unit to a transient scope unit, which stops after the units in `before`. Does
+ * nothing if the host has no system bus.
+ */
+export async function moveToScope(
+  pid: number,
+  name: string,
+  description: string,
+  before: readonly string[] = [],
+): Promise<void> {
   const bus = await openDBus(SCOPE_TIMEOUT_MS);
   const properties = [
     ["Description", ["s", description]],
     ["PIDs", ["au", [pid]]],
+    ["Before", ["as", before]],
   ];
   const start = (given: typeof properties) =>
     bus?.call({

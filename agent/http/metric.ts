@@ -1,4 +1,4 @@
-import type { Histogram } from "../../lib/histogram.ts";
+import type { Histogram, HistogramValues } from "../../lib/histogram.ts";
 import type { ApiState } from "./state.ts";
 import type { RequestCounter } from "./traffic.ts";
 
@@ -69,7 +69,7 @@ export function histogram(
   name: string,
   label: string,
   help: string,
-  values: (sources: MetricSources) => Iterable<readonly [string, Histogram]>,
+  values: (sources: MetricSources) => Iterable<readonly [string, HistogramValues]>,
 ): Metric {
   return {
     name,
@@ -85,7 +85,7 @@ export function histogram(
 
 /** Yields a histogram's bucket, sum and count samples. */
 export function* toHistogramSamples(
-  { bounds, sum, cumulative }: Histogram,
+  { bounds, sum, cumulative }: HistogramValues,
   labels: Sample["labels"] = {},
 ): Generator<Sample> {
   for (const [index, value] of cumulative.entries()) {

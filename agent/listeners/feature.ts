@@ -9,7 +9,9 @@ import { StateSlot } from "../http/state-slot.ts";
 export const LISTENER_STATE = new StateSlot<readonly ListenerReport[]>("listeners");
 
 /** Reports on the listeners of other processes than the agent. */
-export const CHILD_LISTENERS = new ExtensionPoint<(state: ApiState) => ListenerReport | undefined>();
+export const CHILD_LISTENERS = new ExtensionPoint<
+  (state: ApiState) => ListenerReport | readonly ListenerReport[] | undefined
+>();
 
 const METRICS: readonly Metric[] = [
   {

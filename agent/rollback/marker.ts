@@ -2,7 +2,7 @@ import type { Files } from "../../lib/files.ts";
 import { RELEASE_NAMES, type Release } from "../../lib/releases.ts";
 
 // The marker exists from the start of a rollback until the agent has stopped. An agent that is reloaded meanwhile
-// drains the paths that the earlier release lacks, and its standby DNS responder waits for the installation.
+// drains the paths that the earlier release lacks.
 
 export function markRollback(files: Files, runDir: string, release: Release): void {
   files.makeDirectory(runDir);
@@ -14,9 +14,8 @@ export function readRollbackTarget(files: Files, runDir: string): Release | unde
   return RELEASE_NAMES.find((release) => release === text);
 }
 
-/** Returns true if the marker existed. */
-export function clearRollbackMarker(files: Files, runDir: string): boolean {
-  return files.stat(markerPath(runDir)) !== undefined && files.remove(markerPath(runDir));
+export function clearRollbackMarker(files: Files, runDir: string): void {
+  if (files.stat(markerPath(runDir)) !== undefined) files.remove(markerPath(runDir));
 }
 
 function markerPath(runDir: string): string {

@@ -12,7 +12,7 @@ import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/
 import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../diagnosis/migrated-remedies.ts";
-import { findStandby } from "../../dns/agent/standby.ts";
+import { type DnsProcessStatus, formatDnsProcess, readDnsProcessStatus } from "../../dns/agent/process/status.ts";
 import { FEATURES } from "../features.ts";
 
 interface StatusOptions {
@@ -25,6 +25,7 @@ interface StatusOutput extends Omit<AgentHealth, "isReady"> {
   readonly agent: AgentStatus | undefined;
   /** Other container networks on this host. The field name is part of the released format. */
   readonly beside?: readonly string[];
+  readonly dns?: DnsProcessStatus | undefined;
 }
 
 export function addStatus(program: Command, app: App): void {
@@ -46,8 +47,9 @@ export function addStatus(program: Command, app: App): void {
         unwritableDirectories: findUnwritableDirectories([directory]),
         ...(descriptors && { descriptors }),
       };
-      const dns = agent?.settings?.values["dns"]?.value ?? settings?.config.dns;
-      const dnsNeedsAgent = dns === "on" && findStandby(app.files, directory) === undefined;
+      const dns = readDnsProcessStatus(app.files, directory, Date.now());
+      const isDnsEnabled = (agent?.settings?.values["dns"]?.value ?? settings?.config.dns) === "on";
+      const dnsNeedsAgent = isDnsEnabled && dns === undefined;
       // Only root can read the state directory.
       const isLeaving =
         settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
@@ -57,7 +59,7 @@ export function addStatus(program: Command, app: App): void {
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];
       // Scripts rely on the released meaning of `healthy` and the exit status, which includes applications.
       const healthy = health.healthy && (network || !health.findings.some(isApplicationFailure));
-      const output = { ...health, healthy, networkHealthy: health.healthy, agent, beside };
+      const output = { ...health, healthy, networkHealthy: health.healthy, agent, beside, dns };
       show(app.out, json, output, () => formatStatus(output, Date.now(), app.features));
       if (!healthy) app.exitCode = EXIT.bad;
     });
@@ -65,7 +67,7 @@ export function addStatus(program: Command, app: App): void {
 
 /** Formats the client impact, findings, current state and recent repairs. `now` is Unix time in milliseconds. */
 export function formatStatus(
-  { healthy, findings, agent, beside = [] }: Omit<StatusOutput, "news">,
+  { healthy, findings, agent, beside = [], dns }: Omit<StatusOutput, "news">,
   now: number,
   features: readonly Feature[] = FEATURES,
 ): string[] {
@@ -79,7 +81,8 @@ export function formatStatus(
     ...(applications.length === 0 ? [] : [formatApplicationVerdict(applications)]),
     ...applications.flatMap((finding) => formatFindingWithFix(finding, now)),
   ];
-  if (agent === undefined) return lines;
+  const dnsLines = dns === undefined ? [] : [`DNS             ${formatDnsProcess(dns)}`];
+  if (agent === undefined) return [...lines, ...dnsLines];
   const isInactive = findings.some(({ kind }) => kind === "agent-ended" || kind === "agent-hung");
   const ago = (at: string) => `${formatAge(now - Date.parse(at))} ago`;
   const { node, process: agentProcess, startedAt, lastSuccess, origin, overlays, mtu, counts, repaired } = agent;
@@ -89,6 +92,7 @@ export function formatStatus(
     `reconciled      ${lastSuccess === undefined ? "never" : ago(lastSuccess)}`,
     `cluster         ${formatCount(counts.peers, "peer")}, overlays ${overlays.join(", ") || "none"}, from ${origin}`,
     ...(agent.cluster === undefined ? [] : [`members         ${formatMembers(agent.cluster)}`]),
+    ...dnsLines,
     ...(beside.length === 0 ? [] : [`other networks  ${beside.join(", ")}`]),
     ...(mtu === undefined ? [] : [`MTU             ${mtu.reason}`]),
     `since start     ${formatCount(counts.passes, "reconciliation pass")}, ${formatCount(counts.changes, "change")}, ${formatRepairCount(counts.repairs)}`,

@@ -1,5 +1,6 @@
 import type { Config } from "../../agent/config/config.ts";
 import type { RunningFeature } from "../../agent/feature.ts";
+import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import { findPortHolder } from "../../agent/host/port-holder.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
@@ -23,7 +24,6 @@ import type { Retries } from "../../lib/retries.ts";
 import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
 import { CONTAINER_ENGINE, type ContainerEngine } from "../../overlay/agent/inputs.ts";
 import { listServiceRanges } from "../../overlay/agent/service-ranges.ts";
-import { createEngineRootFinder } from "./engine-root.ts";
 import { listHostListeners } from "./host-listeners.ts";
 import { buildDockerOverlays } from "./overlays.ts";
 import { removeAbandonedEndpoints } from "./uninstalled.ts";

@@ -3,7 +3,7 @@ import type { Host } from "../../agent/cleanup/host.ts";
 import type { ManagedResource } from "../../agent/cleanup/resource.ts";
 import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
-import { SANDBOX_TABLES } from "../../dns/sandbox/resolver.ts";
+import { CONTAINER_TABLES } from "../../dns/agent/process/registration.ts";
 import { inNamespace } from "../../kernel/in-namespace.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { hasErrno } from "../../lib/error.ts";
@@ -21,13 +21,13 @@ export function shortNameResources(host: Host, log: Log, kernelRelease = release
     .map(({ id, sandbox }) => ({ endpointId: id, namespacePath: sandbox }));
   const paths = new Set(locateEndpoints(kernel, endpoints).map(({ namespacePath }) => namespacePath));
   return [...paths].flatMap((path) =>
-    Object.values(SANDBOX_TABLES)
-      .filter((table) => inNamespace(kernel, path, ({ nftables }) => nftables.chains("ip", table)) !== undefined)
-      .map((table) => ({
-        since: "0.3.0",
-        what: `nftables table ip ${table} in ${path}`,
-        remove: () => inNamespace(kernel, path, (inner) => removeTable(inner, table)),
-      })),
+    CONTAINER_TABLES.filter(
+      (table) => inNamespace(kernel, path, ({ nftables }) => nftables.chains("ip", table)) !== undefined,
+    ).map((table) => ({
+      since: "0.3.0",
+      what: `nftables table ip ${table} in ${path}`,
+      remove: () => inNamespace(kernel, path, (inner) => removeTable(inner, table)),
+    })),
   );
 }
 
@@ -35,7 +35,7 @@ function removeTable({ nftables }: Kernel, table: string): void {
   try {
     nftables.run([`delete table ip ${table}`]);
   } catch (error) {
-    // An exiting standby responder removes its own table. On a kernel with a backport, no other process may do so.
+    // An exiting DNS process removes its own table. On a kernel with a backport, no other process may do so.
     if (!hasErrno(error, "ENOENT") && !hasErrno(error, "EPERM")) throw error;
   }
 }

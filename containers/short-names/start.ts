@@ -1,13 +1,12 @@
-import type { FeatureContext, RunningFeature } from "../../agent/feature.ts";
+import type { FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
+import { createEngineRootFinder } from "../../agent/host/engine-root.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
-import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
-import type { DnsCompanion, RunningDns } from "../../dns/agent/start.ts";
-import { createClientNames } from "../../dns/client-names.ts";
-import type { SandboxHandover } from "../../dns/sandbox/handover.ts";
-import { SANDBOX_TABLES, type SandboxEndpoint, SandboxResolver } from "../../dns/sandbox/resolver.ts";
-import { ShortNames } from "../../dns/short-names.ts";
-import { createEngineRootFinder } from "../docker/engine-root.ts";
+import type { Attachment } from "../../cnm-driver/attachment.ts";
+import type { RunningDns } from "../../dns/agent/start.ts";
+import { createTable } from "../../dns/process/tables.ts";
+import { isMounted, type SandboxEndpoint } from "../../dns/sandbox/resolver.ts";
+import { messageOf } from "../../lib/error.ts";
 import type { DockerService } from "../docker/start.ts";
 import { locateEndpoints } from "./namespaces.ts";
 
@@ -16,96 +15,97 @@ const RESTORE_OPERATION = "resolve short names in running Docker containers";
 const IMPACT = "the container cannot resolve the names of containers on other hosts";
 
 export interface ShortNamesDependencies
-  extends Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "retries"> {
+  extends Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "retries" | "own"> {
   readonly source: ClusterSource;
   readonly dns: RunningDns;
   readonly docker: DockerService | undefined;
 }
 
-/** Connects the resolver inside containers to the Docker driver, the cluster's facts and the DNS server. */
-export class RunningShortNames implements RunningFeature, DnsCompanion {
+/** Sends the cluster's endpoints and the local Docker containers to the DNS process, which resolves short names. */
+export class RunningShortNames implements RunningFeature {
   readonly #dependencies: ShortNamesDependencies;
-  readonly #shortNames: ShortNames;
-  readonly #resolver: SandboxResolver;
-  readonly #findEngineRoot: () => string | undefined;
-  readonly #unfollow: () => void;
-  #closedOverlays: ReadonlySet<string> = new Set();
-  #revision = 0;
+  readonly #containers = createTable<SandboxEndpoint>((endpointId) =>
+    this.#process.feed.mark("containers", endpointId),
+  );
 
   constructor(dependencies: ShortNamesDependencies) {
-    const { config, kernel, clock, log, retries, source, dns, docker } = dependencies;
+    const { config, kernel, clock, retries, source, dns, docker, own } = dependencies;
     this.#dependencies = dependencies;
-    this.#findEngineRoot = createEngineRootFinder(config.docker_socket, clock);
-    const known = source.current()?.cluster;
-    if (known !== undefined) this.overlayApplied({ cluster: known });
-    const shortNames = new ShortNames({ self: source.self.id, isClosed: (name) => this.#closedOverlays.has(name) });
-    this.#shortNames = shortNames;
-    this.#unfollow = shortNames.follow(source.facts.view);
-    dns.dns.server.setClientNames(createClientNames({ shortNames, isLoading: dns.isLoading, isLive: true }));
-    shortNames.onChange(() => this.#revision++);
-    this.#resolver = new SandboxResolver({
-      table: SANDBOX_TABLES.agent,
-      kernel,
-      clock,
-      log,
-      shortNames,
-      cluster: dns.dns.server,
-      isLoading: dns.isLoading,
-      // The host end of a veth pair has a carrier once Docker has activated the other end in the container.
-      isRunning: (endpointId) => kernel.link(hostVethName(endpointId))?.running === true,
-      findRuntimeRoot: this.#findEngineRoot,
-      onProblem: (problem) => retries.note(SERVE_OPERATION, problem, IMPACT),
-    });
+    this.#setOverlays(source.current()?.cluster.overlays ?? []);
+    own(this.#followEndpoints());
+    this.#process.feed.provide("containers", this.#containers);
+    void retries.attempt(RESTORE_OPERATION, () => this.#attachRunning());
+    const findRuntimeRoot = createEngineRootFinder(config.docker_socket, clock);
     docker?.observe({
-      attach: (attachment) => {
-        this.#revision++;
-        return this.#resolver.attachAll(locateEndpoints(kernel, [attachment]));
+      attach: async (attachment) => {
+        this.#attach([attachment]);
+        await dns.flushContainers();
       },
-      detach: (endpointId) => {
-        this.#revision++;
-        this.#resolver.detach(endpointId);
+      detach: (endpointId) => this.#containers.set(endpointId, undefined),
+      isAbandoned: (endpointId) => {
+        const namespace = this.#process.report?.namespaces[endpointId];
+        return namespace !== undefined && !isMounted({ kernel, findRuntimeRoot }, namespace);
       },
-      isAbandoned: (endpointId) => this.#resolver.isAbandoned(endpointId),
     });
-    dns.setCompanion(this);
   }
 
-  overlayApplied({ cluster }: Pick<AppliedOverlay, "cluster">): void {
-    const closed = new Set(cluster.overlays.filter(({ closed }) => closed === true).map(({ name }) => name));
-    if (!Bun.deepEquals(closed, this.#closedOverlays)) this.#revision++;
-    this.#closedOverlays = closed;
+  get #process(): RunningDns["dns"]["process"] {
+    return this.#dependencies.dns.dns.process;
   }
 
-  takeOver(): Promise<void> {
-    return this.#dependencies.retries.attempt(RESTORE_OPERATION, () => this.#resolver.attachAll(this.#listEndpoints()));
+  overlayApplied({ cluster }: AppliedOverlay): void {
+    this.#setOverlays(cluster.overlays);
   }
 
-  handover(): SandboxHandover | undefined {
-    const { source } = this.#dependencies;
-    const endpoints = this.#listEndpoints();
-    if (endpoints.length === 0 && !this.#shortNames.hasClients()) return undefined;
-    const snapshot = source.facts.view.snapshot();
-    const facts = { endpoints: [...snapshot.endpoints.values()], lostEndpoints: [...snapshot.lostEndpoints.values()] };
-    const closedOverlays = [...this.#closedOverlays];
-    const runtimeRoot = endpoints.length === 0 ? undefined : this.#findEngineRoot();
-    return { self: source.self.id, closedOverlays, endpoints, runtimeRoot, facts };
+  stateChanged(): void {
+    this.#dependencies.retries.note(SERVE_OPERATION, this.#process.report?.containerProblem, IMPACT);
   }
 
-  revision(): number | undefined {
-    return this.#resolver.size > 0 || this.#shortNames.hasClients() ? this.#revision : undefined;
+  /** The DNS process keeps answering in the containers, unless the feature is disabled. */
+  stop(reason: StopReason): void {
+    const { docker, dns, retries } = this.#dependencies;
+    docker?.observe(undefined);
+    if (reason !== "disabled") return;
+    retries.note(SERVE_OPERATION, undefined);
+    dns.dns.setShortNames(undefined);
+    for (const table of ["containers", "endpoints"] as const) this.#process.feed.provide(table, undefined);
   }
 
-  async release(): Promise<void> {
-    this.#dependencies.docker?.observe(undefined);
-    this.#unfollow();
-    await this.#resolver.stop();
+  #setOverlays(overlays: AppliedOverlay["cluster"]["overlays"]): void {
+    const { config, dns } = this.#dependencies;
+    const closedOverlays = overlays.filter(({ closed }) => closed === true).map(({ name }) => name);
+    dns.dns.setShortNames({ closedOverlays, dockerSocket: config.docker_socket });
   }
 
-  /** The resolver keeps running until the DNS feature has started the standby responder and calls `release`. */
-  stop(): void {}
+  #attachRunning(): void {
+    const { docker, log } = this.#dependencies;
+    try {
+      this.#attach(docker?.attachments() ?? []);
+    } catch (error) {
+      log.warn("the DNS standby responder cannot get the short names", { problem: messageOf(error) });
+      throw error;
+    }
+  }
 
-  #listEndpoints(): SandboxEndpoint[] {
-    const { kernel, docker } = this.#dependencies;
-    return locateEndpoints(kernel, docker?.attachments() ?? []);
+  #attach(attachments: readonly Attachment[]): void {
+    for (const endpoint of locateEndpoints(this.#dependencies.kernel, attachments))
+      this.#containers.set(endpoint.endpointId, endpoint);
+  }
+
+  #followEndpoints(): () => void {
+    const { view } = this.#dependencies.source.facts;
+    const { feed } = this.#process;
+    feed.provide("endpoints", {
+      keys: () => [...view.snapshot().endpoints.keys(), ...view.snapshot().lostEndpoints.keys()],
+      get(key) {
+        const { endpoints, lostEndpoints } = view.snapshot();
+        const fact = endpoints.get(key) ?? lostEndpoints.get(key);
+        return fact && { fact, isLost: !endpoints.has(key) };
+      },
+    });
+    return view.subscribe(({ endpoints, lostEndpoints }) => {
+      for (const { added, changed, removed } of [endpoints, lostEndpoints])
+        for (const { key } of [...added, ...changed, ...removed]) feed.mark("endpoints", key);
+    });
   }
 }

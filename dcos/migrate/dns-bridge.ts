@@ -1,8 +1,8 @@
 import { fstatSync } from "node:fs";
-import { MESOS_DNS_PORT } from "../../dns/agent-dns.ts";
 import type { Endpoint } from "../../dns/endpoint.ts";
 import type { Forwarder } from "../../dns/forward/forwarder.ts";
 import { startForwarder } from "../../dns/forwarding.ts";
+import { MESOS_DNS_PORT } from "../../dns/mesos/zone.ts";
 import { decodeQuery } from "../../dns/message.ts";
 import { isUnder, type Name } from "../../dns/name.ts";
 import { encodeReply } from "../../dns/reply.ts";

@@ -1,7 +1,8 @@
 import type { Config } from "../../agent/config/config.ts";
 import { listBoundSockets } from "../../agent/host/socket-table.ts";
-import { findOwnSockets, type SocketGuard } from "../../dns/agent/socket-guard.ts";
-import { dnsBridgeLockPath, findStandby } from "../../dns/agent/standby.ts";
+import { dnsBridgeLockPath } from "../../dns/agent/bridge-lock.ts";
+import { findOwnSockets } from "../../dns/agent/own-sockets.ts";
+import { findDnsProcess } from "../../dns/agent/process/registration.ts";
 import type { Endpoint } from "../../dns/endpoint.ts";
 import { parseResolvConf } from "../../dns/resolv-conf.ts";
 import { parseDnsSettings } from "../../dns/settings.ts";
@@ -19,10 +20,11 @@ import {
   guardHandover,
   type HandoverState,
   listPorts,
-  readCrashSnapshot,
+  readSavedSnapshot,
 } from "./dns-recovery.ts";
 import { type DnsSnapshot, fetchSnapshot } from "./dns-snapshot.ts";
 import { SnapshotFollower } from "./snapshot-follower.ts";
+import type { SocketGuard } from "./socket-guard.ts";
 
 // Without a listening server, the kernel rejects queries, and a lookup fails as soon as all name servers have rejected
 // it. The command therefore answers queries itself while it replaces the DNS server. If it is killed, a guard
@@ -69,13 +71,13 @@ export async function handOverDns(
     kernel.close();
   }
   const interrupted = findInterruptedHandover(files, config.run_dir);
-  // The agent takes over from a standby responder without help.
-  if (endpoints.length === 0 || (next === "agent" && findStandby(files, config.run_dir) !== undefined)) {
+  // The agent takes over from a DNS process without help.
+  if (endpoints.length === 0 || (next === "agent" && findDnsProcess(files, config.run_dir) !== undefined)) {
     await interrupted?.stop();
     await replaceServer();
     return true;
   }
-  const saved = interrupted?.snapshot ?? (await readCrashSnapshot(files, config.run_dir));
+  const saved = interrupted?.snapshot ?? readSavedSnapshot(files, config.run_dir);
   const snapshot = saved ?? (await fetchSnapshot(config));
   const state = { config, next, endpoints, previous: previous.map(({ inode }) => inode), snapshot };
   const onListening = async () => {

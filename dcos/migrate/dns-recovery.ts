@@ -1,13 +1,16 @@
 import type { Config } from "../../agent/config/config.ts";
 import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../../agent/host/process.ts";
-import { readHandover } from "../../dns/agent/handover.ts";
-import { type SocketGuard, startSocketGuard } from "../../dns/agent/socket-guard.ts";
-import { crashRecordsPath, dnsBridgeLockPath, findStandby } from "../../dns/agent/standby.ts";
+import { findAgent } from "../../agent/run-dir.ts";
+import { dnsBridgeLockPath } from "../../dns/agent/bridge-lock.ts";
+import { findDnsProcess, savedTablesPath } from "../../dns/agent/process/registration.ts";
 import { type Endpoint, tryParseUpstream } from "../../dns/endpoint.ts";
+import { readTables } from "../../dns/process/saved-tables.ts";
 import type { DnsRecord } from "../../dns/record.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
+import { tryOr } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { DnsSnapshot } from "./dns-snapshot.ts";
+import { type SocketGuard, startSocketGuard } from "./socket-guard.ts";
 
 // If `migrate` is killed during a DNS handover, systemd still starts the next server. A guard then continues the
 // handover with `dcos-net dns bridge`, from the state that the command saved.
@@ -51,7 +54,7 @@ export function guardHandover(
   const input = handoverStatePath(state.config.run_dir);
   let guard: SocketGuard | undefined;
   try {
-    guard = startSocketGuard({ files, ports: listPorts(state), command: ["dns", "bridge"], input, env: {} });
+    guard = startSocketGuard({ files, ports: listPorts(state), command: ["dns", "bridge"], input });
     const records = [...snapshot.records.values()].flat();
     const endpoints = state.endpoints.map(formatEndpoint);
     const saved = { ...state, endpoints, guard: identifyProcess(guard.pid), records, vips: snapshot.vips };
@@ -99,16 +102,13 @@ export function findInterruptedHandover(files: Files, runDir: string): Interrupt
   }
 }
 
-/** Returns the records that the standby responder is serving after a crash of the agent, if any. */
-export async function readCrashSnapshot(files: Files, runDir: string): Promise<DnsSnapshot | undefined> {
-  if (findStandby(files, runDir) === undefined) return undefined;
-  try {
-    const bytes = files.read(crashRecordsPath(runDir), MAX_STATE_BYTES) ?? "";
-    const { records } = await readHandover(new Blob([bytes]).stream());
-    const served = records.filter(({ data }) => ["A", "AAAA", "SRV"].includes(data.type));
-    return { records: Map.groupBy(served, ({ name }) => name), vips: [] };
-  } catch {
-    // The agent stopped cleanly, and left no file.
-    return undefined;
-  }
+/** Returns the records that the DNS process serves without an agent, if it does. */
+export function readSavedSnapshot(files: Files, runDir: string): DnsSnapshot | undefined {
+  if (findDnsProcess(files, runDir) === undefined || findAgent(files, runDir) !== undefined) return undefined;
+  const saved = tryOr(() => [...(readTables(files, savedTablesPath(runDir))?.batches ?? [])].flat(), []);
+  const records = saved.flatMap(({ table, entry }) => (table === "records" ? (entry as readonly DnsRecord[]) : []));
+  // Several origins can have the same record.
+  const distinct = new Map(records.map((record) => [JSON.stringify(record), record]));
+  const served = distinct.values().filter(({ data }) => ["A", "AAAA", "SRV"].includes(data.type));
+  return records.length === 0 ? undefined : { records: Map.groupBy(served, ({ name }) => name), vips: [] };
 }

@@ -7,7 +7,6 @@ import { DCOS_TUNNEL_MTU } from "../../cluster/networks/mtu.ts";
 import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { tableResources } from "../../containers/cleanup/tables.ts";
 import { dnsResources } from "../../dns/agent/resources.ts";
-import { crashRecordsPath } from "../../dns/agent/standby.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { releaseVipsToDcos, vipResources } from "../../l4lb/agent/resources.ts";
 import { formatPrefix } from "../../lib/address.ts";
@@ -53,7 +52,6 @@ export async function releaseNetwork(context: UndoContext, hasStaleVips: boolean
   }
   // Without this file, `dcos-net status` no longer reports a failed agent.
   files.remove(statusPath(config.run_dir));
-  files.remove(crashRecordsPath(config.run_dir));
   files.remove(`${config.state_dir}/dcos-masters.json`);
   // After a later `apply`, the agent would publish and program the saved tasks, which may have ended long ago.
   discardSavedView(files, config.state_dir);

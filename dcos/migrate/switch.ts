@@ -142,7 +142,7 @@ export async function switchToAgent(context: StepContext, report: Report): Promi
     if (hasPublisher) await units.control(hasChanged ? "restart" : "start", PUBLISHER_UNIT, "--no-block");
   };
   if (isAgentRunning) {
-    // A restarting agent hands DNS over to its standby responder.
+    // The DNS process answers while the agent restarts.
     if (isFull) await stopDaemon();
     await units.control("restart", isFull ? AGENT_UNIT : DCOS_UNIT);
     await startPublisher();
@@ -236,7 +236,7 @@ async function resetWatchdog({ host: { units } }: UndoContext): Promise<void> {
   if (units.isActive(WATCHDOG)) await units.control("try-restart", WATCHDOG);
 }
 
-/** Stops the agent with SIGUSR1, so that it announces its departure and starts no standby responder. */
+/** Stops the agent with SIGUSR1, so that it announces its departure and ends the DNS process. */
 async function stopAgent({ host: { files }, config }: UndoContext): Promise<void> {
   const pid = findAgent(files, config.run_dir);
   const agent = pid === undefined ? undefined : identifyProcess(pid);

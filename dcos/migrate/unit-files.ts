@@ -98,7 +98,7 @@ export function renderAgentDropIn(invocation: Invocation): string {
     "TimeoutStartSec=180s",
     "RestartSec=1s",
     "SyslogIdentifier=dcos-net",
-    "# A stopping agent starts a process that answers DNS queries until the next agent is ready.",
+    "# The DNS process must outlive the agent.",
     "KillSignal=SIGTERM",
     "KillMode=process",
   ]);

@@ -70,8 +70,7 @@ export const AGENT_RULES: readonly DiagnosisRule<Observations>[] = [
               // A lack of disk space or descriptors also stops the heartbeat, but does not explain a signal.
               scope: "heartbeat",
             }),
-        // The DNS worker threads keep answering unless a signal has stopped the whole process.
-        impact: describeImpact(dnsNeedsAgent && state === "T"),
+        impact: describeImpact(dnsNeedsAgent),
       };
     },
   },

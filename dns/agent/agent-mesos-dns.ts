@@ -2,8 +2,8 @@ import type { Config } from "../../agent/config/config.ts";
 import { NetError } from "../../lib/error.ts";
 import { readTextFile } from "../../lib/text-file.ts";
 import { splitWords } from "../../lib/words.ts";
-import { MESOS_DNS_PORT } from "../agent-dns.ts";
 import { type MesosDnsConfig, readMesosDnsConfig } from "../mesos/config.ts";
+import { MESOS_DNS_PORT } from "../mesos/zone.ts";
 
 /** Defaults based on the DC/OS configuration (gen/dcos-config.yaml). */
 const DCOS_DEFAULTS = {

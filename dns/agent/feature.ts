@@ -1,6 +1,7 @@
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { HOST_RESOLVERS } from "../../agent/host/host-lookup.ts";
+import { CHILD_LISTENERS } from "../../agent/listeners/feature.ts";
 import { SETTING_CHECKS } from "../../agent/settings/checks.ts";
 import { NOTRACK_TABLE } from "../notrack.ts";
 import { parseDnsSettings } from "../settings.ts";
@@ -41,6 +42,7 @@ export const dnsFeature: Feature<RunningDns> = {
   status: { read: ({ state }) => ({ upstreams: DNS_STATE.read(state)?.upstreams() ?? [] }) },
   findings: DNS_FINDINGS,
   extensions: [
+    CHILD_LISTENERS.add((state) => DNS_STATE.read(state)?.listeners()),
     SETTING_CHECKS.add(() => import("./upstream-check.ts")),
     HOST_RESOLVERS.add(async (config, hostname) => (await import("./bypass.ts")).bypassOwnServer(config, hostname)),
   ],

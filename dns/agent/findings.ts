@@ -8,9 +8,10 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   observe(state, host) {
     const dns = DNS_STATE.read(state);
     if (dns === undefined) return {};
-    // During a handover, the previous server still answers on the addresses.
-    const report = { ...dns.report(), ...(dns.isDeferring?.() === true && { waiting: [] }) };
-    return { dns: observeDns(report, host) };
+    const { isServing, problem } = dns.process();
+    // Until the process has taken over, its predecessor or `migrate` answers on the addresses.
+    const report = { ...dns.report(), ...(!isServing && { waiting: [] }) };
+    return { dns: { ...observeDns(report, host), ...(problem !== undefined && { processProblem: problem }) } };
   },
 };
 

@@ -1,16 +1,16 @@
 import type { Host } from "../../agent/cleanup/host.ts";
 import { lookUpSourceAddress } from "../../cluster/own-address.ts";
-import { equalIp, formatIp, type Ip } from "../../lib/address.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import type { Services } from "../../lib/services.ts";
-import type { AgentDns } from "../agent-dns.ts";
 import { DEVICE_ALIAS } from "../device.ts";
 import { RESOLVER_PORT, renderResolvConf, selectUpstreams } from "../resolv-conf.ts";
 import { ResolvConfFile } from "../resolv-conf-file.ts";
 import { listRoutingDomains } from "../routing-domains.ts";
 import type { DnsSettings } from "../settings.ts";
-import { claimResolver, failOver, type ResolverClaim, saveFallbackServers } from "./failover.ts";
+import type { AgentDns } from "./agent-dns.ts";
+import { failOver, lockResolver, saveFallbackServers } from "./failover.ts";
 import { restoreResolvConf } from "./resolv-conf.ts";
 import { applyDropIn, removeDropIn } from "./resolved-drop-in.ts";
 import { listNeededFallbackServers, ResolvedLink, unregisterLink } from "./resolved-link.ts";
@@ -33,7 +33,6 @@ export class HostResolver {
   readonly #file: ResolvConfFile;
   readonly #resolved = new ResolvedLink();
   readonly #loops: Loop[] = [];
-  #claim: ResolverClaim | undefined;
   #isUnregistered = false;
   #isStopped = false;
 
@@ -56,15 +55,16 @@ export class HostResolver {
   /** Applies reloaded upstreams and forward zones. */
   reconfigure(settings: DnsSettings): void {
     this.#options = { ...this.#options, settings };
+    this.request();
+  }
+
+  request(): void {
     for (const loop of this.#loops) loop.request();
   }
 
-  /** Fails over to the host's own name servers, unless a standby responder is running. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     await Promise.all(this.#loops.map((loop) => loop.stop()));
-    await this.#claim?.release();
-    await failOver(this.#options, this.#options.log);
   }
 
   async #startLoop(operation: string, intervalMs: number, sync: () => Promise<void>): Promise<void> {
@@ -120,11 +120,15 @@ export class HostResolver {
   }
 
   async #syncFile(): Promise<void> {
-    const { settings, files, log } = this.#options;
+    if (this.#isGeneratedByDcos()) return;
     const servers = this.#listServers();
-    if (servers.length === 0 || this.#isGeneratedByDcos()) return;
-    this.#claim ??= claimResolver(this.#options);
-    if (this.#claim === undefined) return;
+    if (servers.length === 0) return void (await failOver(this.#options, this.#options.log));
+    const lock = lockResolver(this.#options);
+    if (lock !== undefined) await this.#pointAt(servers).finally(() => lock.release());
+  }
+
+  async #pointAt(servers: readonly Ip[]): Promise<void> {
+    const { settings, files, log } = this.#options;
     saveFallbackServers(this.#options, this.#listFallbackServers());
     if (this.#isCoveredByResolved()) {
       if (await restoreResolvConf(settings.resolvConf)) log.info("resolv.conf returned to systemd-resolved");
@@ -162,9 +166,8 @@ export class HostResolver {
   /** Returns the addresses on which the server answers the host's queries, in order of preference. */
   #listServers(): Ip[] {
     const { addresses, listen } = this.#options.settings;
-    const bound = this.#options.dns.server.bound().filter(({ udpPort }) => udpPort === RESOLVER_PORT);
     const candidates = addresses.length > 0 ? addresses : listen.map(({ ip }) => ip);
-    return candidates.filter((candidate) => bound.some(({ ip }) => equalIp(ip, candidate)));
+    return candidates.filter((ip) => this.#options.dns.isBound({ ip, port: RESOLVER_PORT }));
   }
 
   /**

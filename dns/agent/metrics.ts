@@ -1,14 +1,14 @@
 import { counter, gauge, histogram, labelled, type Metric, type MetricSources } from "../../agent/http/metric.ts";
 import type { UpstreamStatus } from "../forward/upstream.ts";
 import type { Name } from "../name.ts";
-import type { DnsReport } from "../report.ts";
+import type { DnsReport, ForwardTimes } from "../report.ts";
 import { DNS_STATE } from "./state.ts";
 
 /**
  * These metrics have no samples if DNS is disabled. If DC/OS has an equivalent metric, the name is `dcos_net_dns_`
  * followed by the DC/OS name.
  */
-export const DNS_METRICS: readonly Metric[] = [
+const METRICS: readonly Metric[] = [
   gauge(
     "dcos_net_dns_listening",
     "Number of addresses on which the DNS server is listening.",
@@ -57,14 +57,14 @@ export const DNS_METRICS: readonly Metric[] = [
     "dcos_net_dns_forwarder_requests_duration_seconds",
     "zone",
     "Response time of queries for external names, by forward zone.",
-    ({ state }) => mapZones(DNS_STATE.read(state)?.times(), ({ durations }) => durations),
+    ({ state }) => mapZones(readTimes(state), ({ durations }) => durations),
   ),
   labelled(
     "counter",
     "dcos_net_dns_forwarder_failures_total",
     "zone",
     "Number of queries that no upstream resolver answered, by forward zone.",
-    ({ state }) => mapZones(DNS_STATE.read(state)?.times(), ({ failures }) => failures),
+    ({ state }) => mapZones(readTimes(state), ({ failures }) => failures),
   ),
   gauge(
     "dcos_net_dns_cache_entries",
@@ -115,6 +115,18 @@ export const DNS_METRICS: readonly Metric[] = [
     },
   ),
 ];
+
+export const DNS_METRICS = METRICS.map(
+  (metric): Metric => ({ ...metric, prepare: ({ state }) => DNS_STATE.read(state)?.refresh() }),
+);
+
+function readTimes(state: MetricSources["state"]): ReadonlyMap<Name, ForwardTimes> {
+  return new Map(
+    DNS_STATE.read(state)
+      ?.times()
+      .map((each) => [each.zone, each]),
+  );
+}
 
 function defineUpstreamMetric(
   type: "counter" | "gauge",

@@ -47,6 +47,6 @@ export function resolvConfResources(config: Config, files: Files): ManagedResour
   });
 }
 
-export function openResolvConfHistory(config: Config, files: Files): PathHistory {
+export function openResolvConfHistory(config: Pick<Config, "state_dir">, files: Files): PathHistory {
   return new PathHistory(files, config.state_dir, "dns_resolv_conf");
 }

@@ -15,9 +15,9 @@ export function dnsRoutes(state: ApiState): Route[] {
       return { status: 200, body: streamRecords(requireDns(state).records()), contentType: JSON_TYPE };
     }),
     getJson("/v1/dns/zones", () => buildZonesBody(requireDns(state))),
-    get("/v1/dns/query", ({ query }) => {
+    get("/v1/dns/query", async ({ query }) => {
       const { name = "", type } = readQuery(query, ["name", "type"]);
-      return ok(buildQueryBody(state, requireDns(state), name, type));
+      return ok(await buildQueryBody(state, requireDns(state), name, type));
     }),
     get("/v1/dns/names", ({ query }) => ok(buildShortNamePage(state, query))),
   ];

@@ -10,6 +10,8 @@ export interface DnsObservations extends ReachObservations {
 }
 
 export interface ObservedDns {
+  /** The reason why no DNS process serves the agent's records. */
+  readonly processProblem?: string;
   /** Listen addresses that could not be bound, each with the conflicting process if known. */
   readonly unboundAddresses: readonly { readonly address: string; readonly holder?: BoundProcess }[];
   readonly problems: readonly string[];
@@ -41,6 +43,20 @@ const SLOW_MS = 500;
 const EXTERNAL_NAMES = "external names";
 
 export const DNS_RULES: readonly DiagnosisRule<DnsObservations>[] = [
+  {
+    kind: "dns-process",
+    severity: "failing",
+    *find({ dns }) {
+      if (dns?.processProblem === undefined) return;
+      yield {
+        object: "DNS",
+        cause: dns.processProblem,
+        remedy:
+          "the agent retries automatically; if the problem persists, check its log: `journalctl -u dcos-net-agent -n 50`",
+        impact: "names do not resolve on this node, or resolve from outdated records",
+      };
+    },
+  },
   {
     kind: "dns-address",
     severity: "failing",

@@ -1,5 +1,7 @@
 import type { Config } from "../../agent/config/config.ts";
+import { isDcosMode } from "../../agent/config/dcos-mode.ts";
 import type { FeatureContext, RunningFeature, StopReason } from "../../agent/feature.ts";
+import { identifyProcess } from "../../agent/host/process.ts";
 import type { SlotValues } from "../../agent/http/state-slot.ts";
 import { createViewReadiness } from "../../agent/view-readiness.ts";
 import { createMesosCaller } from "../../cluster/mesos-sources.ts";
@@ -9,23 +11,21 @@ import { parseVipSettings, vipRanges } from "../../cluster/networks/vip-pools.ts
 import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Prefix } from "../../lib/address.ts";
-import { messageOf } from "../../lib/error.ts";
-import { pollUntil } from "../../lib/poll.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
-import { AgentDns, type Handover } from "../agent-dns.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
-import type { SandboxHandover } from "../sandbox/handover.ts";
 import { parseDnsSettings } from "../settings.ts";
+import { AgentDns } from "./agent-dns.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
-import { CrashStandby } from "./crash-standby.ts";
-import { startStandby, waitForDnsBridge } from "./handover.ts";
+import { waitForDnsBridge } from "./bridge-lock.ts";
+import { failOver, selectFailoverSettings } from "./failover.ts";
 import { HostResolver } from "./host-resolver.ts";
 import { watchRecordLoading } from "./loading.ts";
 import type { MesosDns } from "./mesos-dns.ts";
 import { MesosMirror } from "./mesos-mirror.ts";
 import { createEmbeddedCaller } from "./mesos-state.ts";
+import { DnsProcessClient } from "./process/client.ts";
+import { findDnsProcess } from "./process/registration.ts";
 import { releasePreviousResolvConf } from "./resolv-conf.ts";
-import { findStandby, stopStandby } from "./standby.ts";
 import { DNS_STATE } from "./state.ts";
 
 export interface DnsDependencies
@@ -34,27 +34,13 @@ export interface DnsDependencies
   readonly notifyStateChanged: () => void;
 }
 
-/** The resolver inside containers, which takes part in the handovers with the standby responder. */
-export interface DnsCompanion {
-  /** Starts serving the running containers. Never rejects. */
-  takeOver(): Promise<void>;
-  /** Returns undefined if there is no container to serve. */
-  handover(): SandboxHandover | undefined;
-  /** Returns a number that changes whenever the handover does, or undefined if there is no container. Must be cheap. */
-  revision(): number | undefined;
-  /** Stops serving. On a restart, the standby responder is already running. */
-  release(): Promise<void>;
-}
-
-/** Timeout for each step of the takeover from the standby responder. */
+/** How long the records of the previous agent stay unchanged while this agent loads its own. */
 const TAKEOVER_TIMEOUT_MS = 5000;
 
-/** Runs the agent's DNS server and coordinates handovers with the standby responder. */
+/** Connects the sources of names to the DNS process, and points the host's resolver at that process. */
 export class RunningDns implements RunningFeature {
-  readonly dns: AgentDns;
+  readonly dns: AgentDns<DnsProcessClient>;
   readonly state: SlotValues;
-  /** Returns true while records may still be missing after the start. */
-  readonly isLoading: () => boolean;
   readonly #dependencies: DnsDependencies;
   readonly #mesosDns: MesosDns | undefined;
   readonly #mesosMirror: MesosMirror | undefined;
@@ -63,9 +49,9 @@ export class RunningDns implements RunningFeature {
   readonly #unsubscribe: () => void;
   readonly #unsubscribeMasters: (() => void) | undefined;
   readonly #stopRequested = Promise.withResolvers<void>();
+  readonly #containerStarted = Promise.withResolvers<void>();
   readonly #hostResolver: HostResolver;
-  #crashStandby: CrashStandby | undefined;
-  #companion: DnsCompanion | undefined;
+  #published: Promise<void> | undefined;
   #hasFeatureNames = false;
   #isServing = false;
   #isStopped = false;
@@ -82,7 +68,8 @@ export class RunningDns implements RunningFeature {
     this.#mesosDns = mesosDns;
     const settings = parseDnsSettings(config);
     void retries.attempt("restore the previous dns_resolv_conf", () => releasePreviousResolvConf(config, files));
-    this.isLoading = this.#watchLoading();
+    // The watchdog of DC/OS checks only DNS, and the DC/OS unit cannot use that of systemd.
+    const watchedAgent = isDcosMode(config) ? identifyProcess(process.pid) : undefined;
     this.dns = new AgentDns({
       clock,
       settings,
@@ -92,7 +79,18 @@ export class RunningDns implements RunningFeature {
       log,
       node: source.self.id,
       view,
-      isLoading: this.isLoading,
+      processSettings: () => ({ failover: selectFailoverSettings(config), logLevel: config.log_level, watchedAgent }),
+      createLink: (fixedSettings) =>
+        new DnsProcessClient({
+          files,
+          clock,
+          log,
+          runDir: config.run_dir,
+          fixedSettings,
+          prepare: (isAnswered) => (this.#published ??= this.#publish(isAnswered)),
+          isLoading: this.#watchLoading(),
+          onChange: () => this.#handleProcessChange(),
+        }),
       dcosMasters: masters && (() => masters.addresses),
       ...(mesosDns &&
         mesosConfig && {
@@ -125,16 +123,17 @@ export class RunningDns implements RunningFeature {
   }
 
   /**
-   * Delays the takeover from the standby responder until another feature has published its DNS names. Call this method
-   * before `ready`.
+   * Keeps the previous agent's records until another feature has published its DNS names. Call this method before
+   * `ready`.
    */
   expectNames(published: Promise<unknown>): void {
     this.#expectedNames.push(published);
   }
 
-  /** Call this method before `ready`. */
-  setCompanion(companion: DnsCompanion): void {
-    this.#companion = companion;
+  /** Resolves once the DNS process serves the feed's containers. A starting container cannot wait for all names. */
+  flushContainers(): Promise<void> {
+    this.#containerStarted.resolve();
+    return this.dns.process.flushContainers();
   }
 
   reload(config: Config): void {
@@ -144,78 +143,54 @@ export class RunningDns implements RunningFeature {
   }
 
   ready(): void {
-    void this.#takeOver();
+    void this.#serve();
   }
 
-  /**
-   * Starts listening. If a standby responder is running, it keeps serving until this server has loaded all names, so
-   * that no query fails during the takeover.
-   */
-  async #takeOver(): Promise<void> {
-    const { clock, files, config } = this.#dependencies;
-    const allNamesLoaded = Promise.all(this.#expectedNames).then(() => {
-      this.#hasFeatureNames = true;
-    });
-    await waitForDnsBridge(files, config.run_dir, () => this.#isStopped);
-    const hasStandby = findStandby(files, config.run_dir) !== undefined;
-    if (hasStandby) await waitAtMost(TAKEOVER_TIMEOUT_MS, Promise.race([allNamesLoaded, this.#stopRequested.promise]));
-    if (this.#isStopped) return;
-    this.dns.listen();
-    const containersServed = this.#companion?.takeOver();
-    await pollUntil(clock, TAKEOVER_TIMEOUT_MS, () => this.#isStopped || this.dns.isListening());
-    // The status file lists the addresses as unbound until it is rewritten.
-    this.#dependencies.notifyStateChanged();
-    // Configure the host's resolver before stopping the standby responder. Otherwise, the exiting standby would switch
-    // the host back to its original name servers.
-    await this.#hostResolver.start();
-    await containersServed;
-    if (hasStandby && !this.#isStopped) stopStandby(files, config.run_dir);
-    await allNamesLoaded;
-    if (!this.#isStopped) {
-      this.#crashStandby = new CrashStandby({
-        ...this.#dependencies,
-        dns: this.dns,
-        shortNamesRevision: () => this.#companion?.revision(),
-        buildHandover: () => this.#buildHandover(),
-      });
-    }
-    this.#isServing = true;
-  }
-
-  /** On a restart, starts a standby responder that answers queries until the next agent takes over. */
+  /** Unless the node leaves or DNS is disabled, the DNS process keeps answering from the last records. */
   async stop(reason: StopReason): Promise<void> {
     const { config, files, log } = this.#dependencies;
-    const { run_dir: runDir } = config;
     this.#isStopped = true;
     this.#stopRequested.resolve();
     this.#unsubscribe();
-    this.dns.freeze();
     this.#mesosMirror?.stop();
     this.#unsubscribeMasters?.();
-    await this.#mesosDns?.stop();
-    await this.#crashStandby?.stop();
-    // If a standby responder is still running and this agent never started listening, leave that standby in place.
-    const isAnswering = findStandby(files, runDir) === undefined || this.dns.isListening();
-    const { zones } = this.dns.names;
-    if (reason === "leave" || isAnswering) stopStandby(files, runDir);
-    if (reason === "restart" && isAnswering)
-      await startStandby({ handover: this.#buildHandover(), zones, config, files, log });
-    await this.#companion?.release();
-    await this.#hostResolver.stop();
     await this.dns.stop();
+    await this.#mesosDns?.stop();
+    await this.#hostResolver.stop();
+    await this.dns.process.stop(reason === "leave" || reason === "disabled");
+    const { pid } = findDnsProcess(files, config.run_dir) ?? {};
+    if (pid !== undefined) return log.info("names are answered until the next agent does", { pid });
+    if (reason === "restart") log.warn("nobody answers names until the next agent does");
+    await failOver(this.#dependencies, log);
   }
 
-  #buildHandover(): Handover {
-    const handover = this.dns.handover();
-    try {
-      const sandboxes = this.#companion?.handover();
-      return { ...handover, ...(sandboxes && { sandboxes }) };
-    } catch (error) {
-      this.#dependencies.log.warn("the DNS standby responder cannot get the short names", {
-        problem: messageOf(error),
-      });
-      return handover;
-    }
+  async #serve(): Promise<void> {
+    const allNamesLoaded = Promise.all(this.#expectedNames).then(() => {
+      this.#hasFeatureNames = true;
+    });
+    await this.dns.process.start();
+    await this.#hostResolver.start();
+    await allNamesLoaded;
+    await this.dns.process.feed.flush();
+    this.#isServing = true;
+  }
+
+  /** If another agent's records are being served, waits for complete records, so that no answer gets worse. */
+  async #publish(isAnswered: boolean): Promise<void> {
+    const { clock, files, config } = this.#dependencies;
+    await waitForDnsBridge(files, config.run_dir, () => this.#isStopped);
+    const isLoaded = Promise.race([
+      Promise.all(this.#expectedNames),
+      this.#containerStarted.promise,
+      this.#stopRequested.promise,
+    ]);
+    if (isAnswered) await waitAtMost(TAKEOVER_TIMEOUT_MS, isLoaded, clock);
+    if (!this.#isStopped) this.dns.publish();
+  }
+
+  #handleProcessChange(): void {
+    this.#hostResolver.request();
+    this.#dependencies.notifyStateChanged();
   }
 
   #watchLoading(): () => boolean {
@@ -244,7 +219,6 @@ export class RunningDns implements RunningFeature {
       log,
       onName: (name, records, domain) => this.dns.names.mesos(name, records, domain),
       onAttempt: (problem) => {
-        this.dns.server.publish();
         if (problem === undefined) this.dns.noteProblem("Mesos-DNS", undefined);
         else this.dns.noteFailure("Mesos-DNS", new Error(problem));
         firstAttempt.resolve();

@@ -67,7 +67,8 @@ export interface ZonesBody extends DnsReport {
 }
 
 /** Returns the server status and the name and record counts of each local zone. */
-export function buildZonesBody({ zoneCounts, aliases, report }: DnsState): ZonesBody {
+export async function buildZonesBody({ zoneCounts, aliases, report, refresh }: DnsState): Promise<ZonesBody> {
+  await refresh();
   const entries = [...zoneCounts()].map(([zone, count]) => ({ zone, ...count }));
   return { ...report(), zones: entries.sort((a, b) => (a.zone < b.zone ? -1 : 1)), aliases };
 }
@@ -121,16 +122,16 @@ export interface QueryBody {
 }
 
 /** Resolves a name and reports the origin of each record. */
-export function buildQueryBody(
+export async function buildQueryBody(
   api: FactsState,
   state: DnsState,
   nameText: string,
   requestedType: string | undefined,
-): QueryBody {
+): Promise<QueryBody> {
   const queriedName = readName(nameText);
   const type = readType(requestedType ?? "A");
   const { name, zone, reply, records } = state.trace(queriedName, type);
-  const forwarded = reply === undefined ? state.explain(name, type) : undefined;
+  const forwarded = reply === undefined ? await state.explain(name, type) : undefined;
   return {
     asked: queriedName,
     type: formatRecordType(type),

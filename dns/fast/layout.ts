@@ -87,3 +87,10 @@ export function put16(bytes: Uint8Array, offset: number, value: number): void {
   bytes[offset] = value >> 8;
   bytes[offset + 1] = value & 0xff;
 }
+
+/**
+ * Size of the workers' shared table, enough for 500,000 names. The main thread answers for names that do not fit. Only
+ * used pages consume memory. However, the garbage collector counts the full size as part of the heap, so it runs less
+ * often if the table is larger.
+ */
+export const TABLE_BYTES = 1 << 26;

@@ -5,6 +5,8 @@ import type { Zone } from "../zone.ts";
 import type { MesosDnsConfig } from "./config.ts";
 import type { MesosRecord } from "./records.ts";
 
+/** The Mesos-DNS port on DC/OS (gen/dcos-config.yaml). */
+export const MESOS_DNS_PORT = 61_053;
 /** TTL cap for the leader's address records, in seconds. */
 const LEADER_TTL = 5;
 

@@ -8,9 +8,6 @@ import { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
 import type { DnsClient } from "../short-names.ts";
 import { Sandbox, type SandboxEnvironment } from "./sandbox.ts";
 
-/** The nftables tables in a container. The agent and the standby responder overlap during a handover. */
-export const SANDBOX_TABLES = { agent: "dcos_names", standby: "dcos_names_standby" } as const;
-
 /**
  * Docker 20.10 creates the namespace after Join, and makes no further call before the container runs. It needs tens of
  * milliseconds to configure the namespace, so fast polling precedes the first query.
@@ -25,15 +22,20 @@ const BACKOFF_MS = { first: 50, max: CHECK_INTERVAL_MS } as const;
 export interface SandboxEndpoint {
   readonly endpointId: string;
   readonly namespacePath: string;
+  /** The host end of the container's veth pair. Release 0.3.0 does not pass it to `dns linger`. */
+  readonly hostLink?: string;
   /** The overlay's name. */
   readonly network: string;
   /** Canonical addresses without a prefix length. */
   readonly addresses: readonly string[];
 }
 
+export interface ServedNamespace {
+  readonly path: string;
+  readonly id: Netns["id"];
+}
+
 export interface SandboxResolverOptions extends SandboxEnvironment {
-  /** Returns true if the endpoint's container is running, so that its namespace must exist. */
-  readonly isRunning: (endpointId: string) => boolean;
   /** Returns the runtime's root directory, such as `/proc/812/root`, if the runtime has its own mount namespace. */
   readonly findRuntimeRoot: () => string | undefined;
   /** Receives the current problem, or undefined once every container is served. */
@@ -72,11 +74,6 @@ export class SandboxResolver {
     this.#cancelChecks = every(options.clock, CHECK_INTERVAL_MS, () => this.#releaseDeadNamespaces());
   }
 
-  /** Number of attached containers. */
-  get size(): number {
-    return this.#containers.size;
-  }
-
   /**
    * Resolves after the first attempt to serve each container. A missing namespace is watched, and a failure is reported
    * and retried. Never rejects.
@@ -106,10 +103,15 @@ export class SandboxResolver {
     }
   }
 
-  /** Returns true if the runtime has unmounted the endpoint's namespace without detaching the endpoint. */
-  isAbandoned(endpointId: string): boolean {
-    const container = this.#containers.values().find(({ endpoints }) => endpoints.has(endpointId));
-    return container?.netnsId !== undefined && !this.#isMounted(container.path, container.netnsId);
+  /** Returns the namespace in which each endpoint was last served, by endpoint ID. */
+  listNamespaces(): Record<string, ServedNamespace> {
+    return Object.fromEntries(
+      this.#containers
+        .values()
+        .flatMap(({ endpoints, path, netnsId: id }) =>
+          id === undefined ? [] : endpoints.keys().map((endpointId) => [endpointId, { path, id }]),
+        ),
+    );
   }
 
   /** Answers the pending queries and leaves every container. */
@@ -145,12 +147,12 @@ export class SandboxResolver {
   }
 
   async #open(container: Container): Promise<void> {
-    const { clock, isRunning } = this.#options;
+    const { clock, kernel, findRuntimeRoot } = this.#options;
     try {
-      const netns = this.#openNetns(container.path);
+      const netns = openRuntimeNetns(kernel, container.path, findRuntimeRoot);
       if (netns === undefined) {
         if (clock.monotonic() < container.appearDeadline) return this.#retry(container, APPEAR_POLL_MS);
-        if ([...container.endpoints.keys()].some(isRunning))
+        if (container.endpoints.values().some((endpoint) => this.#isRunning(endpoint)))
           throw new Error(`network namespace ${container.path} is not visible to the agent`);
         this.#retry(container, CHECK_INTERVAL_MS);
       } else {
@@ -166,9 +168,9 @@ export class SandboxResolver {
     }
   }
 
-  #openNetns(path: string): Netns | undefined {
-    const { kernel, findRuntimeRoot } = this.#options;
-    return openRuntimeNetns(kernel, path, findRuntimeRoot);
+  /** The host end of a veth pair has a carrier once Docker has activated the other end in the container. */
+  #isRunning({ hostLink }: SandboxEndpoint): boolean {
+    return hostLink !== undefined && this.#options.kernel.link(hostLink)?.running === true;
   }
 
   #retry(container: Container, delayMs: number): void {
@@ -194,21 +196,11 @@ export class SandboxResolver {
   /** A crashed runtime reports no detachment, and the sockets would keep the container's interfaces alive. */
   #releaseDeadNamespaces(): void {
     for (const container of this.#containers.values()) {
-      if (container.sandbox === undefined || this.#isMounted(container.path, container.sandbox.netns.id)) continue;
+      const { sandbox, path } = container;
+      if (sandbox === undefined || isMounted(this.#options, { path, id: sandbox.netns.id })) continue;
       container.appearDeadline = 0;
       this.#release(container);
       this.#retry(container, CHECK_INTERVAL_MS);
-    }
-  }
-
-  #isMounted(path: string, id: Netns["id"]): boolean {
-    try {
-      const current = this.#openNetns(path);
-      current?.close();
-      return current?.id === id;
-    } catch {
-      // An error, such as a lack of descriptors, does not show that the container is gone.
-      return true;
     }
   }
 
@@ -218,6 +210,21 @@ export class SandboxResolver {
     const [first, ...others] = [...this.#containers.values()].filter((each) => each.problem !== undefined);
     const more = others.length === 0 ? "" : ` (and ${others.length} more)`;
     this.#options.onProblem(first && `container ${first.client.addresses[0] ?? first.path}${more}: ${first.problem}`);
+  }
+}
+
+/** Returns false if the runtime has discarded the namespace, which the resolver's sockets may still keep alive. */
+export function isMounted(
+  { kernel, findRuntimeRoot }: Pick<SandboxResolverOptions, "kernel" | "findRuntimeRoot">,
+  { path, id }: ServedNamespace,
+): boolean {
+  try {
+    const current = openRuntimeNetns(kernel, path, findRuntimeRoot);
+    current?.close();
+    return current?.id === id;
+  } catch {
+    // An error, such as a lack of descriptors, does not show that the container is gone.
+    return true;
   }
 }
 

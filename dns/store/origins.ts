@@ -17,9 +17,7 @@ export class Origins {
 
   /** Replaces an origin's records and returns its previous records. An empty list removes the origin. */
   swap(origin: string, records: readonly number[]): readonly number[] {
-    const bytes = Buffer.byteLength(origin);
-    if (bytes > this.#text.length) this.#text = Buffer.alloc(bytes);
-    this.#text.write(origin);
+    const bytes = this.#encode(origin);
     const found = this.#index.find(NULL, this.#text, 0, bytes);
     const entry = found === NULL ? this.#index.add(NULL, this.#text, 0, bytes) : found;
     const before = this.#lists.items(entry);
@@ -28,7 +26,20 @@ export class Origins {
     return before;
   }
 
+  get(origin: string): readonly number[] | undefined {
+    const bytes = this.#encode(origin);
+    const entry = this.#index.find(NULL, this.#text, 0, bytes);
+    return entry === NULL ? undefined : this.#lists.items(entry);
+  }
+
   keys(): Generator<string> {
     return this.#index.map((entry) => this.#text.toString("utf8", 0, this.#index.copyText(entry, this.#text, 0)));
+  }
+
+  /** Writes the origin to the scratch buffer, and returns its length in bytes. */
+  #encode(origin: string): number {
+    const bytes = Buffer.byteLength(origin);
+    if (bytes > this.#text.length) this.#text = Buffer.alloc(bytes);
+    return this.#text.write(origin);
   }
 }

@@ -312,5 +312,4 @@ function publishNames(running: RunningDns | undefined, names: readonly Published
       return { key: name, vip: addresses.length === 0 ? undefined : { label: name, framework: "", addresses } };
     }),
   );
-  running.dns.server.publish();
 }

@@ -12,7 +12,9 @@ import {
   addUplink,
   agentStatus,
   DIRECTORY,
+  listNodeProcesses,
   memoryOf,
+  memoryOfNode,
   SECRET,
   startAgent,
   timeToKernel,
@@ -97,7 +99,7 @@ async function joinCluster(): Promise<number[]> {
     await Bun.sleep(250);
   }
   joinSeconds = (performance.now() - startedAt) / 1000;
-  return [agent.pid];
+  return listNodeProcesses();
 }
 
 async function isSynced(): Promise<boolean> {
@@ -112,7 +114,8 @@ async function isSynced(): Promise<boolean> {
 await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
   pids ??= await (runs === "reference" ? startReferenceStack(nodes) : joinCluster());
   const sum = (of: (pid: number) => number): number => (pids ?? []).reduce((all, pid) => all + of(pid), 0);
-  const megabytes = (key: Parameters<typeof memoryOf>[1]): number => sum((pid) => memoryOf(pid, key)) / 1e6;
+  const megabytes = (key: Parameters<typeof memoryOf>[1]): number =>
+    (runs === "reference" ? sum((pid) => memoryOf(pid, key)) : memoryOfNode(key)) / 1e6;
   const [usedMs, sentBytes] = [sum(cpuTimeMs), cluster?.receivedBytes ?? 0];
   await Bun.sleep(seconds * 1000);
   const idle = {

@@ -50,19 +50,26 @@ export async function startDnsServer(...given: readonly (string | number)[]): Pr
   return { server, port: Number(await line()), line };
 }
 
-/** Runs dnsperf once. */
-export async function runDnsperf(queries: string, port: number, server: number, load = PIPELINED): Promise<Run> {
-  const before = cpuTimeMs(server);
-  const target = ["-s", "127.0.0.1", "-p", String(port), "-d", queries];
+/** Runs dnsperf once. `server` is the server's process or processes, and `enter` the prefix of the command. */
+export async function runDnsperf(
+  queries: string,
+  port: number,
+  server: number | readonly number[],
+  load = PIPELINED,
+  { address = "127.0.0.1", enter = [] as readonly string[] } = {},
+): Promise<Run> {
+  const readCpuMs = (): number => [server].flat().reduce((sum, pid) => sum + cpuTimeMs(pid), 0);
+  const before = readCpuMs();
+  const target = ["-s", address, "-p", String(port), "-d", queries];
   const { seconds, sockets, inFlight } = load;
   const how = ["-l", String(seconds), "-c", String(sockets), "-T", "1", "-q", String(inFlight)];
-  const client = Bun.spawn(["dnsperf", ...target, ...how], { stdio: ["ignore", "pipe", "ignore"] });
+  const client = Bun.spawn([...enter, "dnsperf", ...target, ...how], { stdio: ["ignore", "pipe", "ignore"] });
   const report = await new Response(client.stdout).text();
   await client.exited;
   const completed = Number(/Queries completed:\s+(\d+)/.exec(report)?.[1] ?? 0);
   const rate = Number(/Queries per second:\s+([\d.]+)/.exec(report)?.[1] ?? 0);
   if (completed === 0 || rate === 0) throw new Error(`dnsperf completed no queries: ${report}`);
-  return { elapsed: 1e6 / rate, processor: (cpuTimeMs(server) - before) / (completed / 1000) };
+  return { elapsed: 1e6 / rate, processor: (readCpuMs() - before) / (completed / 1000) };
 }
 
 /**

@@ -5,7 +5,16 @@ import { FakeMesos } from "../fake-mesos/mesos.ts";
 import { eventually } from "../support/lab.ts";
 import { readCpuNs } from "./cpu-time.ts";
 import { hostSpec, runTool, serve } from "./host.ts";
-import { ADDRESS, addressOf, addUplink, DIRECTORY, discovery, memoryOf, startAgent } from "./single-agent.ts";
+import {
+  ADDRESS,
+  addressOf,
+  addUplink,
+  DIRECTORY,
+  discovery,
+  listNodeProcesses,
+  memoryOfNode,
+  startAgent,
+} from "./single-agent.ts";
 
 // The host process for growth.ts. Starts an agent with an input of the requested size.
 
@@ -141,6 +150,7 @@ await serve<null, Reply>(async () => {
   const elapsed = performance.now() - start;
   if (framework !== undefined) await waitForName(`${last}.l4lb`);
   const named = performance.now() - start;
-  return { elapsed, named, processor: readCpuNs(agent.pid) / 1e6, peak: memoryOf(agent.pid, "VmHWM") };
+  const processor = listNodeProcesses().reduce((sum, pid) => sum + readCpuNs(pid), 0) / 1e6;
+  return { elapsed, named, processor, peak: memoryOfNode("VmHWM") };
 });
 process.exit(0);

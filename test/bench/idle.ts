@@ -9,7 +9,7 @@ import { EXECUTABLE } from "../support/lab.ts";
 import { releasedExecutable, SECOND_RELEASE } from "../support/released.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
-import { memoryOf } from "./single-agent.ts";
+import { listNodeProcesses, memoryOfNode } from "./single-agent.ts";
 
 const NODES = ["n1", "n2", "n3"];
 /** Covers the start-up and most JIT compilation. */
@@ -23,7 +23,7 @@ interface Usage {
   readonly anonymousMb: number;
 }
 
-/** Measures idle agents with default settings in two three-node labs at once: this build and the latest release. */
+/** Measures idle agents and their DNS processes in two three-node labs at once: this build and a release. */
 export const IDLE: Benchmark = {
   name: "idle",
   runs: 2,
@@ -70,26 +70,26 @@ async function measure(root: string, lab: string, runs: number): Promise<Usage[]
 
 /** Throws if the agent is unhealthy, because a failing agent's resource usage would be meaningless. */
 async function measureAgent(runDir: string): Promise<Usage> {
-  const pid = readStatus(linuxFiles, runDir)?.process.pid;
-  if (pid === undefined) throw new Error(`${runDir} has no status file`);
-  const [usedMs, before] = [cpuTimeMs(pid), readWakeUps(pid)];
+  const pids = listNodeProcesses(runDir);
+  const readCpuMs = (): number => pids.reduce((sum, pid) => sum + cpuTimeMs(pid), 0);
+  const [usedMs, before] = [readCpuMs(), readWakeUps(pids)];
   await Bun.sleep(RUN_MS);
-  const wakeUps = [...readWakeUps(pid)].reduce((sum, [thread, count]) => sum + count - (before.get(thread) ?? 0), 0);
+  const wakeUps = [...readWakeUps(pids)].reduce((sum, [thread, count]) => sum + count - (before.get(thread) ?? 0), 0);
   const { healthy, news } = assessHealth(readStatus(linuxFiles, runDir), runDir);
   if (!healthy) throw new Error(`the agent in ${runDir} is unhealthy: ${news.join("; ")}`);
   return {
-    cpuPercent: ((cpuTimeMs(pid) - usedMs) / RUN_MS) * 100,
+    cpuPercent: ((readCpuMs() - usedMs) / RUN_MS) * 100,
     wakeUps: (wakeUps * 1000) / RUN_MS,
-    anonymousMb: memoryOf(pid, "RssAnon") / 1e6,
+    anonymousMb: memoryOfNode("RssAnon", runDir) / 1e6,
   };
 }
 
 /** Returns the voluntary context switches by thread. */
-function readWakeUps(pid: number): Map<string, number> {
+function readWakeUps(pids: readonly number[]): Map<string, number> {
   const counts = new Map<string, number>();
-  for (const thread of readdirSync(`/proc/${pid}/task`)) {
+  for (const thread of pids.flatMap((pid) => readdirSync(`/proc/${pid}/task`))) {
     try {
-      const status = readFileSync(`/proc/${pid}/task/${thread}/status`, "utf8");
+      const status = readFileSync(`/proc/${thread}/status`, "utf8");
       counts.set(thread, Number(/^voluntary_ctxt_switches:\s*(\d+)/m.exec(status)?.[1]));
     } catch {
       // The thread has just ended.

@@ -1,5 +1,6 @@
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { readStatus } from "../../agent/status/status-file.ts";
+import { findDnsProcess } from "../../dns/agent/process/registration.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { runTool } from "./host.ts";
@@ -47,6 +48,18 @@ export function startAgent(command: readonly string[], settings: object, directo
 
 export function agentStatus() {
   return readStatus(linuxFiles, "/run/dcos-net");
+}
+
+/** Returns the ID of the agent's process, followed by that of the DNS process if the node has one. */
+export function listNodeProcesses(runDir = "/run/dcos-net"): number[] {
+  const agent = readStatus(linuxFiles, runDir)?.process;
+  if (agent === undefined) throw new Error(`${runDir} has no status file`);
+  return [agent, findDnsProcess(linuxFiles, runDir)].flatMap((each) => each?.pid ?? []);
+}
+
+/** Returns the memory of the agent and the DNS process in bytes. The executable's shared pages count once. */
+export function memoryOfNode(key: Parameters<typeof memoryOf>[1], runDir?: string): number {
+  return listNodeProcesses(runDir).reduce((sum, pid, index) => sum + memoryOf(pid, index === 0 ? key : "RssAnon"), 0);
 }
 
 /** Calls `change` and returns the milliseconds until the nftables ruleset changes. */

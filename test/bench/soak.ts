@@ -9,7 +9,7 @@ import {
   type VipContainer,
   waitForBackends,
 } from "../support/vip-lab.ts";
-import { memoryOf } from "./single-agent.ts";
+import { memoryOfNode } from "./single-agent.ts";
 
 // A soak test. Containers start and stop while clients use a virtual IP, DNS and the API. With --kill, one agent is
 // killed every minute. Prints the resource usage of the agents on hosts 1 and 2, which are never killed. Exits with
@@ -52,7 +52,7 @@ async function churn(): Promise<void> {
 async function usageOf(host: number): Promise<string> {
   const { pid } = lab.agentStatus(host).process;
   const procDirectory = `/proc/${pid}`;
-  const megabytes = (key: "VmRSS" | "RssAnon") => Math.round(memoryOf(pid, key) / 2 ** 20);
+  const megabytes = (key: "VmRSS" | "RssAnon") => Math.round(memoryOfNode(key, lab.path(host, "run")) / 2 ** 20);
   const open = readdirSync(`${procDirectory}/fd`).flatMap((name) => {
     try {
       return readlinkSync(`${procDirectory}/fd/${name}`);

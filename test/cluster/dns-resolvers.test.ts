@@ -2,9 +2,8 @@ import { mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { stopStandby } from "../../dns/agent/standby.ts";
-import { linuxFiles } from "../../kernel/file.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { waitForDnsProcess } from "../support/dns/lab-dns-process.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -306,11 +305,14 @@ options timeout:1 attempts:3
     expect(await command("dns", "zones")).to.not.include("10.77.0.99");
   });
 
-  it("is restored when the agent is killed and when the standby responder exits", async () => {
+  it("stays while the agent is away, and is restored when the DNS process is stopped", async () => {
     const original = "nameserver 10.77.0.88\nnameserver 198.51.100.1\n";
     for (const signal of ["SIGKILL", "SIGTERM"] as const) {
+      const { pid } = await waitForDnsProcess(cluster, 1);
       await cluster.signal(1, signal);
-      if (signal === "SIGTERM") expect(stopStandby(linuxFiles, cluster.path(1, "run"))).to.equal(true);
+      await command("dns", "failover");
+      expect(await ownText()).to.equal(OWN.replace(" corp.example", ""));
+      process.kill(pid, "SIGTERM");
       await eventuallyEquals(HANG_MS, read, original);
       await cluster.start(1);
       await eventuallyEquals(HANG_MS, ownText, OWN.replace(" corp.example", ""));
@@ -325,12 +327,14 @@ options timeout:1 attempts:3
     expect(await command("dns", "remove")).to.equal("no managed resources found\n");
   });
 
-  it("lists dns_upstreams after a crash if the original file listed only the node", async () => {
+  it("lists dns_upstreams after a failover if the original file listed only the node", async () => {
     writeFileSync(file, "nameserver 198.51.100.1\n");
     cluster.configure(1, { ...cluster.config(1), dns_upstreams: "10.77.0.77" });
     await cluster.start(1);
     await eventuallyEquals(HANG_MS, ownText, OWN.replace(" corp.example", ""));
+    const { pid } = await waitForDnsProcess(cluster, 1);
     await cluster.signal(1, "SIGKILL");
+    process.kill(pid, "SIGTERM");
     await eventuallyEquals(HANG_MS, ownText, "nameserver 10.77.0.77\noptions timeout:1 attempts:3\n");
   });
 });

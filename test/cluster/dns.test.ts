@@ -1,7 +1,9 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { isAlive } from "../../agent/host/process.ts";
 import { NOTRACK_TABLE } from "../../dns/notrack.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { waitForDnsProcess } from "../support/dns/lab-dns-process.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { itAtFullLevel, restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, TEST_LIMIT_MS, until } from "../support/wait.ts";
@@ -128,17 +130,13 @@ describeLab("DNS names in a three-host cluster", function () {
     await eventuallyEquals(HANG_MS, () => lookUp("client", web), `${await cluster.addressOf("web")}\n`);
   });
 
-  it("resolve for thousands of queries without loss while the local agent restarts twice", async () => {
+  it("resolve for thousands of queries without loss while the agent restarts and replaces the DNS process", async () => {
     const load = labs.exec({ name: "client" }, process.execPath, LOAD, "198.51.100.1", web, "5000");
-    for (const _ of [1, 2]) {
-      await Bun.sleep(1000);
-      await cluster.signal(2, "SIGTERM");
-      const offset = cluster.log(2).length;
-      await cluster.start(2);
-      // An agent that stops before it serves DNS leaves the previous standby running, instead of starting another.
-      await until(() => cluster.log(2).includes('"component":"agent","event":"listening"', offset), "the DNS server");
-    }
-    expect(cluster.log(2).match(/"names are answered until the next agent does"/g)).to.have.length(2);
+    const first = await waitForDnsProcess(cluster, 2);
+    await cluster.restart(2);
+    expect((await waitForDnsProcess(cluster, 2)).pid).to.equal(first.pid);
+    await cluster.restart(2, { dns_workers: "2" });
+    await until(() => !isAlive(first), "the previous DNS process has ended");
     const { stdout, stderr } = await load;
     const { sent, answered, good } = JSON.parse(stdout || stderr) as Record<string, number>;
     expect(sent).to.be.at.least(1000);
@@ -147,7 +145,7 @@ describeLab("DNS names in a three-host cluster", function () {
 
   restAtFullLevel();
 
-  it("resolve over TCP with at most one reconnect while the local agent restarts", async () => {
+  it("resolve over TCP while the local agent restarts", async () => {
     const load = labs.run(
       "lab",
       "exec",

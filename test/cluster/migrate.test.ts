@@ -16,7 +16,7 @@ import { describePeer, REFERENCE } from "../support/peer-needs.ts";
 import { seededRandom } from "../support/random.ts";
 import { releasedExecutable, requireRelease } from "../support/released.ts";
 import { SEED } from "../support/seed.ts";
-import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 const NEEDS = {
@@ -290,8 +290,8 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     await run(host, "sed -i s/192.0.2.55/192.0.2.53/ /opt/mesosphere/etc/dcos-dns.json");
     // DNS continues after a crash, and after a stop that follows the replacement of the executable.
     const replace = "cd /opt/dcos-net/bin; cp dcos-net new; mv new dcos-net; systemctl stop dcos-net.service";
-    const isGuarded = "cd /run/dcos-net; pgrep -P $(cat agent.pid) -f 'dns [l]inger' && ! ls dns-linger.json";
-    const check = () => cluster.machine(host).run(["sh", "-c", isGuarded]);
+    const isCurrent = "/opt/dcos-net/bin/dcos-net status | grep 'records are current'";
+    const check = () => cluster.machine(host).run(["sh", "-c", isCurrent]);
     const waitForTakeover = () => eventually(HANG_MS, check, ({ code }) => code === 0);
     await waitForTakeover();
     // Another executable makes `apply` upgrade the agent.
@@ -300,8 +300,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     expect(await run(host, `${copy}; ${upgrade}; rm -r /run/test/newer`)).to.include("agent started");
     await waitForTakeover();
     for (const end of ["kill -KILL $(cat /run/dcos-net/agent.pid)", replace]) {
-      // Rejected queries use up all tries at once, whereas each unanswered query waits for its timeout.
-      const lookUp = `dig +short +tries=${REPLY_SECONDS} +timeout=${PROBE_SECONDS} @198.51.100.1 ready.spartan`;
+      const lookUp = `dig +short +tries=1 +timeout=${REPLY_SECONDS} @198.51.100.1 ready.spartan`;
       expect(await run(host, `${end}; ${lookUp} | tail -n 1`), end).to.equal("127.0.0.1\n");
       await run(host, "systemctl restart dcos-net.service");
       await waitForTakeover();
@@ -309,7 +308,7 @@ describePeer("migrating a live DC/OS cluster", NEEDS, function () {
     const undo = withDnsProbe(host, "/opt/dcos-net/bin/dcos-net migrate undo");
     await run(host, `systemctl stop dcos-mesos-master.service; ${undo}`);
     expect(await listFiles(host)).to.equal(before);
-    expect(await run(host, "ls /run/dcos-net")).to.not.match(/^dns-/m);
+    expect(await run(host, "ls /run/dcos-net")).to.not.match(/^dns/m);
     await run(host, `mv /run/resolv.conf /etc; rm ${SETTINGS}; getent ahostsv4 ready.spartan`);
     await run(host, "systemctl start dcos-mesos-master.service");
     await expectTraffic();

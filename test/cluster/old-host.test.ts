@@ -137,7 +137,7 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
     await expectHealthy();
   });
 
-  it("answers names from a standby process during a restart", async () => {
+  it("answers names during a restart", async () => {
     await lab.signal(1, "SIGTERM");
     await awaitOutput(() => dig(1, TASK_NAME), server);
     await lab.start(1, searchPath());

@@ -102,7 +102,7 @@ const model: Model = {
     ...(await readFiles(host, "/etc/resolv.*")),
   ],
   traffic: async (host, input) => [
-    // A standby responder that failed to exit shows up as a second set of sockets.
+    // A replaced DNS process that failed to exit shows up as a second set of sockets.
     ...(await host.shell(`ss -Hlntu 'sport = 53 or sport = 5300' | awk '{ print "socket", $1, $5 }'`)),
     ...(await dig(host, [`@${firstAddress(input)} -p ${input["dns_port"]}`, ...QUERIES])),
   ],

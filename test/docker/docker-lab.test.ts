@@ -7,6 +7,7 @@ import { cgroupName } from "../../lab/cgroup.ts";
 import { labLayout } from "../../lab/layout.ts";
 import type { LabStatus } from "../../lab/status.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { waitForDnsProcess } from "../support/dns/lab-dns-process.ts";
 import { eventually, mountsWith } from "../support/lab.ts";
 import { atFullLevel, itAtFullLevel } from "../support/level.ts";
 import { imageScript, nameServer } from "../support/peer-image.ts";
@@ -221,21 +222,22 @@ describePeer("two hosts with a Docker engine each", NEEDS, function () {
       expect(output).to.equal("docker2");
     });
 
-    itAtFullLevel(
-      "resolve through a restart of the agent, and fall back to Docker's resolver after a crash",
-      async () => {
-        await lab.signal(1, "SIGTERM");
+    itAtFullLevel("resolve without the agent, and fall back to Docker's resolver without the DNS process", async () => {
+      for (const signal of ["SIGTERM", "SIGKILL"] as const) {
+        await lab.signal(1, signal);
         expect(await lookUp("docker2")).to.satisfy(includes(dockerAddress(2)));
         await lab.start(1);
-        await eventually(HANG_MS, listTables, (tables) => tables.join() === "dcos_names");
         await resolvesRemote();
-        await lab.signal(1, "SIGKILL");
-        await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
-        expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
-        await lab.start(1);
-        await resolvesRemote();
-      },
-    );
+        expect(await listTables()).to.deep.equal(["dcos_names_a"]);
+      }
+      const { supervised } = await waitForDnsProcess(lab, 1);
+      await lab.signal(1, "SIGKILL");
+      process.kill(-(supervised?.supervisor.pid ?? expect.fail("no supervisor")), "SIGKILL");
+      await eventually(HANG_MS, listTables, (tables) => tables.length === 0);
+      expect(await lookUp("docker1")).to.satisfy(includes(dockerAddress(1)));
+      await lab.start(1);
+      await resolvesRemote();
+    });
 
     atFullLevel(() => {
       for (const setting of ["DCOS_NET_SHORT_NAMES=off", "DCOS_NET_DNS=off"]) {

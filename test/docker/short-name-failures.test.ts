@@ -7,8 +7,7 @@ import { prepareHost } from "../support/manual-hosts.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 const AGENT = "$(cat /run/dcos-net/agent.pid)";
-const RECORDS = "/run/dcos-net/dns-records.jsonl";
-const STANDBY = "/run/dcos-net/dns-linger.json";
+const DNS_PROCESS = "$(dcos-net status | sed -n 's/^DNS *process \\([0-9]*\\).*/\\1/p')";
 const FIRST_QUERIES = 10;
 
 atFullLevel(() => {
@@ -42,9 +41,7 @@ atFullLevel(() => {
         expect(entries.map(({ container, stale }) => (stale ? `${container}?` : container))).to.deep.equal(listing);
       });
     const waitFor = (host: BareHost, condition: string) => retry(() => host.must(condition));
-    /** Waits until the agent of host b has saved a container's address and watches for its own failure. */
-    const waitForGuard = (container: string) =>
-      waitFor(b, `grep -qF '"${addresses.get(container)}"' ${RECORDS} && pgrep -P ${AGENT} -f '^/bin/sh.*linger'`);
+    const waitForAgent = () => waitFor(b, "dcos-net status | grep 'records are current'");
 
     before(async () => {
       hosts = await bareHosts(engine.directories);
@@ -62,9 +59,8 @@ atFullLevel(() => {
     });
     after(() => hosts?.stop());
 
-    it("answers while the local agent hangs, and hands back when it recovers", async () => {
+    it("answers while the local agent hangs, and learns new names when it recovers", async () => {
       for (const name of ["first", "second"]) {
-        await waitForGuard("app");
         await b.must(`kill -STOP ${AGENT}`);
         await expectName("db", ["db"]);
         await expectName("db", ["db"], "+tcp");
@@ -72,18 +68,18 @@ atFullLevel(() => {
         await b.must(`kill -CONT ${AGENT}`);
         await run(a, name, name);
         await expectName(name, [name]);
-        await waitFor(b, `! test -e ${STANDBY}`);
         await a.must(`docker rm -f ${name}`);
       }
     });
 
-    it("answers after the local agent is killed, until the next agent takes over", async () => {
-      await waitForGuard("app");
+    it("answers after the local agent is killed, and after the DNS process is killed too", async () => {
       await b.must(`kill -KILL ${AGENT}`);
-      await waitFor(b, `test -e ${STANDBY}`);
+      expect(await resolve("db")).to.deep.equal([addresses.get("db")]);
+      await waitFor(b, "dcos-net status | grep 'records last updated'");
+      await b.must(`kill -KILL ${DNS_PROCESS}`);
       await expectName("db", ["db"]);
       await b.must("systemctl start dcos-net-agent");
-      await waitFor(b, `! test -e ${STANDBY}`);
+      await waitForAgent();
       await expectName("db", ["db"]);
     });
 
@@ -110,7 +106,7 @@ atFullLevel(() => {
 
     it("still has these names after a restart of the local agent", async () => {
       await b.must("systemctl restart dcos-net-agent");
-      await waitFor(b, `! test -e ${STANDBY}`);
+      await waitForAgent();
       await expectListing(["app", "db?", "web-a?", "web-b"]);
       await expectName("db", ["db"]);
     });
@@ -128,10 +124,12 @@ atFullLevel(() => {
       await expectListing(["app", "web-b"]);
     });
 
-    it("removes the guard and its file with the last container", async () => {
-      await waitForGuard("app");
+    it("releases the namespaces of removed containers", async () => {
+      const countHeld = async () =>
+        Number(await b.must(`readlink /proc/${DNS_PROCESS}/fd/* | grep -cE "/netns/|^net:|^/$" || true`));
+      const before = await countHeld();
       await b.must("docker rm -f app web-b");
-      await waitFor(b, `! test -e ${RECORDS} && ! pgrep -P ${AGENT} -f '^/bin/sh.*linger'`);
+      await retry(async () => expect(await countHeld()).to.equal(before - 2));
     });
   });
 });

@@ -9,7 +9,7 @@ setup() {
   cd "$BATS_TEST_TMPDIR"
   unset CNI_COMMAND
   export DCOS_NET_LAB_DIR="$BATS_TEST_TMPDIR/labs"
-  # Disable DNS so that a stopped agent leaves no standby DNS process behind.
+  # Disable DNS so that a stopped agent leaves no DNS process behind.
   export DCOS_NET_DNS=off
 }
 

@@ -1,5 +1,6 @@
 import type { Finding } from "../../agent/health/finding.ts";
 import type { AgentStatus } from "../../agent/status/status-file.ts";
+import type { DnsProcessStatus } from "../../dns/agent/process/status.ts";
 import { eventually } from "../support/lab.ts";
 import { HANG_MS } from "../support/wait.ts";
 import type { Host } from "./host.ts";
@@ -12,6 +13,7 @@ export interface Status {
   readonly healthy: boolean;
   readonly findings: readonly Finding[];
   readonly agent?: AgentStatus;
+  readonly dns?: DnsProcessStatus;
 }
 
 export async function readStatus(host: Host): Promise<Status> {

@@ -2,7 +2,7 @@ import type { RunResult } from "../support/peer-machine.ts";
 import { retry } from "../support/wait.ts";
 
 /** Upper bound for the uptime of a host, and for a suite's setup, which may build an image. */
-export const MAX_UPTIME_MS = 3_600_000;
+export const MAX_UPTIME_MS = 2 * 3_600_000;
 
 /** A test host that runs shell scripts as root. */
 export abstract class Host {

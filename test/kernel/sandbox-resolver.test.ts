@@ -8,11 +8,12 @@ import { hostVethName } from "../../cnm-driver/endpoint-link.ts";
 import { DockerStore } from "../../cnm-driver/store.ts";
 import { locateEndpoints } from "../../containers/short-names/namespaces.ts";
 import { shortNameResources } from "../../containers/short-names/resources.ts";
+import { containerTable } from "../../dns/agent/process/registration.ts";
 import { MAX_RELAYED } from "../../dns/sandbox/relay.ts";
 import {
   APPEAR_TIMEOUT_MS,
   CHECK_INTERVAL_MS,
-  SANDBOX_TABLES,
+  isMounted,
   SandboxResolver,
   type SandboxResolverOptions,
 } from "../../dns/sandbox/resolver.ts";
@@ -76,11 +77,10 @@ describe("the resolver inside a network namespace", function () {
   function startResolver(changes: Partial<SandboxResolverOptions> = {}): SandboxResolver {
     const resolver = new SandboxResolver({
       ...nameSources(FACTS),
-      table: SANDBOX_TABLES.agent,
+      table: containerTable("a"),
       kernel,
       clock: systemClock,
       log,
-      isRunning: () => true,
       findRuntimeRoot: () => undefined,
       onProblem(text) {
         problem = text;
@@ -135,7 +135,7 @@ describe("the resolver inside a network namespace", function () {
         const { stdout } = inner.enter(() => Bun.spawn(command));
         return (await stdout.text()).trim();
       },
-      hasTable: () => inner.nftables.chains("ip", SANDBOX_TABLES.agent) !== undefined,
+      hasTable: () => inner.nftables.chains("ip", containerTable("a")) !== undefined,
     };
   }
 
@@ -169,7 +169,7 @@ describe("the resolver inside a network namespace", function () {
   it("waits for a namespace that does not exist yet", async () => {
     await startResolver().attachAll([endpoint("late", "red")]);
     const late = namespaces.open("late");
-    await until(() => late.kernel.nftables.chains("ip", SANDBOX_TABLES.agent) !== undefined, "the redirect exists");
+    await until(() => late.kernel.nftables.chains("ip", containerTable("a")) !== undefined, "the redirect exists");
     expect(await (await furnish(late)).udp("db")).to.equal("NOERROR 10.1.2.2");
   });
 
@@ -177,7 +177,7 @@ describe("the resolver inside a network namespace", function () {
     const one = await furnish(namespaces.open("one"));
     const first = startResolver();
     await first.attachAll([endpoint("one", "red")]);
-    const second = startResolver({ table: SANDBOX_TABLES.standby });
+    const second = startResolver({ table: containerTable("b") });
     let isHandedOver = false;
     const handover = (async () => {
       await second.attachAll([endpoint("one", "red")]);
@@ -206,19 +206,24 @@ describe("the resolver inside a network namespace", function () {
 
   it("releases a namespace that disappears without notice, and reports it only if the container runs", async () => {
     const clock = fakeClock();
-    let isRunning = false;
-    const resolver = startResolver({ clock, isRunning: () => isRunning });
+    const host = namespaces.open("host").kernel;
+    const peer = { name: "eth0" };
+    host.apply([{ do: "link.add", link: { kind: "veth", name: "veth-one", up: true, peer } }]);
+    const resolver = startResolver({ clock, kernel: host });
+    const isAbandoned = () =>
+      !isMounted({ kernel, findRuntimeRoot: () => undefined }, resolver.listNamespaces()["one-red"] ?? expect.fail());
     const { namespacePath } = endpoint("one", "red");
     const before = countDescriptors();
     kernel.createNetns(namespacePath);
-    await resolver.attachAll([endpoint("one", "red")]);
-    expect(resolver.isAbandoned("one-red")).to.equal(false);
+    await resolver.attachAll([{ ...endpoint("one", "red"), hostLink: "veth-one" }]);
+    expect(isAbandoned()).to.equal(false);
     kernel.deleteNetns(namespacePath);
-    expect(resolver.isAbandoned("one-red")).to.equal(true);
+    expect(isAbandoned()).to.equal(true);
     await clock.advance(APPEAR_TIMEOUT_MS);
     await until(() => countDescriptors() <= before, "all descriptors are closed");
     expect(problem).to.equal(undefined);
-    isRunning = true;
+    host.apply([{ do: "link.set", dev: peer.name, set: { up: true } }]);
+    await until(() => host.link("veth-one")?.running === true, "the link has a carrier");
     await clock.advance(CHECK_INTERVAL_MS);
     expect(problem).to.include(`${namespacePath} is not visible`);
     resolver.detach("one-red");
@@ -277,7 +282,7 @@ describe("the resolver inside a network namespace", function () {
   it("replaces or cleans up a redirect that a dead agent left on a kernel without owned tables", async () => {
     const namespace = namespaces.open("one");
     const one = await furnish(namespace);
-    const table = `ip ${SANDBOX_TABLES.agent}`;
+    const table = `ip ${containerTable("a")}`;
     const leave = () =>
       namespace.kernel.nftables.run([
         `add table ${table}`,

@@ -4,6 +4,7 @@ import { AGENT, SCALE } from "../bench/agent.ts";
 import { BURST, CHAIN, PLAIN } from "../bench/cni.ts";
 import { DNS_LOCAL } from "../bench/dns.ts";
 import { DNS_FORWARD } from "../bench/dns-forward.ts";
+import { DNS_NODE } from "../bench/dns-node.ts";
 import { DNS_UPDATE } from "../bench/dns-update.ts";
 import { DOCKER, DOCKER_NEWER } from "../bench/docker.ts";
 import { ENCRYPTION, ENCRYPTION_CPU } from "../bench/encryption.ts";
@@ -56,6 +57,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   TRAFFIC,
   TRAFFIC_CACHED,
   IDLE,
+  DNS_NODE,
   AGENT,
   SCALE,
   GROWTH,

@@ -51,12 +51,15 @@ export function dnsState(count = 1): { readonly dns: DnsState; readonly names: N
     records: () => zones.records(),
     trace: (name, type) =>
       traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
-    explain: (name) => (name.endsWith(".example") ? { zone: "", upstreams: [], kept: undefined } : undefined),
+    explain: async (name) => (name.endsWith(".example") ? { zone: "", upstreams: [], kept: undefined } : undefined),
     lookUp: async () => ({ status: "REFUSED", records: [] }),
     report: () => REPORT,
     zoneCounts: () => zones.counts(),
     upstreams: () => [],
-    times: () => new Map(),
+    times: () => [],
+    listeners: () => [],
+    refresh: async () => {},
+    process: () => ({ isServing: true }),
   };
   return { dns, names };
 }

@@ -43,7 +43,6 @@ async function listFootprint(host: SystemdHost): Promise<string[]> {
 async function manageResolvConf(host: SystemdHost): Promise<void> {
   await changeSettings(host, { dns: "on", dns_resolved: "off", dns_resolv_conf: "/etc/resolv.conf" });
   await host.must(`systemctl restart ${AGENT_UNIT}`);
-  await host.retry("test ! -e /run/dcos-net/dns-linger.json");
   await host.retry(`grep -F ${DNS_ADDRESS} /etc/resolv.conf`);
   // reset-failed clears the start rate limit, which these tests could otherwise reach.
   await host.must("systemctl reset-failed systemd-resolved; systemctl restart systemd-resolved");
@@ -226,7 +225,7 @@ describePeer("two systemd hosts", { programs: ["dpkg-deb", "debootstrap", "zstd"
     });
   }
 
-  it("start the DNS standby and restore the host's resolver despite invalid settings", async () => {
+  it("keep DNS running and restore the host's resolver despite invalid settings", async () => {
     const { worker } = pair();
     await worker.must("cp /etc/dcos-net/config.json /root/config.json");
     await manageResolvConf(worker);

@@ -174,7 +174,7 @@ ExecStart=/usr/sbin/dnsmasq --bind-interfaces --listen-address=198.51.100.1 --ex
 WantedBy=multi-user.target
 `,
     );
-    await worker.must(`systemctl stop ${AGENT_UNIT}; systemctl stop 'dcos-net-dns-standby-*'`);
+    await worker.must(`systemctl stop ${AGENT_UNIT}; systemctl stop 'dcos-net-dns-*.scope'`);
     await worker.must(`systemctl enable --now dnsmasq; systemctl start ${AGENT_UNIT}`);
     await onWorker.apply("dns-address", "systemctl disable");
     await worker.retry(RESOLVE_EXTERNAL);

@@ -97,15 +97,16 @@ describePeer("the agent's unit", NEEDS, function () {
   it("stays registered when dns_resolv_conf is removed", async () => {
     const { worker } = pair();
     await restartWith(worker, {});
-    await worker.retry("! pgrep --full '^[^ ]*dcos-net dns linger'");
     expect(await worker.retry("resolvectl domain spartan")).to.include("thisdcos");
     await restartWith(worker, { dns_resolv_conf: "/etc/resolv.conf" });
   });
 
-  it("withdraws from systemd-resolved if a killed agent cannot start again", async () => {
+  it("keeps resolving if a killed agent cannot start again, and withdraws from systemd-resolved without DNS", async () => {
     const { worker } = pair();
     await worker.must(`echo '{' >${CONFIG}; systemctl kill --signal=KILL ${AGENT_UNIT}`);
     await worker.retry(`systemctl is-failed ${AGENT_UNIT}`);
+    await worker.must(`resolvectl flush-caches; ${RESOLVE_EXTERNAL}; ${RESOLVE_CLUSTER}`);
+    await worker.must("systemctl stop 'dcos-net-dns-*.scope'");
     await worker.must(`${RESOLVE_EXTERNAL}; ${WITHOUT_AGENT}`);
   });
 

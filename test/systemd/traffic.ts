@@ -20,7 +20,7 @@ const BUN = `/root/${basename(process.execPath)}`;
 
 /** Starts the Docker container "peer", which is a TCP and UDP backend of one virtual IP and can also send load to it. */
 export async function startPeer(host: SystemdHost): Promise<void> {
-  await uploadPrograms(host);
+  await uploadPrograms(host, ["vip-peer.ts", "vip-load.ts"]);
   const serve = ["tcp", "udp"].map((protocol, id) =>
     JSON.stringify({ id: id + 1, do: "serve", protocol, address: "ADDRESS", port: PORT }),
   );
@@ -29,7 +29,6 @@ export async function startPeer(host: SystemdHost): Promise<void> {
   // The runtime needs the host's C library.
   await host.must(`
     ${imageScript("/root/busybox", "/root/busybox.tar")}
-    chmod +x ${BUN}
     docker import /root/busybox.tar localhost/busybox
     docker run --detach --name peer --stop-signal KILL --network dcos --expose ${PORT}/tcp --expose ${PORT}/udp \
       --label VIP_0=${VIP}:${PORT} --label VIP_0.port=${PORT}/tcp \
@@ -81,12 +80,14 @@ function summarize(reports: readonly LoadReport[]): string {
   return `lost ${countLost(connects)} connections and ${countLost(datagrams)} datagrams; slowest reply ${slowest} ms`;
 }
 
-async function uploadPrograms(host: SystemdHost): Promise<void> {
+/** Copies Bun, and a bundle of each of these programs in test/support, to /root. */
+export async function uploadPrograms(host: SystemdHost, names: readonly string[]): Promise<void> {
   const outdir = mkdtempSync(join(tmpdir(), "traffic-"));
   try {
-    const entrypoints = ["vip-peer.ts", "vip-load.ts"].map((name) => join(import.meta.dir, "../support", name));
+    const entrypoints = names.map((name) => join(import.meta.dir, "../support", name));
     const { outputs } = await Bun.build({ entrypoints, outdir, target: "bun" });
     for (const file of [process.execPath, ...outputs.map(({ path }) => path)]) await host.upload(file);
+    await host.must(`chmod +x ${BUN}`);
   } finally {
     rmSync(outdir, { recursive: true });
   }

@@ -21,7 +21,7 @@ const MAX_EDITS = 2;
 export async function lookupView(state: ApiState, query: URLSearchParams): Promise<LookupView> {
   const params = readQuery(query, ["name", "type"]);
   const dns = requireDns(state);
-  const { name, status, records } = buildQueryBody(state, dns, params.name ?? "", params.type);
+  const { name, status, records } = await buildQueryBody(state, dns, params.name ?? "", params.type);
   const external = status === "FORWARDED" ? await dns.lookUp(name, readType(params.type ?? "A")) : undefined;
   const isResolved = (external?.records ?? records).length > 0;
   return {

@@ -26,9 +26,9 @@ export function namesView(state: ApiState, query: URLSearchParams): NamesView {
 }
 
 /** Resolves the `name` and `type` parameters and reports the origin of each record. */
-export function nameView(state: ApiState, query: URLSearchParams): NameView {
+export async function nameView(state: ApiState, query: URLSearchParams): Promise<NameView> {
   const { name = "", type } = readQuery(query, ["name", "type"]);
-  const { forwarded, records, ...answer } = buildQueryBody(state, requireDns(state), name, type);
+  const { forwarded, records, ...answer } = await buildQueryBody(state, requireDns(state), name, type);
   const verdicts = new Verdicts(state);
   const upstreams = forwarded?.upstreams ?? [];
   return {

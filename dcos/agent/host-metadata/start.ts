@@ -1,7 +1,7 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { SlotValues } from "../../../agent/http/state-slot.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
-import type { AgentDns } from "../../../dns/agent-dns.ts";
+import type { AgentDns } from "../../../dns/agent/agent-dns.ts";
 import { parseName } from "../../../dns/name.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
@@ -17,7 +17,7 @@ import { fetchClusterId, fetchHosts } from "./publisher-api.ts";
 /** The interval at which DC/OS runs `detect_ip_public`. */
 const DETECTION_INTERVAL_MS = 1_800_000;
 const FIRST_DETECTION_RETRY_MS = 30_000;
-/** How long the DNS server waits for the first detection before it takes over from the standby responder. */
+/** How long the DNS server waits for the first detection before it replaces the previous agent's records. */
 const DNS_WAIT_MS = 2000;
 /** Interval between attempts to learn the cluster ID. */
 const CLUSTER_ID_INTERVAL_MS = 5000;

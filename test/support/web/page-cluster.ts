@@ -281,11 +281,14 @@ function dnsOf(names: Names, view: FactView): DnsState {
     records: () => zones.records(),
     trace: (name, type) =>
       traceName(name, type, { zones, aliases: buildDomainAliases(), sources: names.sources(view.snapshot()) }),
-    explain: () => undefined,
+    explain: async () => undefined,
     lookUp: async () => ({ status: "REFUSED", records: [] }),
     report: () => REPORT,
     zoneCounts: () => zones.counts(),
     upstreams: () => [],
-    times: () => new Map(),
+    times: () => [],
+    listeners: () => [],
+    refresh: async () => {},
+    process: () => ({ isServing: true }),
   };
 }

@@ -176,9 +176,9 @@ describe("the server", () => {
       endpointFact("there", "mail", { overlay: "blog", addresses: ["9.1.2.2"] }),
     ];
     const shortNames = new ShortNames({ self: "here", isClosed: () => true }, { endpoints, lostEndpoints: [] });
-    const known = createClientNames({ shortNames, isLoading: () => false, isLive: true });
+    const known = createClientNames({ shortNames, isLoading: () => false, isLive: () => true });
     const empty = new ShortNames({ self: "here", isClosed: () => true });
-    const unknown = createClientNames({ shortNames: empty, isLoading: () => false, isLive: true });
+    const unknown = createClientNames({ shortNames: empty, isLoading: () => false, isLive: () => true });
     server.setClientNames((...words) => {
       server.setClientNames(known);
       return unknown(...words);

@@ -151,7 +151,7 @@ describe("GET /metrics", () => {
       durations.observe(seconds);
       real.observe({ zone: "." }, seconds);
     }
-    sample.dns = { ...dnsState().dns, times: () => new Map([["", { durations, failures: 1 }]]) };
+    sample.dns = { ...dnsState().dns, times: () => [{ zone: "", durations, failures: 1 }] };
     const text = await createMetricsPage(METRICS, {
       state: sample.state,
       traffic: new RequestCounter(),

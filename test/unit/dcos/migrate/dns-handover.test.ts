@@ -8,7 +8,7 @@ import { identifyProcess } from "../../../../agent/host/process.ts";
 import { DnsBridge } from "../../../../dcos/migrate/dns-bridge.ts";
 import { handOverDns, resolverTimeoutMs } from "../../../../dcos/migrate/dns-handover.ts";
 import { parseRecords } from "../../../../dcos/migrate/dns-snapshot.ts";
-import { waitForDnsBridge } from "../../../../dns/agent/handover.ts";
+import { waitForDnsBridge } from "../../../../dns/agent/bridge-lock.ts";
 import { addressData } from "../../../../dns/record.ts";
 import { parseDnsSettings } from "../../../../dns/settings.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";

@@ -7,7 +7,7 @@ describe("the DNS observations", () => {
   function listUnbound(isDeferring: boolean) {
     const report = { waiting: ["198.51.100.1:53"], problems: [], forwarding: { zones: [] } };
     const state = DNS_STATE.provide(
-      () => ({ report: () => report, isDeferring: () => isDeferring }) as never,
+      () => ({ report: () => report, process: () => ({ isServing: !isDeferring }) }) as never,
     ) as unknown as ApiState;
     return DNS_FINDINGS.observe(state, { hasDefaultRoute: true, portHolder: () => undefined }).dns?.unboundAddresses;
   }

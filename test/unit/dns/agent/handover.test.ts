@@ -1,56 +1,57 @@
 import { expect } from "chai";
-import { readHandover, writeHandover } from "../../../../dns/agent/handover.ts";
-import type { Handover } from "../../../../dns/agent-dns.ts";
-import { generateRecords } from "../../../../dns/naming.ts";
-import { Zones } from "../../../../dns/zones.ts";
-import { parseIp } from "../../../../lib/address.ts";
-import { localZones, taskWith } from "../../../support/dns.ts";
+import { parseHandover } from "../../../../dns/agent/handover.ts";
+import { createDcosZone } from "../../../../dns/zone.ts";
+import { SERVER_SETTINGS } from "../../../support/dns/dns-service.ts";
 
-const upstream = { ip: parseIp("fd00::53"), port: 5353 };
+const { failover, logLevel } = SERVER_SETTINGS;
+const SERVER = {
+  aliases: [{ from: "thisdcos.global", to: "thisdcos.directory" }],
+  listen: ["198.51.100.1:53"],
+  forwardZones: [{ zone: "", upstreams: ["[fd00::53]:5353"] }],
+  cacheBytes: 1000,
+  workers: 2,
+};
+const ZONE = createDcosZone("spartan");
+const RECORD = { name: "ready.spartan", ttl: 5, data: { type: "A", address: "127.0.0.1" } };
 
-/** Returns all records sorted by name, preserving their order within a name. */
-function contentOf(zones: Zones) {
-  return [...zones]
-    .sort((a, b) => a.name.localeCompare(b.name))
-    .flatMap(({ data: { zone, sets } }) =>
-      sets.flatMap(({ records }) => records.map(({ name, ttl, data }) => ({ zone: zone.name, name, ttl, data }))),
-    );
-}
+const parse = (...lines: object[]) =>
+  parseHandover(lines.map((line) => `${JSON.stringify(line)}\n`).join(""), { failover, logLevel });
 
-describe("DNS handover", () => {
-  it("preserves records and configuration regardless of chunk boundaries", async () => {
-    const zones = localZones();
-    for (let index = 0; index < 300; index++) {
-      zones.put(
-        `task/${index}`,
-        generateRecords({ kind: "task", task: taskWith({ id: `t.${index}`, name: `t-${index}` }) }),
-      );
-    }
-    const handover: Handover = {
-      zones: zones.zones(),
-      aliases: [{ from: "thisdcos.global", to: "thisdcos.directory" }],
-      listen: [{ ip: parseIp("198.51.100.1"), port: 53 }, upstream],
-      forwardZones: [{ zone: "", upstreams: [upstream] }],
-      cacheBytes: 1000,
-      workers: 2,
-    };
-    let text = "";
-    await writeHandover(handover, zones, async (part) => {
-      text += part;
-    });
-    async function* pieces() {
-      const bytes = new TextEncoder().encode(text);
-      for (let at = 0; at < bytes.length; at += 1000) yield bytes.slice(at, at + 1000);
-    }
-    const read = await readHandover(pieces());
-    expect(read.handover).to.deep.equal(handover);
-    const copy = new Zones(read.handover.zones);
-    copy.put("handed over", read.records);
-    expect(contentOf(copy)).to.deep.equal(contentOf(zones));
+describe("the DNS handover of an earlier release", () => {
+  it("becomes the records, zones and settings of a DNS process", () => {
+    const { updates, isComplete } = parse({ ...SERVER, zones: [ZONE] }, RECORD);
+    expect(isComplete).to.equal(true);
+    expect(updates).to.deep.equal([
+      { table: "records", key: "handover", entry: [RECORD] },
+      { table: "zones", key: "spartan", entry: ZONE },
+      { table: "settings", key: "", entry: { ...SERVER, failover, logLevel, node: "", shortNames: undefined } },
+    ]);
   });
 
-  it("rejects empty input", async () => {
-    const failed = await readHandover((async function* () {})()).catch(String);
-    expect(failed).to.include("the DNS handover is empty");
+  it("includes the containers and short names of release 0.3.0", () => {
+    const container = { endpointId: "e", namespacePath: "/run/docker/netns/1", network: "shop", addresses: [] };
+    const facts = { endpoints: [{ key: "near" }], lostEndpoints: [{ key: "far" }] };
+    const sandboxes = {
+      self: "m1",
+      closedOverlays: ["shop"],
+      endpoints: [container],
+      runtimeRoot: "/proc/8/root",
+      facts,
+    };
+    const { updates, ...rest } = parse({ ...SERVER, zones: [], isPartial: true, sandboxes });
+    expect(rest).to.deep.equal({ isComplete: false, runtimeRoot: "/proc/8/root" });
+    expect(updates.slice(0, 3).map(({ table, key }) => `${table} ${key}`)).to.deep.equal([
+      "containers e",
+      "endpoints near",
+      "endpoints far",
+    ]);
+    expect(updates.at(-1)?.entry).to.deep.include({
+      node: "m1",
+      shortNames: { closedOverlays: ["shop"], dockerSocket: "" },
+    });
+  });
+
+  it("is rejected if it is empty", () => {
+    expect(() => parse()).to.throw("the DNS handover is empty");
   });
 });

@@ -2,11 +2,10 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
 import type { Config } from "../../../../agent/config/config.ts";
+import type { AgentDns } from "../../../../dns/agent/agent-dns.ts";
 import { HostResolver } from "../../../../dns/agent/host-resolver.ts";
-import type { AgentDns } from "../../../../dns/agent-dns.ts";
 import { parseDnsSettings } from "../../../../dns/settings.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
-import { parseIp } from "../../../../lib/address.ts";
 import { systemClock } from "../../../../lib/clock.ts";
 import { openFake } from "../../../fake-kernel/kernel.ts";
 import { readConfig } from "../../../support/settings.ts";
@@ -29,7 +28,7 @@ describe("the host's resolver with dns_resolv_conf set", () => {
     };
     const failures: unknown[] = [];
     const dns = {
-      server: { bound: () => [{ ip: parseIp("198.51.100.1"), udpPort: 53, tcpPort: 53 }] },
+      isBound: () => true,
       noteProblem: () => {},
       noteFailure: (_: string, error: unknown) => void failures.push(error),
     } as unknown as AgentDns;

@@ -39,16 +39,16 @@ describe("DNS routes", () => {
     expect(listServiceEntries(dns, "nothing.spartan")).to.deep.equal([]);
   });
 
-  it("report per-zone counts and the server status", () => {
-    const { zones, listening } = buildZonesBody(dnsState().dns);
+  it("report per-zone counts and the server status", async () => {
+    const { zones, listening } = await buildZonesBody(dnsState().dns);
     expect(listening).to.deep.equal(REPORT.listening);
     expect(zones.find(({ zone }) => zone === "spartan")).to.deep.equal({ zone: "spartan", names: 3, records: 5 });
   });
 
-  it("report each record's origin, owner and age", () => {
+  it("report each record's origin, owner and age", async () => {
     const { dns } = dnsState();
     const sample = sampleState();
-    const body = buildQueryBody(sample.state, dns, `app.marathon.containerip.${ZONE}`, undefined);
+    const body = await buildQueryBody(sample.state, dns, `app.marathon.containerip.${ZONE}`, undefined);
     expect(body).to.deep.include({ type: "A", status: "NOERROR", zone: ZONE });
     expect(body.records[0]?.origins).to.deep.equal([
       {
@@ -67,18 +67,22 @@ describe("DNS routes", () => {
     ]);
   });
 
-  it("report nonexistent and external names, and reject invalid types", () => {
+  it("report nonexistent and external names, and reject invalid types", async () => {
     const { dns } = dnsState();
     const { state } = sampleState();
-    expect(buildQueryBody(state, dns, "nothing.spartan", "srv")).to.deep.include({ type: "SRV", status: "NXDOMAIN" });
-    expect(buildQueryBody(state, dns, "www.a.example", "TYPE65")).to.deep.include({
+    expect(await buildQueryBody(state, dns, "nothing.spartan", "srv")).to.deep.include({
+      type: "SRV",
+      status: "NXDOMAIN",
+    });
+    expect(await buildQueryBody(state, dns, "www.a.example", "TYPE65")).to.deep.include({
       type: "TYPE65",
       status: "FORWARDED",
     });
-    expect(buildQueryBody(state, dns, "www.example.org", "A")).to.deep.include({ status: "REFUSED" });
-    for (const type of ["B", "TYPE0", "TYPE65536", ""])
-      expect(() => buildQueryBody(state, dns, "a.spartan", type))
-        .to.throw("is not a valid record type")
-        .with.property("code", "invalid");
+    expect(await buildQueryBody(state, dns, "www.example.org", "A")).to.deep.include({ status: "REFUSED" });
+    for (const type of ["B", "TYPE0", "TYPE65536", ""]) {
+      const error = await buildQueryBody(state, dns, "a.spartan", type).catch((thrown) => thrown);
+      expect(error.message).to.include("is not a valid record type");
+      expect(error.code).to.equal("invalid");
+    }
   });
 });

@@ -1,21 +1,22 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { expect } from "chai";
-import type { Config } from "../../../agent/config/config.ts";
-import { AgentDns } from "../../../dns/agent-dns.ts";
-import { InterfaceEndpoints } from "../../../dns/interface-endpoints.ts";
-import { type DnsSettings, parseDnsSettings } from "../../../dns/settings.ts";
-import { FactView } from "../../../facts/view.ts";
-import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { systemClock } from "../../../lib/clock.ts";
-import { formatEndpoint } from "../../../lib/endpoint.ts";
-import { type FakeKernel, openFake } from "../../fake-kernel/kernel.ts";
-import { decoded, queryBytes } from "../../support/dns.ts";
-import { nodeFact, sampleTask, taskFact } from "../../support/facts.ts";
-import { freePort } from "../../support/free-port.ts";
-import { readConfig } from "../../support/settings.ts";
-import { until } from "../../support/wait.ts";
-import { silentLog } from "../cluster/allocation/fixture.ts";
+import type { Config } from "../../../../agent/config/config.ts";
+import { AgentDns } from "../../../../dns/agent/agent-dns.ts";
+import { InterfaceEndpoints } from "../../../../dns/interface-endpoints.ts";
+import { type DnsSettings, parseDnsSettings } from "../../../../dns/settings.ts";
+import { FactView } from "../../../../facts/view.ts";
+import { parseIp, parsePrefix } from "../../../../lib/address.ts";
+import { systemClock } from "../../../../lib/clock.ts";
+import { formatEndpoint } from "../../../../lib/endpoint.ts";
+import { type FakeKernel, openFake } from "../../../fake-kernel/kernel.ts";
+import { createDnsService, linkTo, SERVER_SETTINGS } from "../../../support/dns/dns-service.ts";
+import { decoded, queryBytes } from "../../../support/dns.ts";
+import { nodeFact, sampleTask, taskFact } from "../../../support/facts.ts";
+import { freePort } from "../../../support/free-port.ts";
+import { readConfig } from "../../../support/settings.ts";
+import { until } from "../../../support/wait.ts";
+import { silentLog } from "../../cluster/allocation/fixture.ts";
 
 function settingsWith(changes: Partial<Config>): DnsSettings {
   return parseDnsSettings({ ...readConfig({ text: undefined, file: "none", env: {} }).config, ...changes });
@@ -38,13 +39,14 @@ describe("the addresses of dns_listen_interface", () => {
     addLink(kernel, "eth0", "10.0.0.1/32", "10.0.0.2/32", "198.51.100.1/32", "fd00::1/128", "fe80::9/128");
     addLink(kernel, "eth1", "10.0.1.1/32");
     endpoints.update([{ ip: parseIp("10.0.0.2"), port: 53 }]);
-    expect(endpoints.takeNew().map(formatEndpoint)).to.deep.equal(["10.0.0.1:53", "[fd00::1]:53"]);
+    expect(endpoints.current.map(formatEndpoint)).to.deep.equal(["10.0.0.1:53", "[fd00::1]:53"]);
     kernel.apply([{ do: "link.delete", dev: "eth0" }]);
     endpoints.update([]);
     expect(endpoints.current).to.deep.equal([]);
     addLink(kernel, "eth0", "10.0.0.1/32");
     endpoints.update([]);
-    expect([endpoints.current.map(formatEndpoint), endpoints.takeNew()]).to.deep.equal([["10.0.0.1:53"], []]);
+    expect(endpoints.current.map(formatEndpoint)).to.deep.equal(["10.0.0.1:53"]);
+    expect(endpoints.all).to.have.length(2);
   });
 
   it("are limited, with an error that names the surplus", () => {
@@ -52,7 +54,7 @@ describe("the addresses of dns_listen_interface", () => {
     addLink(kernel, "eth0", ...Array.from({ length: 28 }, (_, index) => `10.0.0.${index + 1}/32`));
     const endpoints = new InterfaceEndpoints(kernel, settingsWith({ dns_listen_interface: "eth0" }));
     expect(() => endpoints.update([])).to.throw("listen for DNS queries on 10.0.0.28");
-    expect(endpoints.takeNew()).to.have.length(27);
+    expect(endpoints.current).to.have.length(27);
   });
 });
 
@@ -62,6 +64,7 @@ describe("the DNS server of a DC/OS master", () => {
   let directory: string;
   let settings: DnsSettings;
   let dns: AgentDns;
+  const service = createDnsService(kernel);
 
   before(async () => {
     directory = mkdtempSync(`${tmpdir()}/agent-dns-`);
@@ -88,16 +91,22 @@ describe("the DNS server of a DC/OS master", () => {
       log: silentLog,
       node: "m1",
       view,
+      processSettings: () => ({ failover: SERVER_SETTINGS.failover, logLevel: "info" }),
+      createLink: () => linkTo(service),
     });
-    dns.listen();
+    dns.publish();
+    await dns.process.feed.flush();
+    await service.serve();
   });
 
   after(async () => {
     await dns.stop();
+    await service.stop();
     rmSync(directory, { recursive: true });
   });
 
   async function query(hostname: string, name: string, type = "A"): Promise<unknown[]> {
+    await dns.process.feed.flush();
     const { promise, resolve } = Promise.withResolvers<Uint8Array>();
     const socket = await Bun.udpSocket({
       connect: { hostname, port: settings.port },
@@ -115,8 +124,7 @@ describe("the DNS server of a DC/OS master", () => {
     await until(() => listening().length === 3, listening);
     for (const address of ["127.0.0.2", "127.0.0.4", "127.0.0.6"])
       expect(await query(address, "ready.spartan", "ANY"), address).to.deep.equal(["127.0.0.1"]);
-    expect(dns.isListening()).to.equal(true);
-    expect(dns.handover().listen.map(formatEndpoint)).to.deep.equal(listening());
+    expect(dns.state().report().waiting).to.deep.equal([]);
   });
 
   it("serves public addresses and a cluster ID that are learned after the start", async () => {
@@ -133,23 +141,25 @@ describe("the DNS server of a DC/OS master", () => {
   });
 
   it("never forwards to itself", () => {
-    const listUpstreams = () => dns.forwarder.status().zones.flatMap(({ upstreams }) => upstreams);
+    const listUpstreams = () =>
+      dns
+        .state()
+        .report()
+        .forwarding.zones.flatMap(({ upstreams }) => upstreams);
     expect(listUpstreams()).to.deep.equal([]);
     dns.reconfigure({ ...settings, upstreams: [{ ip: parseIp("127.0.0.4"), port: settings.port }] }, []);
     expect(dns.state().report().problems.join()).to.include("forwarding loop");
     expect(listUpstreams()).to.deep.equal([]);
   });
 
-  it("keeps the records that it hands to the standby responder once it is frozen", async () => {
+  it("leaves the last records to the DNS process when it stops", async () => {
     const name = "app.marathon.containerip.dcos.thisdcos.directory";
     const start = (address: string) =>
       view.apply([{ type: "put", fact: taskFact("m1", sampleTask({ id: address, addresses: [{ address }] })) }]);
     start("9.0.0.1");
     expect(await query("127.0.0.2", name)).to.deep.equal(["9.0.0.1"]);
-    dns.freeze();
-    const { revision } = dns.names.zones;
+    await dns.stop();
     start("9.0.0.2");
-    expect(dns.names.zones.revision).to.equal(revision);
     expect(await query("127.0.0.2", name)).to.deep.equal(["9.0.0.1"]);
   });
 });

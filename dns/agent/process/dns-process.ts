@@ -1,0 +1,230 @@
+import { identifyProcess, isAlive, type ProcessId } from "../../../agent/host/process.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import type { Files } from "../../../lib/files.ts";
+import { ProblemRegistry } from "../../../lib/problems.ts";
+import { readTables, saveTables } from "../../process/saved-tables.ts";
+import { DnsService } from "../../process/service.ts";
+import type { ShortNameEnvironment } from "../../process/short-name-service.ts";
+import type { Update } from "../../process/tables.ts";
+import {
+  findDnsProcess,
+  processDirectory,
+  type Registration,
+  register,
+  type Supervision,
+  savedTablesPath,
+  terminateDnsProcess,
+  unregister,
+} from "./registration.ts";
+
+const TICK_MS = 2000;
+/** The agent requests a report in every tick. Ticks, unlike time, do not count a pause of the whole host. */
+const SILENT_TICKS = { stale: 3, hung: 30 } as const;
+/** The pause after saving the tables, as a multiple of the time that it took. It limits the CPU use. */
+const SAVE_BACKOFF = 50;
+const MAX_SAVE_PAUSE_MS = 30_000;
+
+export interface DnsProcessOptions extends Omit<ShortNameEnvironment, "isAgentPresent"> {
+  readonly files: Files;
+  readonly runDir: string;
+  readonly supervised?: Supervision;
+}
+
+/** The lifecycle of the DNS process: its takeover from a predecessor, its files and its exit. */
+export class DnsProcess {
+  readonly service: DnsService;
+  readonly #options: DnsProcessOptions;
+  readonly #self: ProcessId;
+  readonly #problems = new ProblemRegistry();
+  readonly #ended = Promise.withResolvers<void>();
+  /** The time of the agent's last message. Undefined while no agent is connected. */
+  #contact: { readonly at: number; ticks: number } | undefined;
+  #staleSince: number | undefined;
+  #takeOver: Promise<void> | undefined;
+  #isServing = false;
+  #saving: Promise<void> | undefined;
+  #hasUnsavedChanges = false;
+  #nextSaveAt = 0;
+
+  constructor(options: DnsProcessOptions) {
+    const self = identifyProcess(process.pid);
+    if (self === undefined) throw new Error("/proc does not list this process");
+    this.#self = self;
+    this.#options = options;
+    this.#staleSince = options.clock.now();
+    this.service = new DnsService({ ...options, isAgentPresent: () => this.#staleSince === undefined });
+  }
+
+  /** Loads the tables of the previous process. Returns true if that process was an earlier run of this one. */
+  async restore(): Promise<boolean> {
+    const { files, runDir, log } = this.#options;
+    // Without a previous process, the file may be from an earlier boot.
+    const previous = findDnsProcess(files, runDir);
+    if (previous === undefined) return false;
+    this.#staleSince = previous.staleSince ?? this.#staleSince;
+    try {
+      const saved = readTables(files, savedTablesPath(runDir));
+      for (const batch of saved?.batches ?? []) await this.service.update(batch);
+      if (saved?.isComplete === true) this.service.complete();
+    } catch (error) {
+      log.warn("cannot read the saved DNS records", { problem: messageOf(error) });
+    }
+    return this.#isOwn(previous) && this.service.settings !== undefined;
+  }
+
+  update(updates: readonly Update[]): Promise<void> {
+    this.#hasUnsavedChanges = true;
+    return this.service.update(updates);
+  }
+
+  complete(): void {
+    this.#hasUnsavedChanges = true;
+    this.service.complete();
+  }
+
+  /** Starts answering queries, and then ends the process that has answered them so far. Idempotent. */
+  serve(): Promise<void> {
+    this.#takeOver ??= this.service.serve().then(() => {
+      this.#isServing = true;
+      this.#replace(findDnsProcess(this.#options.files, this.#options.runDir));
+      this.#save();
+    });
+    return this.#takeOver;
+  }
+
+  /** Lists the failed writes. The process keeps answering, but might not survive a crash without an agent. */
+  listProblems(): string[] {
+    return this.#problems.list();
+  }
+
+  noteContact(): void {
+    this.#contact = { at: this.#options.clock.now(), ticks: 0 };
+    if (this.#staleSince === undefined) return;
+    this.#staleSince = undefined;
+    this.#syncRegistration();
+  }
+
+  noteDisconnection(): void {
+    this.#contact = undefined;
+    this.#staleSince ??= this.#options.clock.now();
+    this.#syncRegistration();
+    this.#save();
+    this.endIfUnused();
+  }
+
+  /** Ends a process whose agent has left before the takeover. */
+  endIfUnused(): void {
+    if (this.#takeOver === undefined && this.#contact === undefined) this.#ended.resolve();
+  }
+
+  /** Runs until `shutdown` resolves or the process has been replaced, and then answers the pending queries. */
+  async run(shutdown: Promise<void>): Promise<void> {
+    const { files, runDir, clock } = this.#options;
+    const cancelTicks = every(clock, TICK_MS, () => this.#tick());
+    await Promise.race([shutdown, this.#ended.promise]);
+    cancelTicks();
+    await Promise.allSettled([this.#takeOver]);
+    const wasServing = this.#isServing;
+    this.#isServing = false;
+    await this.#saving;
+    const registered = findDnsProcess(files, runDir);
+    if (wasServing && (registered === undefined || this.#isOwn(registered))) {
+      this.#attempt("remove the files of the DNS process", () => unregister(files, runDir));
+      await this.#failOver();
+    }
+    await this.service.stop();
+  }
+
+  #tick(): void {
+    const ticks = this.#contact === undefined ? 0 : ++this.#contact.ticks;
+    if (ticks >= SILENT_TICKS.stale) this.#staleSince ??= this.#contact?.at;
+    if (ticks === SILENT_TICKS.hung) this.#killAgent();
+    this.#syncRegistration();
+    if (this.#options.clock.monotonic() >= this.#nextSaveAt) this.#save();
+  }
+
+  #killAgent(): void {
+    const agent = this.service.settings?.watchedAgent;
+    if (agent === undefined || !isAlive(agent)) return;
+    this.#options.log.error("hung agent killed", { pid: agent.pid });
+    process.kill(agent.pid, "SIGKILL");
+  }
+
+  #isOwn({ pid, supervised }: Registration): boolean {
+    const own = this.#options.supervised?.supervisor;
+    return own === undefined ? pid === this.#self.pid : supervised?.supervisor.pid === own.pid;
+  }
+
+  #syncRegistration(): void {
+    if (!this.#isServing) return;
+    const { files, runDir } = this.#options;
+    const registered = findDnsProcess(files, runDir);
+    const isReplaced = registered !== undefined && !this.#isOwn(registered);
+    // Without its run directory, no agent and no command could find the process.
+    if (this.#contact === undefined && (isReplaced || files.stat(runDir) === undefined)) this.#ended.resolve();
+    // The standby of an earlier release can start later than the agent that replaces it.
+    else if (isReplaced ? registered.supervised === undefined : !this.#isCurrent(registered)) this.#replace(registered);
+  }
+
+  #isCurrent(registered: Registration | undefined): boolean {
+    return registered?.pid === this.#self.pid && registered.staleSince === this.#staleSince;
+  }
+
+  /** Registers this process, and ends `previous` if it is another process. */
+  #replace(previous: Registration | undefined): void {
+    const { files, runDir, supervised, log } = this.#options;
+    const registration = { ...this.#self, ...(supervised && { supervised }), staleSince: this.#staleSince };
+    this.#attempt("register the DNS process", () => register(files, runDir, registration));
+    if (previous === undefined || this.#isOwn(previous)) return;
+    terminateDnsProcess(previous).catch((error: unknown) => {
+      log.error("cannot stop the DNS standby responder", { problem: messageOf(error) });
+    });
+  }
+
+  #save(): void {
+    if (this.#isServing && this.#hasUnsavedChanges) this.#saving ??= this.#writeTables();
+  }
+
+  async #writeTables(): Promise<void> {
+    const { files, runDir, clock } = this.#options;
+    const { isComplete, replica } = this.service;
+    const start = clock.monotonic();
+    this.#hasUnsavedChanges = false;
+    const failure = await Promise.try(() => {
+      files.makeDirectory(processDirectory(runDir), 0o700);
+      return saveTables(files, savedTablesPath(runDir), { isComplete, batches: replica.listBatches() });
+    }).catch(messageOf);
+    this.#note("save the DNS records", failure ?? undefined);
+    this.#hasUnsavedChanges ||= failure !== undefined;
+    this.#nextSaveAt = clock.monotonic() + Math.min(MAX_SAVE_PAUSE_MS, SAVE_BACKOFF * (clock.monotonic() - start));
+    this.#saving = undefined;
+  }
+
+  /** Returns the host to its own name servers while the sockets still answer. */
+  async #failOver(): Promise<void> {
+    const { files, kernel, runDir, log } = this.#options;
+    const config = this.service.settings?.failover;
+    const [{ failOver }, { findAgent }] = await Promise.all([
+      import("../failover.ts"),
+      import("../../../agent/run-dir.ts"),
+    ]);
+    // An agent that is not connected belongs to an earlier release, and answers the queries itself.
+    if (config !== undefined && (this.#contact !== undefined || findAgent(files, runDir) === undefined))
+      await failOver({ config, kernel, files }, log);
+  }
+
+  #attempt(operation: string, action: () => void): void {
+    try {
+      action();
+      this.#note(operation, undefined);
+    } catch (error) {
+      this.#note(operation, messageOf(error));
+    }
+  }
+
+  #note(operation: string, problem: string | undefined): void {
+    if (this.#problems.note(problem && `cannot ${operation}: ${problem}`, operation))
+      this.#options.log.warn("cannot prepare the DNS standby responder for a crash", { what: operation, problem });
+  }
+}

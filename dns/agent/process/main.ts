@@ -1,0 +1,105 @@
+import { createEngineRootFinder } from "../../../agent/host/engine-root.ts";
+import { identifyProcess } from "../../../agent/host/process.ts";
+import { exitNow } from "../../../kernel/ffi.ts";
+import { linuxFiles as files, writeAll } from "../../../kernel/file.ts";
+import { openLinux } from "../../../kernel/linux.ts";
+import { systemClock as clock } from "../../../lib/clock.ts";
+import { messageOf } from "../../../lib/error.ts";
+import { createLog } from "../../../lib/log.ts";
+import { listenAt } from "../../../lib/socket-file.ts";
+import { CHANNEL_SOCKET, Channel, type LogEntry, type Methods } from "../../process/channel.ts";
+import { DnsProcess } from "./dns-process.ts";
+import {
+  containerTable,
+  FAILURE_VARIABLE,
+  processDirectory,
+  SLOTS,
+  type Supervision,
+  socketPath,
+} from "./registration.ts";
+
+/** How long a new process waits for the agent that started it. */
+const AGENT_TIMEOUT_MS = 30_000;
+/** The previous process in the same slot may still be answering its last queries. */
+const SLOT_TIMEOUT_MS = 8000;
+/** While no agent reads the log, the process keeps this many of the latest entries. */
+const MAX_LOG_BACKLOG = 100;
+const EXIT_USAGE = 2;
+
+/** Runs `dcos-net dns process RUN_DIR SLOT IDENTITY SUPERVISOR_PID`. Only the supervisor starts this command. */
+export async function main(): Promise<void> {
+  Bun.unsafe.setJITPolicy(1);
+  const [runDir = "", slotName, identity = "", supervisorPid] = process.argv.slice(4);
+  const [slot, supervisor] = [SLOTS.find((each) => each === slotName), identifyProcess(Number(supervisorPid))];
+  if (slot === undefined || supervisor === undefined) {
+    writeAll(2, "standard error", "error: the agent starts the DNS process automatically\n");
+    exitNow(EXIT_USAGE);
+  }
+  await run(runDir, { supervisor, slot, identity });
+  exitNow(0);
+}
+
+async function run(runDir: string, supervised: Supervision): Promise<void> {
+  files.lock(`${processDirectory(runDir)}/${supervised.slot}.lock`, SLOT_TIMEOUT_MS);
+  let channel: Channel | undefined;
+  const backlog: LogEntry[] = [];
+  const flushLog = (): void => {
+    if (channel?.isOpen === true && !channel.isBlocked) for (const entry of backlog.splice(0)) channel.log(entry);
+  };
+  const log = createLog(
+    () => dns.service.settings?.logLevel ?? "info",
+    (level, event, fields) => {
+      const isDelayed = channel?.isOpen !== true;
+      backlog.push({ level, event, fields: isDelayed ? { ...fields, at: new Date().toISOString() } : fields });
+      if (backlog.length > MAX_LOG_BACKLOG) backlog.shift();
+      flushLog();
+    },
+  );
+  const engineRoots = new Map<string, () => string | undefined>();
+  const dns: DnsProcess = new DnsProcess({
+    files,
+    clock,
+    log,
+    runDir,
+    supervised,
+    kernel: openLinux(),
+    table: containerTable(supervised.slot),
+    findEngineRoot: (socket) => engineRoots.getOrInsertComputed(socket, () => createEngineRootFinder(socket, clock))(),
+  });
+  const shutdown = new Promise<void>((resolve) => process.on("SIGTERM", () => resolve()));
+  const failure = process.env[FAILURE_VARIABLE];
+  if (failure !== undefined) log.error("the DNS process failed and was restarted", { problem: failure.trim() });
+  if (await dns.restore()) await dns.serve();
+
+  const methods: Methods = {
+    update: (updates) => dns.update(updates),
+    serve: () => dns.serve(),
+    complete: () => dns.complete(),
+    explain: (question) => dns.service.explain(question),
+    lookUp: (question) => dns.service.lookUp(question),
+    report() {
+      dns.noteContact();
+      flushLog();
+      const report = dns.service.report();
+      return report && { ...report, problems: dns.listProblems() };
+    },
+  };
+  const open = (socket: Bun.Socket<Channel | undefined>): void => {
+    const previous = channel;
+    const own = new Channel(socket, { methods, onClose: () => channel === own && dns.noteDisconnection() });
+    channel = own;
+    previous?.close();
+    dns.service.replica.begin();
+    dns.noteContact();
+    flushLog();
+  };
+  const listener = listenAt(socketPath(runDir, supervised.supervisor), (unix) =>
+    Bun.listen({ unix, socket: { ...CHANNEL_SOCKET, open } }),
+  );
+  // From here on, an error in one query or timer must not interrupt the answers to all others.
+  process.on("uncaughtException", (error) => log.error("answering failed", { error: messageOf(error) }));
+  process.on("unhandledRejection", (error) => log.error("answering failed", { error: messageOf(error) }));
+  clock.schedule(AGENT_TIMEOUT_MS, () => dns.endIfUnused());
+  await dns.run(shutdown);
+  listener.remove();
+}

@@ -1,0 +1,160 @@
+import { formatEndpoint } from "../../lib/endpoint.ts";
+import { type ListenerReport, reportListeners } from "../../lib/listeners/stats.ts";
+import type { Alias } from "../answer.ts";
+import { type Endpoint, tryParseUpstream } from "../endpoint.ts";
+import { TABLE_BYTES } from "../fast/layout.ts";
+import type { ForwardExplanation, Forwarder } from "../forward/forwarder.ts";
+import { type ExternalAnswer, lookUpExternal } from "../forward/lookup.ts";
+import type { ForwardZone } from "../forward/route.ts";
+import { startForwarder } from "../forwarding.ts";
+import { withoutWildcards } from "../mesos/zone.ts";
+import type { Query } from "../message.ts";
+import { isUnder, type Name } from "../name.ts";
+import type { DnsReport, ForwardTimes } from "../report.ts";
+import { DnsServer } from "../server.ts";
+import { Replica } from "./replica.ts";
+import { type ShortNameEnvironment, type ShortNameReport, ShortNameService } from "./short-name-service.ts";
+import { createTable, SETTINGS_KEY, type ServerSettings, type Update } from "./tables.ts";
+import { ZoneReplica } from "./zone-replica.ts";
+
+/** A task has four names or more, and clients query few of them. Further names enter the table on demand. */
+const PRELOADED_NAMES = 10_000;
+
+export interface ServiceReport extends ShortNameReport, Omit<DnsReport, "waiting" | "problems" | "workers"> {
+  readonly times: readonly ForwardTimes[];
+  readonly listeners: readonly ListenerReport[];
+}
+
+interface Question {
+  readonly name: Name;
+  readonly type: number;
+}
+
+/** Everything that the DNS process serves. It binds no socket until `serve` is called. */
+export class DnsService {
+  readonly replica: Replica;
+  readonly #environment: ShortNameEnvironment;
+  readonly #zones = new ZoneReplica();
+  readonly #shortNames: ShortNameService;
+  readonly #settings = createTable<ServerSettings>(() => this.#applySettings());
+  /** The server shares this list, so it changes in place. */
+  readonly #aliases: Alias[] = [];
+  readonly #listen = new Set<string>();
+  #serving: { readonly server: DnsServer; readonly forwarder: Forwarder } | undefined;
+  #isComplete = false;
+
+  constructor(environment: ShortNameEnvironment) {
+    this.#environment = environment;
+    this.#shortNames = new ShortNameService(environment);
+    const { zones, records } = this.#zones;
+    const { endpoints, containers } = this.#shortNames;
+    this.replica = new Replica({ containers, endpoints, records, zones, settings: this.#settings });
+  }
+
+  get settings(): ServerSettings | undefined {
+    return this.#settings.get(SETTINGS_KEY);
+  }
+
+  /** True once any agent has sent all records. Until then, the server denies no name. */
+  get isComplete(): boolean {
+    return this.#isComplete;
+  }
+
+  /** Resolves once the server answers according to the updates, including inside new containers. */
+  async update(updates: readonly Update[]): Promise<void> {
+    for (const update of updates) this.replica.apply(update);
+    this.#serving?.server.publish();
+    await this.#shortNames.attachContainers();
+  }
+
+  /** Marks the end of the agent's initial transmission. */
+  complete(): void {
+    this.#isComplete = true;
+    this.replica.dropInherited();
+    this.#serving?.server.publish();
+  }
+
+  /** Starts answering queries, unless the service already does. Throws if it has no settings. */
+  async serve(): Promise<void> {
+    if (this.#serving !== undefined) return;
+    const { clock, log } = this.#environment;
+    const { workers, cacheBytes, listen } = this.#requireSettings();
+    const isLoading = (): boolean => !this.#isComplete;
+    const forwarder = startForwarder({ zones: [], listen: parseEndpoints(listen), cacheBytes, log });
+    const server = new DnsServer({
+      listen: [],
+      zones: this.#zones,
+      authority: { aliases: this.#aliases, rewrite: (query) => this.#rewriteQuery(query), isLoading },
+      forward: forwarder,
+      workers,
+      tableBytes: TABLE_BYTES,
+      preloadedNames: PRELOADED_NAMES,
+      clock,
+      log,
+    });
+    this.#serving = { server, forwarder };
+    this.#shortNames.start(server, () => this.#requireSettings(), isLoading);
+    this.#applySettings();
+    await this.#shortNames.attachContainers();
+  }
+
+  /** Returns undefined until `serve` is called. */
+  report(): ServiceReport | undefined {
+    if (this.#serving === undefined) return undefined;
+    const { server, forwarder } = this.#serving;
+    const { names, bytes, answered } = server.fastPath();
+    return {
+      listening: server.bound().map(({ ip, udpPort }) => formatEndpoint({ ip, port: udpPort })),
+      fastNames: names,
+      fastBytes: bytes,
+      fastAnswers: answered,
+      forwarding: forwarder.status(),
+      times: [...forwarder.times()].map(([zone, { durations, failures }]) => {
+        const { bounds, sum, cumulative } = durations;
+        return { zone, durations: { bounds, sum, cumulative }, failures };
+      }),
+      listeners: reportListeners(this.#environment.clock.monotonic()),
+      ...this.#shortNames.report(),
+    };
+  }
+
+  explain({ name, type }: Question): ForwardExplanation | undefined {
+    return this.#serving?.forwarder.explain(name, type);
+  }
+
+  async lookUp({ name, type }: Question): Promise<ExternalAnswer | undefined> {
+    return this.#serving && (await lookUpExternal(this.#serving.forwarder, name, type));
+  }
+
+  /** Answers the pending queries first. No query is lost if another process already serves the same clients. */
+  async stop(): Promise<void> {
+    await this.#shortNames.stop();
+    await this.#serving?.server.stop();
+    this.#serving?.forwarder.stop();
+  }
+
+  #requireSettings(): ServerSettings {
+    if (this.settings === undefined) throw new Error("the DNS process has received no settings");
+    return this.settings;
+  }
+
+  #applySettings(): void {
+    if (this.#serving === undefined) return;
+    const { aliases, forwardZones, listen } = this.#requireSettings();
+    this.#aliases.splice(0, this.#aliases.length, ...aliases);
+    this.#serving.forwarder.setZones(
+      forwardZones.map((zone): ForwardZone => ({ ...zone, upstreams: parseEndpoints(zone.upstreams) })),
+    );
+    this.#serving.server.listen(parseEndpoints(listen.filter((endpoint) => !this.#listen.has(endpoint))));
+    for (const endpoint of listen) this.#listen.add(endpoint);
+  }
+
+  #rewriteQuery(query: Query): Query {
+    const zone = this.settings?.mesosZone;
+    return zone !== undefined && isUnder(query.name, zone) ? withoutWildcards(query) : query;
+  }
+}
+
+function parseEndpoints(texts: readonly string[]): Endpoint[] {
+  return texts.flatMap((text) => tryParseUpstream(text) ?? []);
+}
