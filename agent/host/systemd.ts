@@ -1,9 +1,11 @@
 import { existsSync, fstatSync, readFileSync } from "node:fs";
+import { systemClock } from "../../lib/clock.ts";
 import { openDBus } from "../../lib/dbus.ts";
 import type { Level } from "../../lib/log.ts";
+import { pollUntil } from "../../lib/poll.ts";
 import { netnsIdentity } from "./process.ts";
 
-const SCOPE_TIMEOUT_MS = 2000;
+const SCOPE_TIMEOUT_MS = 5000;
 
 /** The line prefixes that set the journal priority; see sd-daemon(3). */
 export const JOURNAL_PREFIXES: Readonly<Record<Level, string>> = {
@@ -61,24 +63,29 @@ export async function moveToScope(
   before: readonly string[] = [],
 ): Promise<void> {
   const bus = await openDBus(SCOPE_TIMEOUT_MS);
+  if (bus === undefined) return;
+  const unit = `${name}-${pid}.scope`;
   const properties = [
     ["Description", ["s", description]],
     ["PIDs", ["au", [pid]]],
     ["Before", ["as", before]],
   ];
   const start = (given: typeof properties) =>
-    bus?.call({
+    bus.call({
       destination: "org.freedesktop.systemd1",
       path: "/org/freedesktop/systemd1",
       interface: "org.freedesktop.systemd1.Manager",
       member: "StartTransientUnit",
       signature: "ssa(sv)a(sa(sv))",
-      arguments: [`${name}-${pid}.scope`, "fail", given, []],
+      arguments: [unit, "fail", given, []],
     });
   try {
     // systemd rejects CollectMode before version 236.
-    await start([...properties, ["CollectMode", ["s", "inactive-or-failed"]]])?.catch(() => start(properties));
+    await start([...properties, ["CollectMode", ["s", "inactive-or-failed"]]]).catch(() => start(properties));
   } finally {
-    bus?.close();
+    bus.close();
   }
+  // The call only queues a job. A child that the process started before the move would stay in the caller's unit.
+  const hasMoved = (): boolean => readFileSync(`/proc/${pid}/cgroup`, "utf8").includes(`/${unit}`);
+  if (!(await pollUntil(systemClock, SCOPE_TIMEOUT_MS, hasMoved))) throw new Error(`systemd did not start ${unit}`);
 }
