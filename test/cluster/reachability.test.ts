@@ -194,7 +194,9 @@ describeLab("the tasks of another host", function () {
   it("stay in use with an agent of an older release, and after it stops", async function () {
     requireRelease(this, SECOND_RELEASE);
     const executable = await releasedExecutable(SECOND_RELEASE);
+    const { direct_routing: _unknownToRelease, ...settings } = lab.config(2);
     await lab.signal(2, "SIGTERM");
+    lab.configure(2, settings);
     await lab.start(2, `PATH=${dirname(executable)}:/usr/sbin:/usr/bin`);
     await hold("alive");
     await drop(VXLAN);

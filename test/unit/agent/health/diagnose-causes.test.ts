@@ -82,7 +82,9 @@ describe("a finding", () => {
     const node = { node: "n2-84c6", name: "n2", address: "fd00::2", since: SEEN_AT, gossipPort: 62_501, tasks: 1 };
     const idle = { vip: "web:80", tasks: 1, unhealthy: 0, drained: 0, lost: 1, keptNodes: [node.node] };
     const missing = [{ ...node, servedTasks: 2, answersPings: true }];
-    expect(find({ missing, vips: { labels: [], idle: [idle] } }).map(({ severity, cause }) => `${severity}: ${cause}`)).to.have.members([
+    expect(
+      find({ missing, vips: { labels: [], idle: [idle] } }).map(({ severity, cause }) => `${severity}: ${cause}`),
+    ).to.have.members([
       "failing: all backends are on node n2, and this node cannot reach them",
       "degraded: the host is up, but its agent does not answer gossip; virtual IPs prefer other backends to 1 of its 3 tasks",
     ]);

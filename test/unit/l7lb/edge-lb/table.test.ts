@@ -56,8 +56,7 @@ describe("DocumentTable", () => {
     const [a, b] = [task("a"), task("b", { addresses: [{ address: "9.0.2.6" }] })];
     const table = createTable({}, {}, [a, b]);
     const none = { added: [], changed: [], removed: [] };
-    const change = (changes: object) =>
-      table.change({ tasks: none, drains: none, nodes: none, ...changes } as never);
+    const change = (changes: object) => table.change({ tasks: none, drains: none, nodes: none, ...changes } as never);
     const lose = (before: typeof a) =>
       change({ tasks: { ...none, changed: [{ key: before.key, before, after: { ...before, reachable: false } }] } });
     expect([...lose(a)]).to.deep.equal(["shop"]);
