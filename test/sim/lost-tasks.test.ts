@@ -2,6 +2,7 @@ import { expect } from "chai";
 import { defaultAllocationRequest } from "../../cluster/allocation/types.ts";
 import { changesFromGossip } from "../../facts/gossiped.ts";
 import { Publisher } from "../../facts/publisher.ts";
+import { isReachable } from "../../facts/reachable.ts";
 import { keyOfTask } from "../../facts/task.ts";
 import { FactView } from "../../facts/view.ts";
 import { sampleTask } from "../support/facts.ts";
@@ -15,7 +16,7 @@ const refuse = (error: Error): never => {
 const addressOf = ({ address }: Host): string => address.replace(/:\d+$/, "");
 
 describe("tasks on a failed node in a simulated cluster", () => {
-  it("leave every view when the node becomes unreachable, regardless of which node published them", () => {
+  it("follow gossip in a view without probe results, regardless of which node published them", () => {
     const world = new World({ seed: 11, loss: 0.01 });
     const views = new Map<Host, FactView>();
     /** For each node, when it first saw the victim as unreachable and when it last listed one of its tasks. */
@@ -52,7 +53,8 @@ describe("tasks on a failed node in a simulated cluster", () => {
     publishTasks(master, "master", ["told-by-master", "told-by-both"]);
     publishTasks(agent, "node", ["told-by-itself", "told-by-both"]);
     const others = world.hosts.filter((host) => host !== agent);
-    const shown = (host: Host): number => views.get(host)?.snapshot().tasks.size ?? 0;
+    const shown = (host: Host): number =>
+      [...(views.get(host)?.snapshot().tasks.values() ?? [])].filter(isReachable).length;
     expect(world.runUntil(() => others.every((host) => shown(host) === 3), 30_000)).to.be.a("number");
     world.run(5000);
     target = agent;
