@@ -21,8 +21,8 @@ interface Options {
 
 const DCOS_PLUGINS = "/opt/mesosphere/active/cni";
 const LOCK_FILE = "/run/dcos-net-migrate.lock";
-/** Long enough for a killed command to release the lock. */
-const LOCK_WAIT_MS = 200;
+/** Long enough for a killed command to release the lock, and for the refresh in a unit that it has restarted. */
+const LOCK_WAIT_MS = { command: 5000, refresh: 200 } as const;
 
 export function addMigrate(program: Command, app: App): void {
   const migrate = program
@@ -133,7 +133,7 @@ function readMembers({ files }: App, runDir: string): AgentStatus["cluster"] {
 async function refresh(app: App, print: (text: string) => void): Promise<void> {
   const tried = "refresh the migration";
   requireRoot(tried);
-  using lock = tryLockHost(app);
+  using lock = tryLockHost(app, LOCK_WAIT_MS.refresh);
   if (lock === undefined) {
     // This is normal, because `apply` restarts the unit that runs this command.
     print("nothing was refreshed, because another `dcos-net migrate` command is running");
@@ -166,15 +166,15 @@ async function requireMigration(app: App, host: MigrationHost, tried: string): P
 
 /** Keeps other `migrate` commands from changing the host. */
 function lockHost(app: App, tried: string): Disposable {
-  const lock = tryLockHost(app);
+  const lock = tryLockHost(app, LOCK_WAIT_MS.command);
   if (lock !== undefined) return lock;
   const said = "another `dcos-net migrate` command is running";
   throw new NetError("busy", { tried, said, remedy: "wait until it has finished, then rerun this command" });
 }
 
-function tryLockHost({ files }: App): Disposable | undefined {
+function tryLockHost({ files }: App, waitMs: number): Disposable | undefined {
   try {
-    const lock = files.lock(LOCK_FILE, LOCK_WAIT_MS);
+    const lock = files.lock(LOCK_FILE, waitMs);
     return { [Symbol.dispose]: () => lock.release() };
   } catch (error) {
     if (error instanceof NetError && error.code === "busy") return undefined;
