@@ -1,3 +1,4 @@
+import { listMasters } from "../../facts/node-queries.ts";
 import type { FactView } from "../../facts/view.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Prefix, parseIp } from "../../lib/address.ts";
@@ -368,8 +369,15 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
    */
   #buildForwardZones(): ForwardZone[] {
     const { upstreams, forwardZones } = this.#settings;
-    const { masters: all, node } = deriveClusterAddresses(this.#view.snapshot(), this.#namesOptions);
-    const masters = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
+    const snapshot = this.#view.snapshot();
+    const { masters: all, node } = deriveClusterAddresses(snapshot, this.#namesOptions);
+    const others = this.#mesosZone === undefined ? all : all.filter((address) => !node.includes(address));
+    // The DNS process of a master without an agent keeps answering, with an outdated leader and outdated tasks.
+    const outdated = listMasters(snapshot.nodes).flatMap(({ fact, liveness }) =>
+      liveness === "alive" ? [] : fact.body.addresses,
+    );
+    const current = others.filter((address) => !outdated.includes(address));
+    const masters = current.length > 0 ? current : others;
     const defaultUpstreams = upstreams ?? readOriginalServers(this.#settings, this.#interfaceEndpoints.all);
     const mesos = masters
       .slice(0, MESOS_DNS.maxMasters)

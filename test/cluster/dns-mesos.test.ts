@@ -1,7 +1,9 @@
 import { writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
+import { terminateDnsProcess } from "../../dns/agent/process/registration.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { waitForDnsProcess } from "../support/dns/lab-dns-process.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
@@ -85,7 +87,10 @@ describeLab("Mesos-DNS names in a three-host cluster", function () {
   });
 
   it("resolve from the cache while the master is down, and fail with a reason if not cached", async () => {
+    const dns = await waitForDnsProcess(cluster, 1);
     await cluster.signal(1, "SIGKILL");
+    expect(await dig("unknown.marathon.mesos")).to.match(/status: NXDOMAIN/);
+    await terminateDnsProcess(dns);
     expect(await short("nginx.marathon.mesos")).to.equal("10.1.1.1\n");
     expect(await dig("other.marathon.mesos")).to.match(/status: SERVFAIL/);
     expect(await dig("ready.spartan")).to.match(/status: NOERROR/);

@@ -101,6 +101,8 @@ describePeer("the DC/OS mode with the system calls of Linux 3.10", OLD_LINUX_NEE
 
   it("builds the tunnel, and keeps DC/OS's rules by running iptables", async () => {
     await awaitOutput(() => fetchFromClient(server), "served");
+    // The agent removes the objects of the full mode only after its initial sync.
+    await awaitOutput(() => run(1, "overlay", "show"), "vtep1024");
     await awaitOutput(() => onHost(1, "iptables", "-S", "FORWARD"), "-j ACCEPT");
     expect(await lab.onHost(1, "nft", "list", "ruleset")).to.equal("");
   });

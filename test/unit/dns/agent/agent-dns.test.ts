@@ -152,6 +152,21 @@ describe("the DNS server of a DC/OS master", () => {
     expect(listUpstreams()).to.deep.equal([]);
   });
 
+  it("forwards Mesos-DNS names to the masters whose agents run, if there are any", async () => {
+    const expectUpstreams = (...expected: string[]) =>
+      until(() => Bun.deepEquals(dns.state().upstreams(), expected), dns.state().upstreams);
+    const setLiveness = (owner: string, liveness: "alive" | "unreachable") =>
+      view.apply([{ type: "owner", owner, liveness }]);
+    dns.reconfigure(settings, []);
+    for (const number of [2, 3])
+      view.apply([{ type: "put", fact: nodeFact(`m${number}`, { role: "master", addresses: [`127.0.1.${number}`] }) }]);
+    await expectUpstreams("127.0.1.2", "127.0.1.3");
+    setLiveness("m2", "unreachable");
+    await expectUpstreams("127.0.1.3");
+    setLiveness("m3", "unreachable");
+    await expectUpstreams("127.0.1.2", "127.0.1.3");
+  });
+
   it("leaves the last records to the DNS process when it stops", async () => {
     const name = "app.marathon.containerip.dcos.thisdcos.directory";
     const start = (address: string) =>
