@@ -7,7 +7,7 @@ export type Argument = number | Uint8Array | null;
 
 /**
  * System call numbers for [x86-64 (asm/unistd_64.h), arm64 (asm-generic/unistd.h)]. Each call must exist on both
- * architectures, which rules out `open`, `unlink` and `poll`. All but `bpf` exist in Linux 3.10.
+ * architectures, which rules out `open`, `unlink` and `poll`. All but `bpf` and `membarrier` exist in Linux 3.10.
  */
 const SYSCALL_NUMBERS = {
   read: [0, 63],
@@ -53,6 +53,7 @@ const SYSCALL_NUMBERS = {
   prlimit64: [302, 261],
   setns: [308, 268],
   bpf: [321, 280],
+  membarrier: [324, 283],
 } as const;
 
 export type SystemCall = keyof typeof SYSCALL_NUMBERS;

@@ -1,12 +1,13 @@
 import type { Request } from "../kernel/netlink.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
-import type { Nftables } from "../kernel/nft/nftables.ts";
+import type { Nftables, NftOutline } from "../kernel/nft/nftables.ts";
 import type { ProtectedTable } from "../kernel/nft/protected-table.ts";
 import type { Clock } from "../lib/clock.ts";
+import { tryOr } from "../lib/error.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import type { Workload } from "./model.ts";
 import { type CompilerInput, TableCompiler } from "./table/compiler.ts";
-import { encodeChange, encodeClearing } from "./table/encode.ts";
+import { encodeChange, encodeClearing, encodeCounts } from "./table/encode.ts";
 import { POLICY_TABLE, type TableChange } from "./table/objects.ts";
 import type { Site } from "./table/site.ts";
 
@@ -32,11 +33,12 @@ export class PolicyTable {
   #compiler: TableCompiler | undefined;
   /** True if the last change reached the kernel. */
   #isApplied = false;
+  #isReleased = false;
 
   constructor(options: PolicyTableOptions) {
     this.#options = options;
-    const { nftables, isProtectionEnabled: protects } = options;
-    this.#table = new ManagedTable(nftables, POLICY_TABLE, { protects, isLarge: true });
+    const protects = () => !this.#isReleased && options.isProtectionEnabled();
+    this.#table = new ManagedTable(options.nftables, POLICY_TABLE, { protects, isLarge: true });
   }
 
   /** Calls must not overlap. If a call fails, the kernel keeps its previous table and the next call rebuilds it. */
@@ -73,26 +75,50 @@ export class PolicyTable {
     this.#table.remove();
   }
 
-  /** Leaves the table in the kernel. */
+  /** Leaves an ordinary table in the kernel, because nft 1.0.6 cannot load its own listing of a protected one. */
+  async release(): Promise<void> {
+    this.#isReleased = true;
+    try {
+      if (!this.#isApplied || this.#compiler === undefined || !this.#table.isProtected()) return;
+      const change = this.#compiler.takeChange(true);
+      this.#rebuild(change, await runSliced(encodeChange(change), this.#options.clock));
+    } finally {
+      this.close();
+    }
+  }
+
+  /** Leaves the table as it is. */
   close(): void {
     this.#table.close();
   }
 
   #rebuild(change: TableChange, requests: readonly Request[]): void {
     this.#table.rewrite((writer) => {
-      if (!this.#refill(writer, change, requests)) writer.replaceRaw(requests);
+      const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
+      if (outline === undefined || outline.dormant) writer.replaceRaw(requests);
+      else if (!writer.claim()) writer.replaceRaw([...requests, ...this.#copyCounts(change)]);
+      else if (!refill(writer, outline, change, requests)) writer.replaceRaw(requests);
     });
   }
 
-  /** Unlike a new table, a refill loses no packets or denial counts. Foreign objects or flags can prevent it. */
-  #refill(writer: ProtectedTable, change: TableChange, requests: readonly Request[]): boolean {
-    const outline = this.#options.nftables.outline("inet", POLICY_TABLE);
-    if (outline === undefined || outline.dormant) return false;
-    try {
-      writer.claim([...encodeClearing(outline, change), ...requests]);
-      return true;
-    } catch {
-      return false;
-    }
+  /** Counts that cannot be read must not delay the rules. */
+  #copyCounts({ addedSets }: TableChange): Request[] {
+    const read = (name: string) => tryOr(() => this.#options.nftables.rawElements("inet", POLICY_TABLE, name), []);
+    return addedSets.flatMap((set) => (set.kind === "dynamic" ? encodeCounts(set, read(set.name) ?? []) : []));
+  }
+}
+
+/** A refill is faster than a new table, and keeps the denial sets. Foreign objects can prevent it. */
+function refill(
+  writer: ProtectedTable,
+  outline: NftOutline,
+  change: TableChange,
+  requests: readonly Request[],
+): boolean {
+  try {
+    writer.refill([...encodeClearing(outline, change), ...requests]);
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -1,5 +1,5 @@
 import { cString } from "../../lib/bytes.ts";
-import { MessageWriter } from "../attribute.ts";
+import { HEADER_LENGTH, MessageWriter, readU16 } from "../attribute.ts";
 import { NLM_F_APPEND, NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../netlink.ts";
 import { LIST_ELEMENT, NESTED, textAttribute, u32, type Write } from "./expression.ts";
 import { concatenationNumber, type FieldType, parseFieldTypes, parseValue, valueLength } from "./fields.ts";
@@ -20,6 +20,7 @@ const NEWSETELEM = 12;
 const DELSETELEM = 14;
 const BATCH_BEGIN = 0x10;
 const BATCH_END = 0x11;
+const NFGENMSG_LENGTH = 4;
 /** Only the creating socket may change the table, which disappears when that socket closes (Linux 5.12). */
 export const TABLE_IS_OWNED = 0x2;
 /** An owned table stays after its socket closes (Linux 6.9). */
@@ -177,6 +178,16 @@ export function encodeTable(family: string, table: string, flags: number): Reque
   const attributes = [textAttribute(1, table), u32(2, flags)];
   const tried = () => `add nftables table ${family} ${table}`;
   return { message: message(NEWTABLE, 0, { family, table, name: "" }, attributes), tried };
+}
+
+/** Returns the same request for another table. The first attribute of every nf_tables request names its table. */
+export function redirectRequest({ message, tried }: Request, table: string): Request {
+  const start = HEADER_LENGTH + NFGENMSG_LENGTH;
+  const name = new MessageWriter(0, 0).attributeText(1, table).finish().subarray(HEADER_LENGTH);
+  const rest = message.subarray(start + ((readU16(message, start) + 3) & ~3));
+  const redirected = Buffer.concat([message.subarray(0, start), name, rest]);
+  redirected.writeUInt32LE(redirected.length);
+  return { message: redirected, tried };
 }
 
 function encodeRuleMessage(

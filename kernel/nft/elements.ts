@@ -194,17 +194,20 @@ function readElement(bytes: Uint8Array): NftRawElement {
   let data: string | undefined;
   let comment: string | undefined;
   let packets: number | undefined;
+  let expiresMs: number | undefined;
   forEachAttribute(bytes, 0, (type, payload) => {
     if (type === ELEMENT_KEY) key = readValue(payload);
     else if (type === ELEMENT_DATA) data = readValue(payload);
     else if (type === ELEMENT_USERDATA && payload[0] === 0) comment = fromCString(payload.subarray(2));
     else if (type === ELEMENT_EXPRESSION) packets = readCounter(payload).packets;
+    else if (type === ELEMENT_EXPIRATION) expiresMs = readBigEndian64(payload);
   });
   return {
     key,
     ...(data === undefined ? {} : { data }),
     ...(comment === undefined ? {} : { comment }),
     ...(packets === undefined ? {} : { packets }),
+    ...(expiresMs === undefined ? {} : { expiresMs }),
   };
 }
 

@@ -37,6 +37,12 @@ export function u32(type: number, value: number): Write {
   return (writer) => writer.attribute(type, new Uint8Array([value >>> 24, value >>> 16, value >>> 8, value]));
 }
 
+export function u64(type: number, value: number): Write {
+  const bytes = new Uint8Array(8);
+  new DataView(bytes.buffer).setBigUint64(0, BigInt(value));
+  return (writer) => writer.attribute(type, bytes);
+}
+
 export function textAttribute(type: number, value: string): Write {
   return (writer) => writer.attributeText(type, value);
 }

@@ -1,7 +1,7 @@
 import { cString } from "../../lib/bytes.ts";
 import { type ErrorCode, hasErrno, NetError } from "../../lib/error.ts";
 import { notifyForwardingChange } from "../changes.ts";
-import { type LibNftables, libNftables, type NftContext } from "../ffi.ts";
+import { type LibNftables, libNftables, type NftContext, trySystemCall } from "../ffi.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
 import { encodeBatchFrame, encodeCommands } from "./batch.ts";
 import { readChainRules } from "./chain-rules.ts";
@@ -46,6 +46,9 @@ interface LibrarySession {
 
 /** Maximum number of commands to encode directly, which keeps a batch well below the socket's send limit. */
 const MAX_DIRECT_COMMANDS = 100;
+
+/** Waits for an RCU grace period (linux/membarrier.h). A packet passes each hook within one read-side section. */
+const MEMBARRIER_CMD_GLOBAL = 1;
 
 /**
  * Returns an nftables client for the namespace that `enter` switches to. The socket and the library are opened on first
@@ -99,6 +102,7 @@ export function openNftables(enter: <T>(action: () => T) => T): Nftables & { clo
       getSocket().transaction(requests, encodeBatchFrame());
       notifyForwardingChange();
     },
+    waitForPackets: () => void trySystemCall("membarrier", MEMBARRIER_CMD_GLOBAL),
     elements: (family, table, set) =>
       ignoreMissing(() => {
         const types = readSetTypes(getSocket(), family, table, set);

@@ -97,6 +97,11 @@ export class ManagedTable {
     return this.#written?.protects === this.#protects();
   }
 
+  /** Returns true if this process owns the table. */
+  isProtected(): boolean {
+    return this.#writer.isProtected();
+  }
+
   /** Forgets the contents, so that the next {@link put} writes them. */
   invalidate(): void {
     this.#declared = undefined;

@@ -12,6 +12,11 @@ export interface Nftables {
    * change a table that this socket owns.
    */
   transaction(requests: readonly Request[]): void;
+  /**
+   * Blocks for some milliseconds, until no packet is still inside the rules from before the last transaction. Returns
+   * at once before Linux 4.3, and with `nohz_full`.
+   */
+  waitForPackets(): void;
   /** Lists the elements of a set or map. Returns undefined if the table or set is missing. */
   elements(family: string, table: string, set: string): NftElement[] | undefined;
   /**
@@ -84,6 +89,8 @@ export interface NftRawElement {
   readonly comment?: string;
   /** The packet count, if the set has counters. */
   readonly packets?: number;
+  /** The time until the element expires, if the set has a timeout. */
+  readonly expiresMs?: number;
 }
 
 /** A table without the elements of its sets. */

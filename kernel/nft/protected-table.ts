@@ -1,6 +1,6 @@
 import { hasErrno } from "../../lib/error.ts";
 import type { Request } from "../netlink.ts";
-import { encodeTable, encodeTableRemoval, TABLE_IS_OWNED, TABLE_IS_PERSISTENT } from "./batch.ts";
+import { encodeTable, encodeTableRemoval, redirectRequest, TABLE_IS_OWNED, TABLE_IS_PERSISTENT } from "./batch.ts";
 import type { Nftables } from "./nftables.ts";
 
 /**
@@ -14,13 +14,15 @@ export interface ProtectedTable {
    * Every other command must have the form `VERB OBJECT FAMILY NAME …`.
    */
   replace(commands: readonly string[]): void;
-  /** Like {@link replace}, for encoded requests. Uses one transaction. */
+  /** Like {@link replace}, for encoded requests. A packet that both the old and the new rules accept is never lost. */
   replaceRaw(requests: readonly Request[]): void;
   /**
-   * Changes the existing table in one transaction, and takes over a table that a previous process protected. Throws if
-   * the table's protection differs from the wanted one.
+   * Takes over the existing table, which a previous process may have protected. Returns false if its protection differs
+   * from the wanted one, because the kernel can neither set nor clear the `persist` flag of an existing table.
    */
-  claim(requests: readonly Request[]): void;
+  claim(): boolean;
+  /** Writes all contents of a claimed table in one transaction. */
+  refill(requests: readonly Request[]): void;
   /** Returns true if the last replacement made this process the owner. */
   isProtected(): boolean;
   /** Replaces the table with a plain table, which any program or release can replace. */
@@ -44,10 +46,25 @@ export function createProtectedTable(
     isSupported ??= supportsProtection(nftables, family, `${name}_probe`);
     return isSupported;
   };
-  const recreate = (flags: number, requests: readonly Request[]): void => {
-    const removal = exists(nftables, family, name) ? [encodeTableRemoval(family, name)] : [];
-    nftables.transaction([...removal, encodeTable(family, name, flags), ...requests]);
-    isOwner = flags === PROTECTED;
+  const wantedFlags = (): number => (canProtect() ? PROTECTED : 0);
+  const copy = copyName(name);
+  const recreate = (table: string, flags: number, requests: readonly Request[]): void => {
+    const removal = exists(nftables, family, table) ? [encodeTableRemoval(family, table)] : [];
+    nftables.transaction([...removal, encodeTable(family, table, flags), ...requests]);
+  };
+  /**
+   * Precedes the deletion of a table. A deleted chain runs its rules until the end of the commit, but finds the deleted
+   * maps empty and drops packets. The first wait covers the packets that passed the successor before it had rules.
+   */
+  const retire = (table: string): void => {
+    nftables.waitForPackets();
+    nftables.run([`flush table ${family} ${table}`]);
+    nftables.waitForPackets();
+  };
+  const discard = (table: string): void => {
+    if (!exists(nftables, family, table)) return;
+    retire(table);
+    nftables.run([`delete table ${family} ${table}`]);
   };
   const release = (commands: readonly string[]): void => {
     nftables.run([...buildRemoval(nftables, family, name), `add table ${family} ${name}`, ...listContents(commands)]);
@@ -59,28 +76,44 @@ export function createProtectedTable(
       // The flags cannot be added to an existing table, and libnftables cannot set them. A temporary copy therefore
       // enforces the new rules while the table is recreated and filled in two transactions.
       const contents = listContents(commands);
-      const copy = copyName(name);
       const reference = new RegExp(`^(\\S+ \\S+ ${family}) ${name} `);
       nftables.run([
         ...(exists(nftables, family, copy) ? [`delete table ${family} ${copy}`] : []),
         `add table ${family} ${copy}`,
         ...contents.map((command) => command.replace(reference, `$1 ${copy} `)),
       ]);
-      recreate(PROTECTED, []);
+      recreate(name, PROTECTED, []);
+      isOwner = true;
       nftables.run([...contents, `add table ${family} ${copy}`, `delete table ${family} ${copy}`]);
     },
-    replaceRaw: (requests) => recreate(canProtect() ? PROTECTED : 0, requests),
-    claim(requests) {
-      const flags = canProtect() ? PROTECTED : 0;
-      nftables.transaction([encodeTable(family, name, flags), ...requests]);
-      isOwner = flags === PROTECTED;
+    replaceRaw(requests) {
+      if (exists(nftables, family, name)) {
+        const copied = requests.map((request) => redirectRequest(request, copy));
+        recreate(copy, 0, copied);
+        retire(name);
+      }
+      recreate(name, wantedFlags(), requests);
+      isOwner = canProtect();
+      discard(copy);
+    },
+    claim() {
+      try {
+        nftables.transaction([encodeTable(family, name, wantedFlags())]);
+      } catch (error) {
+        if (hasErrno(error, "EOPNOTSUPP")) return false;
+        throw error;
+      }
+      isOwner = canProtect();
+      return true;
+    },
+    refill(requests) {
+      nftables.transaction(requests);
+      discard(copy);
     },
     isProtected: () => isOwner,
     release,
     remove() {
-      // A deleted chain runs its rules until the end of the commit, but finds the deleted maps empty and drops packets.
-      const tables = listTableAndCopy(nftables, family, name);
-      for (const verb of ["flush", "delete"]) nftables.run(tables.map((each) => `${verb} table ${family} ${each}`));
+      for (const table of [name, copy]) discard(table);
       isOwner = false;
     },
   };

@@ -124,8 +124,8 @@ export class PolicyReconciler {
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await Promise.all([this.#loop.stop(), this.#connections.stop()]);
-    this.#table.close();
     this.#lease.release();
+    await this.#table.release();
   }
 
   #poll(): void {

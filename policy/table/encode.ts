@@ -3,9 +3,9 @@ import { NLM_F_CREATE, NLM_F_EXCL, NLM_F_REQUEST, type Request } from "../../ker
 import { encodeCommands, encodeRule } from "../../kernel/nft/batch.ts";
 import { familyNumber } from "../../kernel/nft/dump.ts";
 import { buildElementRequests } from "../../kernel/nft/elements.ts";
-import { LIST_ELEMENT, NESTED, textAttribute, u32, type Write } from "../../kernel/nft/expression.ts";
+import { LIST_ELEMENT, NESTED, textAttribute, u32, u64, type Write } from "../../kernel/nft/expression.ts";
 import { concatenationNumber, parseFieldTypes, valueLength } from "../../kernel/nft/fields.ts";
-import type { NftOutline } from "../../kernel/nft/nftables.ts";
+import type { NftOutline, NftRawElement } from "../../kernel/nft/nftables.ts";
 import { verdict } from "../../kernel/nft/rule.ts";
 import { fromHex } from "../../lib/bytes.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "./denial-sets.ts";
@@ -18,7 +18,7 @@ const MESSAGE = { newSet: 9, deleteSet: 11, newElements: 12, deleteElements: 14 
 const SET_FLAG = { timeout: 0x10, dynamic: 0x20 } as const;
 const TABLE = `inet ${POLICY_TABLE}`;
 /** Keeps a message within the buffer of MessageWriter. */
-const MAP_ELEMENTS_PER_MESSAGE = 32;
+const ELEMENTS_PER_MESSAGE = 32;
 
 /** Encodes a change as the requests of one transaction, and yields between steps. */
 export function* encodeChange(change: TableChange): Generator<void, Request[]> {
@@ -64,6 +64,17 @@ export function encodeClearing({ chains, sets }: NftOutline, next: TableChange):
   ];
 }
 
+/** Fills a new denial set with the elements of its predecessor, which another program may have redefined. */
+export function encodeCounts({ name, type }: TableSet, elements: readonly NftRawElement[]): Request[] {
+  const keyDigits = 2 * valueLength(parseFieldTypes(type) ?? []);
+  const fitting = elements.filter(({ key }) => key.length === keyDigits).slice(0, DENIAL_SET_SIZE);
+  return encodeAdditions(name, fitting, (element, { packets = 0, expiresMs = 0 }) => {
+    // The kernel takes 0 for the full timeout.
+    u64(5, Math.min(Math.max(expiresMs, 1), DENIAL_TIMEOUT_MS))(element);
+    element.nest(7 | NESTED, (counter) => counter.attributeText(1, "counter").nest(2 | NESTED, u64(2, packets)));
+  });
+}
+
 function encode(commands: readonly string[]): Request[] {
   const requests = encodeCommands(commands, () => undefined);
   if (requests === undefined) throw new Error(`cannot encode the commands for table ${TABLE}`);
@@ -83,8 +94,6 @@ function encodeSet({ name, type, kind }: TableSet): Request {
   };
   const [plain] = kind === "dynamic" ? [] : encode([commands[kind]]);
   if (plain !== undefined) return plain;
-  const timeout = new Uint8Array(8);
-  new DataView(timeout.buffer).setBigUint64(0, BigInt(DENIAL_TIMEOUT_MS));
   return request(MESSAGE.newSet, NLM_F_CREATE, `add set ${name}`, [
     textAttribute(2, name),
     u32(3, SET_FLAG.timeout | SET_FLAG.dynamic),
@@ -92,7 +101,7 @@ function encodeSet({ name, type, kind }: TableSet): Request {
     u32(5, valueLength(key)),
     (writer) => writer.nest(9 | NESTED, u32(1, DENIAL_SET_SIZE)),
     u32(10, 0),
-    (writer) => writer.attribute(11, timeout),
+    u64(11, DENIAL_TIMEOUT_MS),
   ]);
 }
 
@@ -107,21 +116,34 @@ function encodeElements({ set: { name, kind }, removed, added }: ElementChanges)
   ] as const;
   const tried = (change: { do: string }) => `${change.do} elements of set ${name} in table ${TABLE}`;
   const requests = buildElementRequests(familyNumber("inet"), POLICY_TABLE, changes, tried);
-  for (let start = 0; kind === "map" && start < added.length; start += MAP_ELEMENTS_PER_MESSAGE) {
-    const writeList: Write = (list) => {
-      for (const element of added.slice(start, start + MAP_ELEMENTS_PER_MESSAGE)) writeMapElement(list, element);
-    };
-    const attributes: Write[] = [textAttribute(2, name), (writer) => writer.nest(3 | NESTED, writeList)];
-    requests.push(request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to map ${name}`, attributes));
-  }
-  return requests;
+  if (kind !== "map") return requests;
+  const verdicts = added.map(([key, target]) => ({ key, target }));
+  const additions = encodeAdditions(name, verdicts, (element, { target }) =>
+    element.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target)),
+  );
+  return [...requests, ...additions];
 }
 
-function writeMapElement(list: MessageWriter, [key, target]: ElementChanges["added"][number]): void {
-  list.nest(LIST_ELEMENT, (element) => {
-    element.nest(1 | NESTED, (value) => value.attribute(1, fromHex(key)));
-    element.nest(2 | NESTED, target === ACCEPT ? verdict("accept") : verdict("goto", target));
-  });
+/** Adds elements whose attributes {@link buildElementRequests} cannot encode. */
+function encodeAdditions<T extends { readonly key: string }>(
+  set: string,
+  elements: readonly T[],
+  writeAttributes: (writer: MessageWriter, element: T) => void,
+): Request[] {
+  const requests: Request[] = [];
+  for (let start = 0; start < elements.length; start += ELEMENTS_PER_MESSAGE) {
+    const writeList: Write = (list) => {
+      for (const element of elements.slice(start, start + ELEMENTS_PER_MESSAGE)) {
+        list.nest(LIST_ELEMENT, (writer) => {
+          writer.nest(1 | NESTED, (value) => value.attribute(1, fromHex(element.key)));
+          writeAttributes(writer, element);
+        });
+      }
+    };
+    const attributes: Write[] = [textAttribute(2, set), (writer) => writer.nest(3 | NESTED, writeList)];
+    requests.push(request(MESSAGE.newElements, NLM_F_CREATE | NLM_F_EXCL, `add elements to ${set}`, attributes));
+  }
+  return requests;
 }
 
 function request(type: number, flags: number, action: string, attributes: readonly Write[]): Request {

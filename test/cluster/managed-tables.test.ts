@@ -2,9 +2,11 @@ import { expect } from "chai";
 import { FEATURES } from "../../bin/features.ts";
 import { IPVS_TABLE } from "../../l4lb/dataplanes/table-names.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
+import { hasProtectedTables } from "../support/kernel-release.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
-import { attachContainer, enforcePolicies, type LabContainer } from "../support/policy-lab.ts";
+import { skipBecause } from "../support/needs-root.ts";
+import { attachContainer, enforcePolicies, type LabContainer, waitForRevision } from "../support/policy-lab.ts";
 import type { Conversation } from "../support/policy-traffic.ts";
 import { getTraffic } from "../support/policy-traffic.ts";
 import { RULESET_DAMAGE, Ruleset } from "../support/ruleset.ts";
@@ -91,6 +93,22 @@ describeLab("the nftables tables of an agent", function () {
           await expectStranger("refused");
         });
     });
+
+  it("can be saved and loaded after a clean stop of an agent that protects them", async function () {
+    if (!hasProtectedTables()) skipBecause(this, "protected nftables tables need Linux 6.9");
+    const waitForOwned = (count: number) =>
+      retry(() => expect(ruleset.save().match(/^\tflags owner/gm) ?? []).to.have.length(count));
+    await lab.restart(1, { protect_tables: "on" });
+    await waitForOwned(3);
+    await lab.signal(1, "SIGTERM");
+    await expectRepair(ruleset.save());
+    await expectStranger("refused");
+    await lab.start(1);
+    await waitForOwned(3);
+    await lab.restart(1, { protect_tables: "off" });
+    await waitForRevision(lab);
+    await waitForTables(["dcos_traffic", "dcos_tunnel"]);
+  });
 
   describe("after a reload of an outdated ruleset", () => {
     let saved: string;

@@ -109,6 +109,7 @@ export class FakeKernel implements Kernel {
         ),
       rawElements: (family, table, set) => stack.nftables.rawElements(family, table, set),
       rawElementsAsync: async (family, table, set) => stack.nftables.rawElements(family, table, set),
+      waitForPackets() {},
       watch: (family, table) => stack.nftables.watch(family, table),
       generation: () => stack.nftables.generation,
       digest: (family, table) => stack.nftables.digest(family, table),

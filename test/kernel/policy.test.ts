@@ -7,14 +7,16 @@ import { systemClock } from "../../lib/clock.ts";
 import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { adoptBridgedConnections } from "../../policy/open-connections.ts";
-import { DENIAL_SET_SIZE } from "../../policy/table/denial-sets.ts";
+import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { pinIdentities } from "../../policy/table/pin-identities.ts";
 import type { Site } from "../../policy/table/site.ts";
 import { addAddresses } from "../support/closed-network.ts";
+import { byLevel } from "../support/level.ts";
 import type { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";
 import type { Container } from "../support/overlay-network.ts";
+import { startFlood } from "../support/policy/flood.ts";
 import {
   changeTopology,
   createTask,
@@ -28,6 +30,7 @@ import {
   type TestTask,
 } from "../support/policy-network.ts";
 import { type Attempt, attemptsTo, type Conversation, getTraffic, type Outcome } from "../support/policy-traffic.ts";
+import { Ruleset } from "../support/ruleset.ts";
 import {
   addServingBridgeContainer,
   ensureTenant,
@@ -37,7 +40,7 @@ import {
   waitForContainers,
 } from "../support/tenant-network.ts";
 import { service } from "../support/vip-services.ts";
-import { retrySync, until } from "../support/wait.ts";
+import { retry, retrySync, until } from "../support/wait.ts";
 
 const HOST_PORT = 31_000;
 const VIP = { addresses: ["11.0.0.1", "fd11::1"] };
@@ -287,6 +290,8 @@ describe("the policy table", () => {
       await enforceDocuments(network, [CLOSE_DB], [...all, late]);
       await waitForContainers(network, [late]);
       await check(attemptsTo("a client that is not counted", late, db, 80, "refused"));
+      await getPolicyTable(network, 1).release();
+      expect(readDenials(network, 1).length).to.be.at.least(DENIAL_SET_SIZE - 10);
     });
   });
 
@@ -425,6 +430,57 @@ describe("the policy table", () => {
       getPolicyTable(network, 1).remove();
       unsubscribe();
       expect(ruleCounts).to.deep.equal([0, undefined]);
+    });
+
+    it("can be saved and loaded after its release, and keeps its connections and counts", async () => {
+      await enforceDocuments(network, [FROM_WEB], all);
+      const kept = await converseAll(webs, db);
+      const refused = attemptsTo("blog", blogs[1], db, 80, "refused");
+      await check(refused);
+      const { nftables } = getNode(network, 1).kernel;
+      const listCounts = () => readDenials(network, 1).map((denial) => JSON.stringify(denial));
+      const readExpiry = () =>
+        Math.max(
+          ...(nftables.rawElements("inet", POLICY_TABLE, "refused_ingress4") ?? []).map(
+            ({ expiresMs = 0 }) => expiresMs,
+          ),
+        );
+      await until(() => readExpiry() < DENIAL_TIMEOUT_MS - 100, "the counts to age");
+      const [listing, counts] = [listTable(), listCounts()];
+      const restart = async () => {
+        restartPolicyTable(network, 1);
+        await enforceDocuments(network, [FROM_WEB], all);
+      };
+      for (const step of [() => getPolicyTable(network, 1).release(), restart]) {
+        await step();
+        expect(readExpiry()).to.be.within(1, DENIAL_TIMEOUT_MS - 100);
+        expect(listTable()).to.deep.equal(listing);
+        expect(listCounts()).to.have.members(counts);
+      }
+      await check(refused);
+      await retry(() => expect(listCounts()).to.have.length(counts.length).and.not.include(counts[0]));
+
+      await getPolicyTable(network, 1).release();
+      const ruleset = new Ruleset(getNode(network, 1).kernel);
+      ruleset.load(ruleset.save());
+      await check(refused);
+      await expectAlive(kept);
+    });
+
+    it("neither drops nor admits a packet while it is released and protected again", async () => {
+      await enforceDocuments(network, [FROM_WEB], all);
+      const [allowed, refused] = [await startFlood(webs[1], db, 81), await startFlood(blogs[1], db, 82)];
+      try {
+        for (let round = 0; round < byLevel(2, 100); round++) {
+          await getPolicyTable(network, 1).release();
+          restartPolicyTable(network, 1);
+          await enforceDocuments(network, [FROM_WEB], all, [1]);
+        }
+      } finally {
+        await Promise.all([allowed.stop(), refused.stop()]);
+      }
+      await retry(() => expect(allowed.count().received).to.equal(allowed.count().sent));
+      expect(refused.count().received).to.equal(0);
     });
 
     it("keeps connections and counts through a restart, and repairs foreign changes", async () => {

@@ -1,4 +1,5 @@
 import { expect } from "chai";
+import { onForwardingChange } from "../../kernel/changes.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
@@ -69,6 +70,34 @@ describe("a protected table", () => {
     open().replaceRaw(encodeCommands(contents("raw"), () => undefined) ?? []);
     shell("nft flush ruleset");
     expect(chains()).to.deep.equal(["raw"]);
+  });
+
+  it("is recreated to change its protection, while a copy enforces the rules", () => {
+    restart();
+    const table = open(false);
+    expect(table.claim()).to.equal(false);
+    const steps: (number | undefined)[][] = [];
+    const countRules = (name: string) => host.kernel.nftables.outline("inet", name)?.chains[0]?.rules.length;
+    const unsubscribe = onForwardingChange(() => steps.push([countRules("t"), countRules("t_next")]));
+    table.replaceRaw(encodeCommands(contents("raw"), () => undefined) ?? []);
+    unsubscribe();
+    expect(steps).to.deep.equal([
+      [1, 1],
+      [0, 1],
+      [1, 1],
+      [1, 0],
+      [1, undefined],
+    ]);
+    expect(shell("{ echo flush ruleset; nft list ruleset; } | nft -f -").stderr.toString()).to.equal("");
+  });
+
+  it("loses a leftover copy when the next owner refills it", () => {
+    shell("nft add table inet t_next");
+    restart();
+    const table = open();
+    expect(table.claim()).to.equal(true);
+    table.refill(encodeCommands(contents("first"), () => undefined) ?? []);
+    expect(tables()).to.equal("table inet t");
   });
 
   it("is a plain table after its release, which earlier releases and saved rulesets can replace", () => {

@@ -72,6 +72,7 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
     rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
     rawElementsAsync: async (...set) => withFailure(decide, () => nftables.rawElementsAsync(...set)),
+    waitForPackets: () => nftables.waitForPackets(),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),
     outline: (...table) => withFailure(decide, () => nftables.outline(...table)),
