@@ -1,4 +1,4 @@
-import { NetError } from "../lib/error.ts";
+import { NetError, tryOr } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
 import { readText } from "../lib/text-file.ts";
 
@@ -36,12 +36,19 @@ export function isRunDirLocked(files: Files, runDir: string): boolean {
   return isLocked(files, `${runDir}/agent.lock`);
 }
 
+/** Treats a lock that cannot be tested as free. */
 export function isLocked(files: Files, path: string): boolean {
+  return tryOr(() => testLock(files, path), false);
+}
+
+/** Returns true if another process holds the lock. Does not create the file. */
+export function testLock(files: Files, path: string): boolean {
   try {
     if (files.stat(path) !== undefined) files.lock(path, 0).release();
     return false;
   } catch (error) {
-    return error instanceof NetError && error.code === "busy";
+    if (error instanceof NetError && error.code === "busy") return true;
+    throw error;
   }
 }
 

@@ -7,7 +7,7 @@ import {
   releasedPath,
   SHORT_NAME_DOMAIN,
 } from "../lib/container-records.ts";
-import { hasErrno, messageOf } from "../lib/error.ts";
+import { ignoreErrno, messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { asAbsolutePath, asIp, type ConfigObject, parseObject, readList, required } from "./config.ts";
 import { type ContainerIdentity, identifyContainer } from "./container-identity.ts";
@@ -28,12 +28,8 @@ export function releaseNames(call: Call, files: Files, settings: ConfigObject): 
   const { directory, active, released } = locateRecord(call, settings);
   if (files.stat(active) === undefined) return;
   files.makeDirectory(releasedDirectory(directory));
-  try {
-    files.rename(active, released);
-  } catch (error) {
-    // The agent releases the record if the link disappears first.
-    if (!hasErrno(error, "ENOENT")) throw error;
-  }
+  // The agent releases the record if the link disappears first.
+  ignoreErrno(["ENOENT"], () => files.rename(active, released));
 }
 
 /** The part of an ADD that gives a container its names and its DNS server. */

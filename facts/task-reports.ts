@@ -1,4 +1,4 @@
-import { asNetError } from "../lib/error.ts";
+import { catchNetError } from "../lib/error.ts";
 import { KeyedValues } from "../lib/keyed-values.ts";
 import { pickNewer, type Report } from "./choose.ts";
 import { copyIdentity, keyOfTask, type Task } from "./task.ts";
@@ -43,12 +43,8 @@ export class TaskReports {
     const retired = this.#sources.splice(0, this.#retiredCount);
     this.#retiredCount = 0;
     for (const key of retired.flatMap((sourceTasks) => sourceTasks.keys())) {
-      try {
-        this.publish(key);
-      } catch (error) {
-        // The error was already logged when the source reported the task.
-        asNetError(error);
-      }
+      // The error was already logged when the source reported the task.
+      catchNetError(() => this.publish(key));
     }
   }
 

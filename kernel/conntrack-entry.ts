@@ -1,4 +1,4 @@
-import { hasErrno } from "../lib/error.ts";
+import { hasErrno, ignoreErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { type Attributes, MessageWriter, readAttributes, readU8, readU16Network } from "./attribute.ts";
 import { decodeTuple, messageAttributes, type Tuple, writeTuple } from "./conntrack-linux.ts";
@@ -76,13 +76,8 @@ export function openConntrackEntries(enter: <T>(action: () => T) => T): Conntrac
   return {
     get(tuple) {
       const message = startRequest(IPCTNL_MSG_CT_GET, tuple).finish();
-      try {
-        const request = { message, tried: () => "read a tracked connection" };
-        return socket().get(request, (reply) => decodeEntry(messageAttributes(reply)));
-      } catch (error) {
-        if (hasErrno(error, "ENOENT")) return undefined;
-        throw error;
-      }
+      const request = { message, tried: () => "read a tracked connection" };
+      return ignoreErrno(["ENOENT"], () => socket().get(request, (reply) => decodeEntry(messageAttributes(reply))));
     },
     update(tuple, update) {
       const message = encodeUpdate(tuple, update);

@@ -1,6 +1,6 @@
 import { equalIp, formatMac, type Ip, ipFromBytes } from "../lib/address.ts";
 import { fromCString } from "../lib/bytes.ts";
-import { hasErrno } from "../lib/error.ts";
+import { ignoreErrno } from "../lib/error.ts";
 import { type Attributes, readAttributes, readU16, readU32 } from "./attribute.ts";
 import type { Mac } from "./kernel.ts";
 import { encodeLinkGet } from "./link.ts";
@@ -81,12 +81,7 @@ export function readLinkFlags(index: number): LinkFlags | undefined {
       qdisc: fromCString(attributes.get(IFLA.qdisc) ?? new Uint8Array()),
     };
   };
-  try {
-    return query((socket) => socket.get({ message: encodeLinkGet(index), tried }, decode));
-  } catch (error) {
-    if (hasErrno(error, "ENODEV")) return undefined;
-    throw error;
-  }
+  return ignoreErrno(["ENODEV"], () => query((socket) => socket.get({ message: encodeLinkGet(index), tried }, decode)));
 }
 
 function tried(): string {

@@ -1,5 +1,5 @@
 import { fromCString } from "../lib/bytes.ts";
-import { hasErrno, NetError } from "../lib/error.ts";
+import { ignoreErrno, NetError } from "../lib/error.ts";
 import { decodeAddress, encodeAddressDump } from "./address.ts";
 import type { ChangeWatch } from "./change-watch.ts";
 import { notifyForwardingChange } from "./changes.ts";
@@ -292,12 +292,9 @@ class LinuxKernel implements Kernel {
   }
 
   private getLink(link: string | number): Link | undefined {
-    try {
-      return this.routeSocket.get({ message: encodeLinkGet(link), tried: () => `show link ${link}` }, decodeLink);
-    } catch (error) {
-      if (hasErrno(error, "ENODEV")) return undefined;
-      throw error;
-    }
+    return ignoreErrno(["ENODEV"], () =>
+      this.routeSocket.get({ message: encodeLinkGet(link), tried: () => `show link ${link}` }, decodeLink),
+    );
   }
 
   private requireLink(dev: string): Link {
@@ -330,12 +327,7 @@ class LinuxKernel implements Kernel {
    * result.
    */
   private listOrEmpty<T>(list: () => T[]): T[] {
-    try {
-      return list();
-    } catch (error) {
-      if (hasErrno(error, "ENOENT") || hasErrno(error, "ENODEV")) return [];
-      throw error;
-    }
+    return ignoreErrno(["ENOENT", "ENODEV"], list) ?? [];
   }
 }
 

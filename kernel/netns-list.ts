@@ -1,4 +1,4 @@
-import { NetError } from "../lib/error.ts";
+import { catchNetError, NetError } from "../lib/error.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 import { linuxFiles } from "./file.ts";
 import type { OpenNetns } from "./link.ts";
@@ -31,12 +31,8 @@ export function listNetnsPaths(): string[] {
 
 /** Returns undefined if the process is exiting or access is denied. */
 export function tryOpenNetns(path: string): OpenNetns | undefined {
-  try {
-    return openNetns(path);
-  } catch (error) {
-    if (error instanceof NetError) return undefined;
-    throw error;
-  }
+  const result = catchNetError(() => openNetns(path));
+  return result instanceof NetError ? undefined : result;
 }
 
 /**

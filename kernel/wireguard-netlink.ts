@@ -1,5 +1,5 @@
 import { ipBytes, ipFromBytes, type Prefix } from "../lib/address.ts";
-import { hasErrno } from "../lib/error.ts";
+import { ignoreErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import {
   type Attributes,
@@ -49,12 +49,7 @@ const SOCKET_ADDRESS = { 4: { start: 4, end: 8 }, 6: { start: 8, end: 24 } } as 
 
 /** Returns true if the kernel has WireGuard. The query loads the module if it is installed. */
 export function hasKernelWireguard(kernel: Pick<Kernel, "enter">): boolean {
-  try {
-    return withFamily(kernel, () => true);
-  } catch (error) {
-    if (hasErrno(error, "ENOENT")) return false;
-    throw error;
-  }
+  return ignoreErrno(["ENOENT"], () => withFamily(kernel, () => true)) ?? false;
 }
 
 function withFamily<T>(kernel: Pick<Kernel, "enter">, action: (socket: Netlink, family: number) => T): T {

@@ -1,5 +1,5 @@
 import { contains, formatPrefix, type Ip, ipFromBytes } from "../lib/address.ts";
-import { hasErrno } from "../lib/error.ts";
+import { ignoreErrno } from "../lib/error.ts";
 import { AF } from "./address.ts";
 import { MessageWriter, readAttributes, readU8, readU16, readU16Network, readU32 } from "./attribute.ts";
 import { type Message, Netlink, NLM_F_REQUEST } from "./netlink.ts";
@@ -44,12 +44,7 @@ export function findXfrmPolicy(packet: RoutedPacket, direction: (typeof DIRECTIO
 
 /** Returns true if the current namespace has an IPsec policy other than those of single sockets. */
 export function hasXfrmPolicies(): boolean {
-  try {
-    return dumpPolicies(readDirection).length > 0;
-  } catch (error) {
-    if (hasErrno(error, "EPROTONOSUPPORT")) return false;
-    throw error;
-  }
+  return ignoreErrno(["EPROTONOSUPPORT"], () => dumpPolicies(readDirection).length > 0) ?? false;
 }
 
 function readDirection({ payload }: Message): (typeof DIRECTIONS)[number] | undefined {

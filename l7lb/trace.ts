@@ -1,3 +1,4 @@
+import { tryOr } from "../lib/error.ts";
 import { type Condition, endpointOf, type Frontend, type Listener, type Pool, type Route } from "./pool.ts";
 import {
   type BackendEntry,
@@ -134,11 +135,7 @@ function matchesCondition({ host, path }: L7TraceRequest, condition: Condition):
 /** Approximates PCRE. A pattern that JavaScript cannot compile does not match. */
 function matchesPattern(text: string, pattern = ""): boolean {
   const body = pattern.replace(/^\(\?i\)/, "");
-  try {
-    return new RegExp(body, body === pattern ? "" : "i").test(text);
-  } catch {
-    return false;
-  }
+  return tryOr(() => new RegExp(body, body === pattern ? "" : "i").test(text), false);
 }
 
 /** Selects a route as HAProxy does: exact names before wildcards, wildcards before `*`, then the longest path. */

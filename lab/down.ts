@@ -1,7 +1,7 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { isAlive, listProcessesIn, netnsIdentity, terminateProcesses } from "../agent/host/process.ts";
 import { readStatus } from "../agent/status/status-file.ts";
-import { hasErrno, NetError } from "../lib/error.ts";
+import { ignoreErrno, NetError } from "../lib/error.ts";
 import { removeCgroups } from "./cgroup.ts";
 import { type LabContext, listLabNames, withLabLock } from "./lab.ts";
 import { type LabLayout, labLayout, nodeLayout } from "./layout.ts";
@@ -66,11 +66,7 @@ async function terminateLabProcesses(namespaces: readonly string[], name: string
 
 /** Removes the parent directory after the last lab is deleted. */
 function removeIfEmpty({ files }: LabContext, directory: string): void {
-  try {
-    files.removeDirectory(directory);
-  } catch (error) {
-    if (!hasErrno(error, "ENOTEMPTY")) throw error;
-  }
+  ignoreErrno(["ENOTEMPTY"], () => files.removeDirectory(directory));
 }
 
 /**

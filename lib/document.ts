@@ -1,5 +1,5 @@
 import { DocumentError, decodeText, formatTextPosition, positionAt, type TextPosition } from "./encoding.ts";
-import { NetError } from "./error.ts";
+import { NetError, tryOr } from "./error.ts";
 import type { YamlText } from "./yaml-text.ts";
 
 const loadJson = () => require("./json-text.ts") as typeof import("./json-text.ts");
@@ -113,11 +113,7 @@ function readYaml<T>(text: string, parse: (text: string) => T): T {
 }
 
 function tryJson(text: string): { readonly value: unknown } | undefined {
-  try {
-    return { value: JSON.parse(text) };
-  } catch {
-    return undefined;
-  }
+  return tryOr(() => ({ value: JSON.parse(text) }), undefined);
 }
 
 function splitKeyPath(key: string): string[] {

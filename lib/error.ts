@@ -79,3 +79,22 @@ export function tryOr<T, F = T>(action: () => T, fallback: F): T | F {
     return fallback;
   }
 }
+
+/** Returns the result of a synchronous `action`, or undefined if the action fails with one of the errno names. */
+export function ignoreErrno<T>(errnos: readonly string[], action: () => T): T | undefined {
+  try {
+    return action();
+  } catch (error) {
+    if (errnos.some((errno) => hasErrno(error, errno))) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the result of a synchronous `action`, or the NetError that it throws. Other errors are bugs, and propagate. */
+export function catchNetError<T>(action: () => T): T | NetError {
+  try {
+    return action();
+  } catch (error) {
+    return asNetError(error);
+  }
+}

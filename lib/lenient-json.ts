@@ -1,3 +1,4 @@
+import { tryOr } from "./error.ts";
 import { asRecord } from "./object.ts";
 
 // Readers that treat a malformed field as missing, for documents in which one bad entry must not hide the others, such
@@ -41,9 +42,5 @@ export function readArray(value: unknown, key: string): readonly unknown[] {
 
 /** Returns an empty object if the text is not a JSON object. */
 export function parseObjectOrEmpty(text: string): JsonObject {
-  try {
-    return asRecord(JSON.parse(text));
-  } catch {
-    return {};
-  }
+  return tryOr(() => asRecord(JSON.parse(text)), {});
 }

@@ -2,7 +2,7 @@ import { readSavedRelease } from "../../cluster/saved-release.ts";
 import { nodeIdPath, snapshotPath, staticSnapshotPath } from "../../cluster/state-paths.ts";
 import { planCniFileChanges } from "../../cni/managed-files.ts";
 import { replaceDurably } from "../../lib/durable.ts";
-import { NetError } from "../../lib/error.ts";
+import { catchNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { VERSION } from "../../lib/version.ts";
 import { type AgentStatus, readStatus } from "../status/status-file.ts";
@@ -88,10 +88,6 @@ function recordPath(stateDir: string): string {
 }
 
 function ifReadable<T>(read: () => T): T | undefined {
-  try {
-    return read();
-  } catch (error) {
-    if (error instanceof NetError) return undefined;
-    throw error;
-  }
+  const result = catchNetError(read);
+  return result instanceof NetError ? undefined : result;
 }

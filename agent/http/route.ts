@@ -1,3 +1,5 @@
+import { tryOr } from "../../lib/error.ts";
+
 export const JSON_TYPE = "application/json; charset=utf-8";
 
 /** The input to a route handler. */
@@ -65,11 +67,7 @@ export function matchesPath(route: Pick<Route, "path" | "dialect">, requestPath:
 /** Returns the decoded `{name}` path parameter, or "" if the route has none. */
 export function readPathParameter(requestPath: string, route: Pick<Route, "path" | "dialect">): string {
   const text = matchSegments(route, requestPath)?.[route.path.split("/").indexOf(NAME)] ?? "";
-  try {
-    return decodeURIComponent(text);
-  } catch {
-    return text;
-  }
+  return tryOr(() => decodeURIComponent(text), text);
 }
 
 /** Returns the segments of the request path without the dialect's prefix, or undefined if the route does not match. */

@@ -1,6 +1,7 @@
 import { parseEndpoint } from "../../gossip/endpoint.ts";
 import { ECHO } from "../../gossip/transport.ts";
 import { toHex } from "../../lib/bytes.ts";
+import { tryOr } from "../../lib/error.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
 
 const NONCE_BYTES = 8;
@@ -44,11 +45,7 @@ export async function findEchoingEndpoints(endpoints: readonly string[], ownPort
     },
   });
   const trySend = ({ request, port, host }: (typeof targets)[number]): boolean => {
-    try {
-      return socket.send(request, port, host);
-    } catch {
-      return false;
-    }
+    return tryOr(() => socket.send(request, port, host), false);
   };
   try {
     for (let tries = 0; tries < MAX_ATTEMPTS && answered.size === 0; tries++) {

@@ -7,7 +7,7 @@ import { withoutPassword } from "../../agent/config/settings-status.ts";
 import type { App } from "../../agent/feature.ts";
 import { executable, requireRoot } from "../../agent/host/self.ts";
 import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
-import { NetError } from "../../lib/error.ts";
+import { NetError, tryOr } from "../../lib/error.ts";
 import { clearRefreshFailure, recordRefresh } from "../host/refresh-failure.ts";
 import type { UndoContext } from "../migrate/step.ts";
 import type { MigrationHost, Survey } from "../migrate/survey.ts";
@@ -122,12 +122,8 @@ async function undo(app: App, options: Options): Promise<void> {
 }
 
 function readMembers({ files }: App, runDir: string): AgentStatus["cluster"] {
-  try {
-    return readStatus(files, runDir)?.cluster;
-  } catch {
-    // A damaged status file must not prevent a rollback.
-    return undefined;
-  }
+  // A damaged status file must not prevent a rollback.
+  return tryOr(() => readStatus(files, runDir)?.cluster, undefined);
 }
 
 async function refresh(app: App, print: (text: string) => void): Promise<void> {

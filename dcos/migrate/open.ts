@@ -1,5 +1,5 @@
 import { type Config, inspectConfig } from "../../agent/config/config.ts";
-import { NetError } from "../../lib/error.ts";
+import { NetError, tryOr } from "../../lib/error.ts";
 import { Journal, type SettingValues } from "./journal.ts";
 import { readSettingValues } from "./settings-file.ts";
 import type { UndoContext } from "./step.ts";
@@ -11,11 +11,7 @@ import type { MigrationHost } from "./survey.ts";
  */
 export function openMigration(host: UndoContext["host"], env: MigrationHost["env"]): UndoContext | undefined {
   const readValues = (path: string): SettingValues => {
-    try {
-      return readSettingValues(host.files, path);
-    } catch {
-      return {};
-    }
+    return tryOr(() => readSettingValues(host.files, path), {});
   };
   const parse = (values: SettingValues): Config =>
     inspectConfig(host.schema, { text: JSON.stringify(values), file: "settings.json", env }).config;

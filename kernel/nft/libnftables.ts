@@ -1,5 +1,5 @@
 import { cString } from "../../lib/bytes.ts";
-import { type ErrorCode, hasErrno, NetError } from "../../lib/error.ts";
+import { type ErrorCode, hasErrno, ignoreErrno, NetError } from "../../lib/error.ts";
 import { notifyForwardingChange } from "../changes.ts";
 import { type LibNftables, libNftables, type NftContext, trySystemCall } from "../ffi.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
@@ -176,12 +176,7 @@ function quote(text: string): string {
 }
 
 function ignoreMissing<T>(action: () => T): T | undefined {
-  try {
-    return action();
-  } catch (error) {
-    if (hasErrno(error, "ENOENT")) return undefined;
-    throw error;
-  }
+  return ignoreErrno(["ENOENT"], action);
 }
 
 /** Slow path for sets that `dump.ts` cannot decode, such as intervals and marks. */

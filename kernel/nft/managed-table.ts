@@ -1,3 +1,4 @@
+import { tryOr } from "../../lib/error.ts";
 import { memoLast } from "../../lib/memo.ts";
 import { ChainLedger } from "./chain-ledger.ts";
 import { ContentWatcher } from "./content-watcher.ts";
@@ -60,11 +61,7 @@ export class ManagedTable {
 
   /** Also counts the copy that an interrupted replacement leaves behind. A host without nftables has no tables. */
   exists(): boolean {
-    try {
-      return this.#listPresent().length > 0;
-    } catch {
-      return false;
-    }
+    return tryOr(() => this.#listPresent().length > 0, false);
   }
 
   /**

@@ -1,4 +1,4 @@
-import { hasErrno } from "../../lib/error.ts";
+import { hasErrno, ignoreErrno } from "../../lib/error.ts";
 import { linuxFiles } from "../file.ts";
 import type { Kernel } from "../kernel.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
@@ -149,12 +149,8 @@ export class RuleTrace {
   }
 
   #remove(family: string, name: string): void {
-    try {
-      this.#control.transaction([encodeTableRemoval(family, name)], encodeBatchFrame());
-    } catch (error) {
-      // `nft flush ruleset` removes a table that is not owned.
-      if (!hasErrno(error, "ENOENT")) throw error;
-    }
+    // `nft flush ruleset` removes a table that is not owned.
+    ignoreErrno(["ENOENT"], () => this.#control.transaction([encodeTableRemoval(family, name)], encodeBatchFrame()));
   }
 
   #add(table: TraceTable): void {

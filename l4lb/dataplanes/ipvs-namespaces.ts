@@ -1,7 +1,7 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { fromCString } from "../../lib/bytes.ts";
 import { VIP_DEVICE } from "../../lib/dcos-names.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { catchNetError, messageOf } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Change, Dataplane } from "../dataplane.ts";
 import { planServices } from "../plan.ts";
@@ -62,11 +62,7 @@ export class IpvsNamespaces {
    */
   apply(changes: readonly Change[]): void {
     for (const plane of this.planes()) {
-      try {
-        plane.apply(changes);
-      } catch (error) {
-        if (!(error instanceof NetError)) throw error;
-      }
+      catchNetError(() => plane.apply(changes));
     }
   }
 
@@ -114,12 +110,8 @@ export class IpvsNamespaces {
     const member = this.#namespaces.get(id);
     if (member === undefined) return;
     this.#namespaces.delete(id);
-    try {
-      if (removing) member.plane.remove();
-    } catch (error) {
-      // The container may have exited, leaving nothing to remove.
-      if (!(error instanceof NetError)) throw error;
-    }
+    // The container may have exited, leaving nothing to remove.
+    if (removing) catchNetError(() => member.plane.remove());
     member.plane.close();
     member.kernel.close();
     member.netns.close();

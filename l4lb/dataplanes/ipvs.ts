@@ -1,7 +1,7 @@
 import type { IpvsDestinationState, IpvsOperation, IpvsServiceState } from "../../kernel/ipvs.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
-import { hasErrno, NetError } from "../../lib/error.ts";
+import { catchNetError, hasErrno, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
 import { mapSliced } from "../../lib/time-slice.ts";
@@ -191,12 +191,8 @@ class IpvsDataplane implements Dataplane {
       else if (change.do === "delete" || change.before === undefined || isIdle(change.before.backends))
         remove.push(key);
     }
-    try {
-      this.#firewall.changeRefusals(add, remove);
-    } catch (error) {
-      if (!(error instanceof NetError)) throw error;
-      for (const pending of pendingChanges) pending.error ??= error;
-    }
+    const failure = catchNetError(() => this.#firewall.changeRefusals(add, remove));
+    if (failure instanceof NetError) for (const pending of pendingChanges) pending.error ??= failure;
   }
 
   /** Call after creating the services, for the same reason as `#addLocalAddresses`. */
@@ -205,12 +201,8 @@ class IpvsDataplane implements Dataplane {
       change.do === "put" && change.before === undefined && !isConflict(error);
     const added = pendingChanges.filter(isNew);
     const deleted = pendingChanges.filter(({ change, error }) => change.do === "delete" && error === undefined);
-    try {
-      this.#firewall.change(unique(added.map(({ key }) => key.ip)));
-    } catch (error) {
-      if (!(error instanceof NetError)) throw error;
-      for (const pending of added) pending.error ??= error;
-    }
+    const failure = catchNetError(() => this.#firewall.change(unique(added.map(({ key }) => key.ip))));
+    if (failure instanceof NetError) for (const pending of added) pending.error ??= failure;
     for (const [verb, group] of [["add", added] as const, ["delete", deleted] as const]) {
       const outcome = this.#portRules?.[verb](group.map(({ key }) => key));
       for (const [index, pending] of group.entries()) pending.error ??= outcome?.[index];
@@ -327,12 +319,8 @@ class IpvsDataplane implements Dataplane {
     const added = unique(put.map(({ key }) => key.ip)).filter((ip) => !this.#addresses.has(ip));
     if (added.length === 0) return;
     const refusals = new Map<string, Error>();
-    try {
-      this.#firewall.change(added);
-    } catch (error) {
-      if (!(error instanceof NetError)) throw error;
-      for (const ip of added) refusals.set(formatIp(ip), error);
-    }
+    const failure = catchNetError(() => this.#firewall.change(added));
+    if (failure instanceof NetError) for (const ip of added) refusals.set(formatIp(ip), failure);
     for (const [index, error] of this.#addresses.add(added).entries()) {
       const ip = added[index];
       if (error !== undefined && ip !== undefined) refusals.set(formatIp(ip), error);
@@ -346,13 +334,8 @@ function isIdle(backends: readonly { readonly weight: number }[]): boolean {
 }
 
 function validateChange(change: Change): Error | undefined {
-  try {
-    if (change.do === "put") checkService(change.service);
-    return undefined;
-  } catch (error) {
-    if (error instanceof NetError) return error;
-    throw error;
-  }
+  const failure = change.do === "put" && catchNetError(() => checkService(change.service));
+  return failure instanceof NetError ? failure : undefined;
 }
 
 /** Returns an error if the service exceeds its scheduler's backend limit. */

@@ -1,5 +1,5 @@
 import { formatIp, type Ip } from "../../lib/address.ts";
-import { NetError } from "../../lib/error.ts";
+import { catchNetError, NetError } from "../../lib/error.ts";
 import type { Change, IsExclusive } from "../dataplane.ts";
 import { type Backend, backendName, type Service, type ServiceKey, serviceName } from "../service.ts";
 import { checkService } from "./check-service.ts";
@@ -96,12 +96,8 @@ function findBatchEnd(changes: readonly Change[], start: number): number {
 function validateChange(change: Change): NetError | undefined {
   if (change.do !== "put") return undefined;
   const { service } = change;
-  try {
-    checkService(service);
-  } catch (error) {
-    if (error instanceof NetError) return error;
-    throw error;
-  }
+  const failure = catchNetError(() => checkService(service));
+  if (failure instanceof NetError) return failure;
   const mapped = [service, ...service.backends].find(({ ip }) => isMapped(ip));
   if (mapped === undefined) return undefined;
   const reason = `${formatIp(mapped.ip)} is an IPv4 address in IPv6 form`;

@@ -1,4 +1,4 @@
-import { NetError } from "../../lib/error.ts";
+import { catchNetError, NetError } from "../../lib/error.ts";
 import type { Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service } from "../service.ts";
 import { computeFingerprint } from "./socket-fingerprint.ts";
@@ -63,12 +63,8 @@ class SocketDataplane implements Dataplane {
     const { outcome, orphaning } = writeChanges(maps, changes, this.#largeServices, this.isExclusive);
     if (orphaning.length === 0) return outcome;
     const affected = new Set(orphaning.map((index) => changedServiceName(changes[index])));
-    try {
-      this.#terminator.end(maps, (service) => affected.has(service));
-    } catch (error) {
-      if (!(error instanceof NetError)) throw error;
-      for (const index of orphaning) outcome[index] ??= error;
-    }
+    const failure = catchNetError(() => this.#terminator.end(maps, (service) => affected.has(service)));
+    if (failure instanceof NetError) for (const index of orphaning) outcome[index] ??= failure;
     return outcome;
   }
 

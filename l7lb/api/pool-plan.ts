@@ -1,5 +1,6 @@
 import type { ApiState } from "../../agent/http/state.ts";
 import type { Snapshot } from "../../facts/view.ts";
+import { tryOr } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import { ADMIN_ROUTER } from "../admin-router.ts";
@@ -42,11 +43,8 @@ interface Candidate extends PoolNode {
 /** Compiles a definition independently of any node's settings. An invalid definition has no listeners. */
 export function compileListeners(document: string | undefined): Pick<CompiledPool, "frontends" | "management"> {
   const none = { frontends: [], management: [] };
-  try {
-    return document === undefined ? none : compile(readDocument(JSON.parse(document)), NODE_INDEPENDENT_OPTIONS);
-  } catch {
-    return none;
-  }
+  if (document === undefined) return none;
+  return tryOr(() => compile(readDocument(JSON.parse(document)), NODE_INDEPENDENT_OPTIONS), none);
 }
 
 /** Omits the `stats` port, because a pool still serves its clients if that port is in use. */

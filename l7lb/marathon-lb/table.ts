@@ -2,7 +2,7 @@ import { DrainIndex } from "../../facts/drained.ts";
 import type { TaskFact } from "../../facts/fact.ts";
 import type { Snapshot, ViewDelta } from "../../facts/view.ts";
 import { type Bindings, NO_BINDINGS, type SharedClaim } from "../../lib/bindings.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, tryOr } from "../../lib/error.ts";
 import type { Backend } from "../pool.ts";
 import { type Application, applicationOf, type Definition } from "./application.ts";
 import { type Assembled, assemble, type SharedPorts } from "./assemble.ts";
@@ -255,11 +255,7 @@ export class LabelTable {
   /** Returns undefined if the previous configuration could allow more access than the new one, or fails too. */
   #buildWithPrevious(state: ApplicationState, previous: Configuration): Services | undefined {
     if (!Bun.deepEquals(selectAccessRules(state), selectAccessRules(previous))) return undefined;
-    try {
-      return buildServices({ ...state, ...previous }, this.#options);
-    } catch {
-      return undefined;
-    }
+    return tryOr(() => buildServices({ ...state, ...previous }, this.#options), undefined);
   }
 }
 

@@ -1,5 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
-import { hasErrno } from "../../lib/error.ts";
+import { ignoreErrno } from "../../lib/error.ts";
 import type { Datapath, LinkRole } from "./kernel/datapath.ts";
 
 const REFUSAL_MS = 10_000;
@@ -66,11 +66,6 @@ export class Links {
   }
 
   #tryAttach(link: number, role: LinkRole): boolean {
-    try {
-      return this.#datapath.attach(link, role);
-    } catch (error) {
-      if (hasErrno(error, "ENODEV")) return false;
-      throw error;
-    }
+    return ignoreErrno(["ENODEV"], () => this.#datapath.attach(link, role)) ?? false;
   }
 }

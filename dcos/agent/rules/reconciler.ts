@@ -3,7 +3,7 @@ import type { SystemProgramRunner } from "../../../agent/host/system-program.ts"
 import { Ipsets } from "../../../kernel/ipset.ts";
 import { VIP_SETS } from "../../../l4lb/dataplanes/ipvs-sets.ts";
 import type { Family } from "../../../lib/address.ts";
-import { asNetError, messageOf } from "../../../lib/error.ts";
+import { catchNetError, messageOf } from "../../../lib/error.ts";
 import type { Retries } from "../../../lib/retries.ts";
 import { Iptables } from "../../host/iptables.ts";
 import { IPVS_MODULES, loadModules } from "../../host/modules.ts";
@@ -139,10 +139,5 @@ export class DcosRules {
 
 /** Also returns false if the kernel does not support IP sets. */
 export function hasSet(sets: Ipsets, name: string): boolean {
-  try {
-    return sets.has(name);
-  } catch (error) {
-    asNetError(error);
-    return false;
-  }
+  return catchNetError(() => sets.has(name)) === true;
 }

@@ -1,5 +1,5 @@
 import type { Host } from "../../../agent/cleanup/host.ts";
-import { NetError } from "../../../lib/error.ts";
+import { testLock } from "../../../agent/run-dir.ts";
 import type { FileLock } from "../../../lib/files.ts";
 import { labelPoolName } from "../settings.ts";
 import { listStandaloneProcesses } from "./processes.ts";
@@ -20,20 +20,9 @@ export function lockStandalone(host: Directories, pool: string): FileLock {
 
 /** Releases before 0.3.0 take no lock, so their processes are recognized by their command lines. */
 export function isStandalone(host: Directories, pool: string): boolean {
-  return isLocked(host, pool) || listStandaloneProcesses(host.config.run_dir).map(labelPoolName).includes(pool);
-}
-
-/** Throws if the lock cannot be tested, because a wrong `false` would stop a running load balancer. */
-function isLocked(host: Directories, pool: string): boolean {
-  const path = lockPath(host, pool);
-  if (host.files.stat(path) === undefined) return false;
-  try {
-    host.files.lock(path, 0).release();
-    return false;
-  } catch (error) {
-    if (error instanceof NetError && error.code === "busy") return true;
-    throw error;
-  }
+  // An error must not count as `false`, which would stop a running load balancer.
+  if (testLock(host.files, lockPath(host, pool))) return true;
+  return listStandaloneProcesses(host.config.run_dir).map(labelPoolName).includes(pool);
 }
 
 function lockPath({ config }: Directories, pool: string): string {

@@ -1,4 +1,4 @@
-import { NetError } from "../../../lib/error.ts";
+import { NetError, tryOr } from "../../../lib/error.ts";
 import { readText } from "../../../lib/text-file.ts";
 import type { MarathonLogin } from "../../marathon-lb/standalone-options.ts";
 import type { GivenFlags } from "./flags.ts";
@@ -69,12 +69,8 @@ export function withoutCredentials(url: string): string {
 
 function readUrlCredentials(url: string): string | undefined {
   const text = /^(?:\w+:\/\/)?(.*)@/.exec(url)?.[1];
-  try {
-    return text && decodeURIComponent(text);
-  } catch {
-    // Like marathon-lb, treat a percent sign that starts no escape sequence as a literal character.
-    return text;
-  }
+  // Like marathon-lb, treat a percent sign that starts no escape sequence as a literal character.
+  return tryOr(() => text && decodeURIComponent(text), text);
 }
 
 function parseCredentials(text: string, source: string): NonNullable<MarathonLogin["basic"]> {

@@ -1,6 +1,7 @@
 import { readdirSync, statSync } from "node:fs";
 import { type Config, DEFAULT_CONFIG_FILE, inspectConfig } from "../../../agent/config/config.ts";
 import { buildSchema } from "../../../agent/config/schema.ts";
+import { tryOr } from "../../../lib/error.ts";
 import { readText } from "../../../lib/text-file.ts";
 import { L7_SETTINGS } from "../schema/l7.ts";
 
@@ -9,12 +10,8 @@ const MAX_FILE_BYTES = 4 << 20;
 /** Lists the core and layer 7 settings of the `dcos-net l7 marathon-lb` processes that use this run directory. */
 export function listStandaloneProcesses(runDir: string): Config[] {
   return readdirSync("/proc").flatMap((name) => {
-    try {
-      return (/^\d+$/.test(name) && inspectProcess(`/proc/${name}`, runDir)) || [];
-    } catch {
-      // The process has exited, or has no run directory.
-      return [];
-    }
+    // The process has exited, or has no run directory.
+    return tryOr(() => (/^\d+$/.test(name) && inspectProcess(`/proc/${name}`, runDir)) || [], []);
   });
 }
 

@@ -1,7 +1,7 @@
 import { DIRECTIONS, type Direction, type LinkId } from "../../../kernel/clsact.ts";
 import type { Kernel } from "../../../kernel/kernel.ts";
 import { attachTcx, detachTcx, hasTcx, listTcxPrograms } from "../../../kernel/tcx.ts";
-import { hasErrno } from "../../../lib/error.ts";
+import { ignoreErrno } from "../../../lib/error.ts";
 
 // The kernel drops a link's output for about 2 ms while it adds or deletes a clsact qdisc. A link without that qdisc
 // has no tc filter that should run first, so it gets the programs through tcx if the kernel has it.
@@ -36,11 +36,7 @@ export function hasForeignTcxProgram(kernel: Kernel, link: LinkId): boolean {
 
 export function detachTcxPrograms(kernel: Kernel, link: LinkId): void {
   for (const { direction, id } of listOurs(kernel, link)) {
-    try {
-      detachTcx({ kernel, link, direction }, id);
-    } catch (error) {
-      if (!hasErrno(error, "ENODEV") && !hasErrno(error, "ENOENT")) throw error;
-    }
+    ignoreErrno(["ENODEV", "ENOENT"], () => detachTcx({ kernel, link, direction }, id));
   }
 }
 
