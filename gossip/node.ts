@@ -546,9 +546,7 @@ export class GossipNode {
 
   #send(via: Via, to: string, message: Message): void {
     const queue = via === "datagram" ? this.#queue : this.#streams;
-    const messages = queue.get(to);
-    if (messages === undefined) queue.set(to, [message]);
-    else messages.push(message);
+    queue.getOrInsert(to, []).push(message);
   }
 
   /**

@@ -20,9 +20,7 @@ export function findLargestHolders(
 ): readonly HolderCount[] {
   const held = new Map<string, Ip[]>();
   for (const { ip, holder } of leases) {
-    const ips = held.get(holder.id);
-    if (ips === undefined) held.set(holder.id, [ip]);
-    else ips.push(ip);
+    held.getOrInsert(holder.id, []).push(ip);
   }
   const largest = [...held].sort(([, a], [, b]) => b.length - a.length);
   const threshold = largest[MAX_HOLDERS - 1]?.[1].length ?? 0;

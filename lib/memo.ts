@@ -1,14 +1,7 @@
 /** Memoizes the result for each argument for as long as the argument exists. The argument must be immutable. */
 export function memoWeak<A extends object, R extends object>(compute: (argument: A) => R): (argument: A) => R {
   const results = new WeakMap<A, R>();
-  return (argument) => {
-    let result = results.get(argument);
-    if (result === undefined) {
-      result = compute(argument);
-      results.set(argument, result);
-    }
-    return result;
-  };
+  return (argument) => results.getOrInsertComputed(argument, () => compute(argument));
 }
 
 interface ListNode<A extends object, R> {
@@ -28,12 +21,7 @@ export function memoByItems<A extends object, R extends object>(
     let node = root;
     for (const item of items) {
       node.next ??= new WeakMap();
-      let next = node.next.get(item);
-      if (next === undefined) {
-        next = {};
-        node.next.set(item, next);
-      }
-      node = next;
+      node = node.next.getOrInsertComputed(item, () => ({}));
     }
     if (node.result === undefined) size++;
     node.result ??= compute(items);

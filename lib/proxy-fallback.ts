@@ -56,12 +56,10 @@ export class ProxyFallback {
 
   #selectRoute(url: URL, options: Options): Route {
     if (this.#routes.size > MAX_SERVERS) this.#routes.clear();
-    const route = this.#routes.get(url.origin) ?? {
+    return this.#routes.getOrInsertComputed(url.origin, () => ({
       usesProxy: needsProxy(url, options),
       checkedAt: this.#clock.monotonic(),
-    };
-    this.#routes.set(url.origin, route);
-    return route;
+    }));
   }
 
   #reviewProxy(url: URL, response: Response): void {

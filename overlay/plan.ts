@@ -346,9 +346,7 @@ function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
   for (const entry of observed.fdb) {
     const key = fdbKey(entry);
     if (!desired.fdb.has(key)) operations.push({ do: "fdb.delete", entry });
-    const others = present.get(key);
-    if (others === undefined) present.set(key, [entry]);
-    else others.push(entry);
+    present.getOrInsert(key, []).push(entry);
   }
   for (const [key, entry] of desired.fdb) operations.push(...planFdbChanges(entry, present.get(key) ?? []));
   return operations;
@@ -376,9 +374,7 @@ function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
   for (const route of observed.routes) {
     const key = routeKey(route);
     if (desired.routes.has(key)) {
-      const others = present.get(key);
-      if (others === undefined) present.set(key, [route]);
-      else others.push(route);
+      present.getOrInsert(key, []).push(route);
     } else if (isOwnRoute(route, desired)) removals.push({ do: "route.delete", route });
   }
   const changes = [...desired.routes].flatMap(([key, route]) =>

@@ -76,8 +76,7 @@ function* runTest(
     const egress = listSelecting(policies, "egress", client);
     for (const server of servers) {
       yield;
-      const ingress = serverPolicies.get(server) ?? listSelecting(policies, "ingress", server);
-      serverPolicies.set(server, ingress);
+      const ingress = serverPolicies.getOrInsertComputed(server, () => listSelecting(policies, "ingress", server));
       const failure = yield* judgePair({ client, server, egress, ingress, port, expect: test.expect, topology });
       if (failure !== undefined) return failure;
     }

@@ -12,9 +12,7 @@ const loaded = new WeakMap<App, Config>();
  * from starting.
  */
 export function readTolerantConfig(app: App): Config {
-  const config = loaded.get(app) ?? readTolerantSettings(app).config;
-  loaded.set(app, config);
-  return config;
+  return loaded.getOrInsertComputed(app, () => readTolerantSettings(app).config);
 }
 
 /** Like {@link readTolerantConfig}, but also returns the errors. */

@@ -38,9 +38,7 @@ export function createRedactor({ names, ranges }: RedactOptions): (text: string)
     if (ip === undefined) return address;
     const isShown = ip.family === 6 && !contains(GLOBAL6, ip);
     if (isShown || visibleRanges.some((range) => contains(range, ip))) return address;
-    const placeholder = placeholders.get(formatIp(ip)) ?? `public-address-${placeholders.size + 1}`;
-    placeholders.set(formatIp(ip), placeholder);
-    return placeholder;
+    return placeholders.getOrInsertComputed(formatIp(ip), () => `public-address-${placeholders.size + 1}`);
   };
   const hosts = [...new Set(names)].filter((name) => name !== "" && name !== "localhost");
   const aliases = new Map(hosts.map((name, index) => [name, `node-${index + 1}`]));

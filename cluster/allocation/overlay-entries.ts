@@ -1,6 +1,7 @@
 import type { AssignmentBody, ClosedOverlay, OverlayAssignment } from "../../facts/fact.ts";
 import { type Family, formatPrefix, lastAddress, networkPrefix, parsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { memoWeak } from "../../lib/memo.ts";
 import type { NodeSubnets, Overlay, OverlayRange } from "../networks/cluster.ts";
 import { blockNumberOf } from "../networks/flat.ts";
 import { type ClosedKeys, pickClosedKeys } from "../networks/network-keys.ts";
@@ -20,8 +21,6 @@ interface Entries {
   readonly list: readonly OverlayEntry[];
   readonly byName: ReadonlyMap<string, OverlayEntry>;
 }
-
-const decoded = new WeakMap<AssignmentBody, Entries>();
 
 /** Returns the open and closed overlays of a validated fact body, in the order of the fact: open overlays first. */
 export function listOverlayAssignments(body: AssignmentBody | undefined): readonly OverlayEntry[] {
@@ -94,15 +93,10 @@ function measureEntry(overlay: Overlay): number {
   return JSON.stringify(encodeOpenOverlay(disabled, held, { mesosBridge: false, dockerBridge: false })).length + 1;
 }
 
-function decode(body: AssignmentBody): Entries {
-  const known = decoded.get(body);
-  if (known !== undefined) return known;
-  const { overlays, closed } = body;
+const decode = memoWeak(({ overlays, closed }: AssignmentBody): Entries => {
   const list = [...overlays, ...(closed?.overlays.map((overlay) => decodeClosedOverlay(overlay, closed)) ?? [])];
-  const entries = { list, byName: new Map(list.map((entry) => [entry.name, entry])) };
-  decoded.set(body, entries);
-  return entries;
-}
+  return { list, byName: new Map(list.map((entry) => [entry.name, entry])) };
+});
 
 function decodeClosedOverlay(overlay: ClosedOverlay, bridges: Bridges): OverlayEntry {
   const { name, disabled } = overlay;

@@ -31,9 +31,7 @@ export interface AllocationConflict {
 const parsedRecords = new WeakMap<AllocationValue, NodeRecord>();
 
 export function toNodeRecord(value: AllocationValue): NodeRecord {
-  const record = parsedRecords.get(value) ?? readRecord(value.node);
-  parsedRecords.set(value, record);
-  return record;
+  return parsedRecords.getOrInsertComputed(value, () => readRecord(value.node));
 }
 
 export function activeNetwork(definition: DefinitionReader): ActiveNetworkValue | undefined {

@@ -15,8 +15,7 @@ export class KeyedQueue {
 
   /** Settles with a run that starts after this call. Requests that wait for the same key share one run. */
   request(key: string): Promise<void> {
-    const waiting = this.#waiting.get(key) ?? Promise.withResolvers<void>();
-    this.#waiting.set(key, waiting);
+    const waiting = this.#waiting.getOrInsertComputed(key, () => Promise.withResolvers<void>());
     this.#startRuns();
     return waiting.promise;
   }

@@ -74,9 +74,7 @@ export async function listVipEntries(
   await forEachSliced([...vips.rows()], (row) => {
     if (params.vip !== undefined && !matchesFilter(row, params.vip)) return;
     const key = `${vipName(row.vip)} ${row.vip.protocol}`;
-    const all = rows.get(key);
-    if (all === undefined) rows.set(key, [row]);
-    else all.push(row);
+    rows.getOrInsert(key, []).push(row);
   });
   const names = [...rows.keys()].sort();
   return names.values().map((name) => toVipEntry(rows.get(name) ?? [], vips, now, backendCounters));

@@ -142,9 +142,7 @@ function groupByService(
   for (const set of sets) {
     for (const element of elements(set)) {
       const serviceKey = extractServiceKey(family, element.key);
-      const list = found.get(serviceKey);
-      if (list === undefined) found.set(serviceKey, [{ set, element }]);
-      else list.push({ set, element });
+      found.getOrInsert(serviceKey, []).push({ set, element });
     }
   }
   return found;

@@ -378,9 +378,7 @@ class NftablesDataplane implements Dataplane {
       const { ip } = changedServiceKey(change);
       const key = addressKey(ip);
       if (state.addresses.has(key, "route") || !state.addresses.isUsed(key) || this.shared.staysUnrouted(key)) continue;
-      const known = byAddress.get(key);
-      if (known === undefined) byAddress.set(key, { key, ip, indexes: [index] });
-      else known.indexes.push(index);
+      byAddress.getOrInsert(key, { key, ip, indexes: [] }).indexes.push(index);
     }
     const unrouted = [...byAddress.values()];
     const outcome = changeVipRoutes(
@@ -477,9 +475,7 @@ function groupBySet(verb: NftElementsChange["do"], lists: readonly (readonly Set
   const sets = new Map<string, NftRawElement[]>();
   for (const setElements of lists) {
     for (const { set, element } of setElements) {
-      const list = sets.get(set);
-      if (list === undefined) sets.set(set, [element]);
-      else list.push(element);
+      sets.getOrInsert(set, []).push(element);
     }
   }
   return [...sets].map(([set, elements]) => ({ do: verb, set, elements }));

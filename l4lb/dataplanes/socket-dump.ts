@@ -58,11 +58,7 @@ export function indexSlots(slots: MapDump): ReadonlyMap<bigint, ReadonlyMap<numb
   for (let index = 0; index < slots.count; index++) {
     const offset = index * SLOT_KEY.bytes;
     const version = slots.keys.getBigUint64(offset + SLOT_KEY.version, true);
-    let versionIndexes = indexesByVersion.get(version);
-    if (versionIndexes === undefined) {
-      versionIndexes = new Map();
-      indexesByVersion.set(version, versionIndexes);
-    }
+    const versionIndexes = indexesByVersion.getOrInsertComputed(version, () => new Map());
     versionIndexes.set(slots.keys.getUint32(offset + SLOT_KEY.index, true), index);
   }
   return indexesByVersion;

@@ -46,9 +46,7 @@ export class ConnectionTerminator {
   #findOrphaned(maps: SocketMaps, isAffected: (service: string) => boolean): OrphanedSocket[] {
     const membershipCache = new Map<string, boolean>();
     const isMember = (pair: string): boolean => {
-      const exists = membershipCache.get(pair) ?? maps.members.get(Uint8Array.fromHex(pair)) !== undefined;
-      membershipCache.set(pair, exists);
-      return exists;
+      return membershipCache.getOrInsertComputed(pair, () => maps.members.get(Uint8Array.fromHex(pair)) !== undefined);
     };
     const orphaned: OrphanedSocket[] = [];
     const handled = new Map<bigint, string>();

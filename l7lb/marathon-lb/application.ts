@@ -94,9 +94,7 @@ export function estimateStartTime({ id, at = 0 }: Task): number {
  * port with two protocols counts once.
  */
 export function listTaskPorts(task: Task): readonly (TaskPort | undefined)[] {
-  const ports = portsByTask.get(task) ?? orderTaskPorts(task);
-  portsByTask.set(task, ports);
-  return ports;
+  return portsByTask.getOrInsertComputed(task, () => orderTaskPorts(task));
 }
 
 function orderTaskPorts(task: Task): readonly (TaskPort | undefined)[] {

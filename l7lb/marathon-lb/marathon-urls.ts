@@ -55,8 +55,7 @@ export class MarathonUrls {
   }
 
   async #watch<T>(url: string, send: Send<T>, stop: AbortSignal | undefined): Promise<T> {
-    const controller = this.#controllers.get(url) ?? new AbortController();
-    this.#controllers.set(url, controller);
+    const controller = this.#controllers.getOrInsertComputed(url, () => new AbortController());
     const cancel = this.#urls.length > 1 ? this.#startProbes(url) : undefined;
     try {
       return await send(url, AbortSignal.any([controller.signal, ...(stop ? [stop] : [])]));

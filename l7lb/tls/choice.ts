@@ -81,9 +81,7 @@ function findBestCertificates(identities: readonly Identity[], now: number): Map
 }
 
 function append(lists: Map<Identity, string[]>, identity: Identity, name: string): void {
-  const list = lists.get(identity);
-  if (list === undefined) lists.set(identity, [name]);
-  else list.push(name);
+  lists.getOrInsert(identity, []).push(name);
 }
 
 function displaces(winner: Identity, loser: Identity, now: number): boolean {

@@ -71,9 +71,7 @@ export function readCertificate({ text }: PemBlock): Certificate {
     pem: text,
     isIssuedBy(other) {
       if (other.subject !== certificate.issuer) return false;
-      const known = verified.get(other) ?? isSignedBy(parsed, PARSED_X509.get(other));
-      verified.set(other, known);
-      return known;
+      return verified.getOrInsertComputed(other, () => isSignedBy(parsed, PARSED_X509.get(other)));
     },
   };
   PARSED_X509.set(certificate, parsed);

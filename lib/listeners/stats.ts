@@ -52,9 +52,7 @@ export class ListenerStats {
 const processStats = new Map<ListenerName, ListenerStats>();
 
 export function getListenerStats(listener: ListenerName): ListenerStats {
-  const stats = processStats.get(listener) ?? new ListenerStats(listener);
-  processStats.set(listener, stats);
-  return stats;
+  return processStats.getOrInsertComputed(listener, () => new ListenerStats(listener));
 }
 
 /** Returns a report for each listener that this process has opened. */

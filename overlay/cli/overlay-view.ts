@@ -126,9 +126,7 @@ function groupObjectsByPeer({ fdb, neighbors, routes }: DesiredState, plan: Plan
   const objects = new Map<string, PeerObject[]>();
   const add = (peer: string, key: string, text: string) => {
     const object = { text, present: !needsDevice && !planned.has(key) };
-    const list = objects.get(peer);
-    if (list === undefined) objects.set(peer, [object]);
-    else list.push(object);
+    objects.getOrInsert(peer, []).push(object);
   };
   for (const [key, { mac, remote }] of fdb) add(mac, `fdb ${key}`, `fdb ${mac} dst ${formatIp(remote)}`);
   for (const [key, { ip, mac }] of neighbors) {

@@ -194,8 +194,7 @@ export class TableContents {
   }
 
   #retainSet(set: TableSet): Elements {
-    const elements = this.#sets.get(set.name) ?? new Elements(set);
-    this.#sets.set(set.name, elements);
+    const elements = this.#sets.getOrInsertComputed(set.name, () => new Elements(set));
     elements.references++;
     return elements;
   }

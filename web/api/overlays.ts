@@ -19,9 +19,7 @@ export const listOverlays = memoByObject((assignments: Snapshot["assignments"]):
   const parts = new Map<string, Overlay["parts"][number][]>();
   for (const fact of assignments.values())
     for (const overlay of listOverlayAssignments(fact.body)) {
-      const list = parts.get(overlay.name);
-      if (list === undefined) parts.set(overlay.name, [{ fact, overlay }]);
-      else list.push({ fact, overlay });
+      parts.getOrInsert(overlay.name, []).push({ fact, overlay });
     }
   return [...parts]
     .flatMap(([name, all]) => {

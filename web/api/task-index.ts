@@ -96,9 +96,7 @@ export class TaskIndex {
   #shareList(networks: readonly string[]): readonly string[] {
     const name = networks[0];
     if (name === undefined || networks.length > 1) return networks;
-    const shared = this.#networkLists.get(name) ?? networks;
-    this.#networkLists.set(name, shared);
-    return shared;
+    return this.#networkLists.getOrInsert(name, networks);
   }
 
   #count({ nodeKey, networks }: IndexedTask, delta: number): void {

@@ -119,9 +119,7 @@ export class Verdicts {
   /** Assesses the overlay path from this node to the containers of a node. */
   assessPath(node: string): Assessment {
     if (node === this.#self || !this.#mayAffectPath(node)) return OK;
-    const assessment = this.#byPeer.get(node) ?? this.#assessPeer(node);
-    this.#byPeer.set(node, assessment);
-    return assessment;
+    return this.#byPeer.getOrInsertComputed(node, () => this.#assessPeer(node));
   }
 
   /** Assesses a task by its findings and by the path to it. Ignores its own state and health check. */

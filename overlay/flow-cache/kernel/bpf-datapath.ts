@@ -187,9 +187,7 @@ export class BpfDatapath implements Datapath {
 
   #map(name: MapName): BpfMap {
     if (this.#isClosed) throw new Error("the flow cache is closed");
-    const map = this.#maps.get(name) ?? BpfMap.create(MAPS[name]);
-    this.#maps.set(name, map);
-    return map;
+    return this.#maps.getOrInsertComputed(name, () => BpfMap.create(MAPS[name]));
   }
 
   #program(name: ProgramName): LoadedProgram {
