@@ -1,4 +1,5 @@
-import { hashNumber, hashText } from "./hash.ts";
+import { hashText } from "../lib/text-hash.ts";
+import { hashNumber } from "./hash.ts";
 
 /** Member states in ascending order of precedence, for records with the same generation and incarnation. */
 export const STATES = ["alive", "suspect", "dead", "left", "forgotten"] as const;

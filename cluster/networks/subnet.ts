@@ -11,6 +11,7 @@ import {
   type Prefix,
   parsePrefix,
 } from "../../lib/address.ts";
+import { fnv1a } from "../../lib/text-hash.ts";
 import type { Overlay, OverlayRange } from "./cluster.ts";
 import type { Problem } from "./section.ts";
 
@@ -155,11 +156,4 @@ function byFirstAddress(a: NamedPrefix, b: NamedPrefix): number {
   if (left.ip.family !== right.ip.family) return left.ip.family - right.ip.family;
   if (left.ip.value !== right.ip.value) return left.ip.value < right.ip.value ? -1 : 1;
   return left.length - right.length;
-}
-
-/** 32-bit FNV-1a, implemented here so that the result is stable across runtime versions. */
-function fnv1a(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
-  return hash >>> 0;
 }

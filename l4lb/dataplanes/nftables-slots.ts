@@ -1,3 +1,4 @@
+import { hashSeeded } from "../../lib/text-hash.ts";
 import { type Backend, backendName, type Service } from "../service.ts";
 
 /** Maps slot numbers to a service's backends. */
@@ -134,8 +135,14 @@ function buildMaglevTable(backends: readonly Backend[]): number[] {
   const total = sum(active.map(({ backend }) => backend.weight));
   const turns = active.map(({ backend, index }) => {
     const name = backendName(backend);
-    const skip = 1 + (hash(name, 2) % (size - 1));
-    return { index, share: (backend.weight * active.length) / total, credit: 0, next: hash(name, 1) % size, skip };
+    const skip = 1 + (hashSeeded(name, 2) % (size - 1));
+    return {
+      index,
+      share: (backend.weight * active.length) / total,
+      credit: 0,
+      next: hashSeeded(name, 1) % size,
+      skip,
+    };
   });
   const slots = new Array<number>(size).fill(-1);
   for (let free = size; free > 0; ) {
@@ -149,14 +156,4 @@ function buildMaglevTable(backends: readonly Backend[]): number[] {
     }
   }
   return slots;
-}
-
-/** Seeded 32-bit FNV-1a (draft-eastlake-fnv) with a final avalanche step. */
-function hash(text: string, seed: number): number {
-  let value = 0x811c9dc5 ^ seed;
-  for (let index = 0; index < text.length; index++) {
-    value = Math.imul(value ^ text.charCodeAt(index), 0x01000193);
-  }
-  value = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
-  return (value ^ (value >>> 13)) >>> 0;
 }

@@ -1,3 +1,4 @@
+import { hashText } from "../../lib/text-hash.ts";
 import { type Backend, backendName, type Scheduler } from "../service.ts";
 import { MH_ENTRIES, type Slot } from "./socket-layout.ts";
 
@@ -73,7 +74,7 @@ export function buildMaglevTable(backends: readonly Backend[]): Uint16Array<Arra
   if (backends.length === 0) return table;
   const maxWeight = Math.max(...backends.map(({ weight }) => weight));
   const cursors = backends.map((backend) => {
-    const hash = fnv1a(backendName(backend));
+    const hash = hashText(backendName(backend));
     return { at: hash % MH_ENTRIES, step: (Math.floor(hash / MH_ENTRIES) % (MH_ENTRIES - 1)) + 1, credit: 0 };
   });
   for (let filled = 0; filled < MH_ENTRIES; ) {
@@ -91,12 +92,3 @@ export function buildMaglevTable(backends: readonly Backend[]): Uint16Array<Arra
 
 /** Larger than any backend index. */
 const EMPTY_ENTRY = 0xffff;
-
-/** 32-bit FNV-1a with the MurmurHash3 finalizer, so that similar names do not get adjacent hashes. */
-function fnv1a(text: string): number {
-  let hash = 0x811c9dc5;
-  for (let index = 0; index < text.length; index++) hash = Math.imul(hash ^ text.charCodeAt(index), 0x01000193);
-  hash = Math.imul(hash ^ (hash >>> 16), 0x85ebca6b);
-  hash = Math.imul(hash ^ (hash >>> 13), 0xc2b2ae35);
-  return (hash ^ (hash >>> 16)) >>> 0;
-}
