@@ -3,7 +3,7 @@ import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Services } from "../lib/services.ts";
-import { withTimeLimit } from "../lib/time-limit.ts";
+import { waitAtMost } from "../lib/time-limit.ts";
 import type { ClusterMember } from "./member.ts";
 import { isNamedSeed } from "./seeds.ts";
 
@@ -55,7 +55,7 @@ export class SeedWatch {
 
   /** Waits briefly for the first lookups. Slow lookups continue in the background. */
   resolveAtStartup(): Promise<void> {
-    return withTimeLimit(STARTUP_WAIT_MS, this.#resolveAll(), this.#options.clock, () => Promise.resolve());
+    return waitAtMost(STARTUP_WAIT_MS, this.#resolveAll(), this.#options.clock);
   }
 
   /** Applies a changed `join` setting. */

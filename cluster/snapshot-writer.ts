@@ -5,6 +5,7 @@ import { messageOf } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
+import { sleep } from "../lib/poll.ts";
 import type { Retries } from "../lib/retries.ts";
 import type { Services } from "../lib/services.ts";
 
@@ -52,8 +53,7 @@ export class SnapshotWriter {
   #cancelSave: Cancel | undefined;
   /** Duration of the last save, excluding pauses. */
   #workedMs = 0;
-  #resume: (() => void) | undefined;
-  #isStopping = false;
+  readonly #stopping = new AbortController();
 
   constructor(options: SnapshotWriterOptions) {
     const { clock, random, retries } = options;
@@ -93,8 +93,7 @@ export class SnapshotWriter {
   async stop(): Promise<void> {
     const { files, path, state, log } = this.#options;
     this.#cancelSave?.();
-    this.#isStopping = true;
-    this.#resume?.();
+    this.#stopping.abort();
     await this.#loop.stop();
     try {
       await saveSnapshot(files, path, state());
@@ -106,25 +105,16 @@ export class SnapshotWriter {
   /** Saves the state as of the start of the call, yielding to the event loop after each step. */
   async #save(): Promise<void> {
     const { files, path, state, clock } = this.#options;
+    const { signal } = this.#stopping;
     let startedAt = clock.monotonic();
     let workedMs = 0;
     const steps = saveSnapshotInSteps(files, path, state());
     for (let step = steps.next(); step.done !== true; step = steps.next()) {
       workedMs += clock.monotonic() - startedAt;
-      await (step.value ?? this.#pause());
-      if (this.#isStopping) return void steps.return();
+      await (step.value ?? sleep(clock, 0, signal));
+      if (signal.aborted) return void steps.return();
       startedAt = clock.monotonic();
     }
     this.#workedMs = workedMs + clock.monotonic() - startedAt;
-  }
-
-  /** Waits for the next event loop turn or for `stop`. */
-  async #pause(): Promise<void> {
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = this.#options.clock.schedule(0, resolve);
-    this.#resume = resolve;
-    await promise;
-    cancel();
-    this.#resume = undefined;
   }
 }

@@ -1,6 +1,7 @@
 import { ACL, type Client, CreateMode, createClient, Exception, Id, Permission, State } from "node-zookeeper-client";
 import type { Cancel, Clock } from "./clock.ts";
 import { type ErrorCode, messageOf, NetError } from "./error.ts";
+import { waitAtMost } from "./time-limit.ts";
 import { guardConnection } from "./zookeeper-connection.ts";
 import type { ZooKeeperUrl } from "./zookeeper-url.ts";
 
@@ -189,9 +190,7 @@ export class ZooKeeperSession {
     this.#client.once("disconnected", () => closed.resolve());
     if (this.#client.getState() !== State.SYNC_CONNECTED) closed.resolve();
     this.#client.close();
-    const cancel = this.#options.clock.schedule(this.#options.sessionMs, closed.resolve);
-    await closed.promise;
-    cancel();
+    await waitAtMost(this.#options.sessionMs, closed.promise, this.#options.clock);
     this.#disconnect();
   }
 

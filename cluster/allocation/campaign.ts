@@ -1,6 +1,7 @@
 import { backoffMs } from "../../lib/backoff.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { sleep } from "../../lib/poll.ts";
 import { type LeaderOptions, OverlayLeader } from "./leader.ts";
 import type { OverlayNetwork } from "./network.ts";
 import type { LeaderStore } from "./store.ts";
@@ -92,6 +93,7 @@ class Runner implements Campaign {
   }
 
   async #run(): Promise<void> {
+    const { clock, random } = this.#options;
     const { signal } = this.#abort;
     for (let failures = 0; !signal.aborted; ) {
       try {
@@ -103,7 +105,7 @@ class Runner implements Campaign {
         if (!signal.aborted) this.#handleFailure(error);
       }
       this.#options.onChange?.();
-      if (!signal.aborted) await this.#pause(failures);
+      if (!signal.aborted) await sleep(clock, backoffMs(BACKOFF_MS, failures, random), signal);
     }
   }
 
@@ -148,17 +150,5 @@ class Runner implements Campaign {
   #handleFailure(error: unknown): void {
     this.#problem = messageOf(error);
     this.#options.log.error("can't lead the overlay", { problem: this.#problem });
-  }
-
-  #pause(failures: number): Promise<void> {
-    const { clock, random } = this.#options;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = clock.schedule(backoffMs(BACKOFF_MS, failures, random), resolve);
-    const stop = () => {
-      cancel();
-      resolve();
-    };
-    this.#abort.signal.addEventListener("abort", stop, { once: true });
-    return promise.finally(() => this.#abort.signal.removeEventListener("abort", stop));
   }
 }

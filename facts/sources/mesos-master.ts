@@ -2,6 +2,7 @@ import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { JsonObject } from "../../lib/lenient-json.ts";
+import { sleep } from "../../lib/poll.ts";
 import { runSliced, TIME_SLICE_MS } from "../../lib/time-slice.ts";
 import { MesosCluster } from "./mesos-cluster.ts";
 import { type GracePeriods, MesosEvents } from "./mesos-events.ts";
@@ -55,7 +56,6 @@ export class MesosMasterSource implements Source {
     (rest) => this.#sink?.problemResolved?.(rest),
   );
   #stream = new AbortController();
-  #wake: () => void = () => {};
   #running: Promise<void> | undefined;
   #since: number | undefined;
   /** Arrival time of the last snapshot that covered all agents. Kept after a disconnect. */
@@ -107,7 +107,6 @@ export class MesosMasterSource implements Source {
   async stop(): Promise<void> {
     this.#sink = undefined;
     this.#stream.abort(new Error("stopped"));
-    this.#wake();
     this.#cancelNextBatch();
     this.#events.stop();
     this.#hostnames.stop();
@@ -145,12 +144,14 @@ export class MesosMasterSource implements Source {
 
   /** Does not use lib/loop.ts, because a leader change must interrupt the backoff. */
   async #run(): Promise<void> {
+    const { caller, random } = this.#options;
     let failuresInARow = 0;
     while (this.#sink !== undefined) {
       this.#stream = new AbortController();
-      const subscribed = await this.#runSubscription(this.#stream.signal);
+      const { signal } = this.#stream;
+      const subscribed = await this.#runSubscription(signal);
       failuresInARow = subscribed ? 1 : failuresInARow + 1;
-      if (this.#sink !== undefined && !this.#stream.signal.aborted) await this.#wait(failuresInARow);
+      if (!signal.aborted) await sleep(caller.clock, backoffMs(BACKOFF_MS, failuresInARow, random), signal);
     }
   }
 
@@ -247,18 +248,5 @@ export class MesosMasterSource implements Source {
 
   #handleLeaderChange(): void {
     this.#stream.abort(new Error("the leading master changed"));
-    this.#wake();
-  }
-
-  #wait(failuresInARow: number): Promise<void> {
-    const { random, caller } = this.#options;
-    return new Promise((resolve) => {
-      let cancel: Cancel = () => {};
-      this.#wake = () => {
-        cancel();
-        resolve();
-      };
-      cancel = caller.clock.schedule(backoffMs(BACKOFF_MS, failuresInARow, random), resolve);
-    });
   }
 }

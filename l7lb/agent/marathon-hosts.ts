@@ -1,7 +1,7 @@
 import { tryParseIp } from "../../lib/address.ts";
 import type { Cancel, Clock } from "../../lib/clock.ts";
 import { asRecord } from "../../lib/object.ts";
-import { withTimeLimit } from "../../lib/time-limit.ts";
+import { waitAtMost } from "../../lib/time-limit.ts";
 
 /** Maximum wait for a new hostname. A slower lookup continues in the background. */
 const LOOKUP_WAIT_MS = 2000;
@@ -49,7 +49,7 @@ export class HostAddresses {
     if (added.length === 0) return;
     this.#isWaiting = true;
     const lookups = Promise.all(added.map((host) => this.#lookUp(host)));
-    await withTimeLimit<unknown>(LOOKUP_WAIT_MS, lookups, this.#options.clock, () => Promise.resolve());
+    await waitAtMost(LOOKUP_WAIT_MS, lookups, this.#options.clock);
     this.#isWaiting = false;
   }
 

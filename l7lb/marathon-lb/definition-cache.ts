@@ -1,9 +1,9 @@
 import * as v from "valibot";
-import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { isObject } from "../../lib/object.ts";
 import { validateJson } from "../../lib/schema.ts";
 import type { Services } from "../../lib/services.ts";
+import { Throttle } from "../../lib/throttle.ts";
 import type { Definition } from "./application.ts";
 
 /** Minimum time between writes. Results change with every task. */
@@ -23,11 +23,12 @@ export class DefinitionCache {
   readonly #options: DefinitionCacheOptions;
   #framework = "";
   #definitions: ReadonlyMap<string, Definition> = new Map();
-  #saveTimer: Cancel | undefined;
+  readonly #saves: Throttle;
   #isDirty = false;
 
   constructor(options: DefinitionCacheOptions) {
     this.#options = options;
+    this.#saves = new Throttle(options.clock, SAVE_GAP_MS, () => this.#save());
     try {
       this.#load(options.saved());
     } catch (error) {
@@ -51,14 +52,17 @@ export class DefinitionCache {
     this.#isDirty ||= changed.length > 0 || framework !== this.#framework;
     this.#framework = framework;
     this.#definitions = definitions;
-    if (this.#saveTimer === undefined) this.#saveAndWait();
+    if (this.#isDirty) this.#saves.request();
     return new Set(changed);
   }
 
-  /** Saves pending changes now. */
-  flush(): void {
-    this.#saveTimer?.();
-    this.#saveTimer = undefined;
+  /** Saves pending changes now, and no later ones. */
+  stop(): void {
+    this.#saves.stop();
+    this.#save();
+  }
+
+  #save(): void {
     if (!this.#isDirty) return;
     this.#isDirty = false;
     const definitions = [...this.#definitions].map(([id, definition]) => ({ id, definition }));
@@ -68,12 +72,6 @@ export class DefinitionCache {
       // A full disk must not stop task updates.
       this.#options.log.warn("Marathon applications not saved", { problem: messageOf(error) });
     }
-  }
-
-  #saveAndWait(): void {
-    const wasDirty = this.#isDirty;
-    this.flush();
-    if (wasDirty) this.#saveTimer = this.#options.clock.schedule(SAVE_GAP_MS, () => this.#saveAndWait());
   }
 
   #load(bytes: Uint8Array | undefined): void {

@@ -127,7 +127,7 @@ export class Marathon {
     this.#events.stop();
     await this.#loop.stop();
     this.#pollTimer?.();
-    this.#cache.flush();
+    this.#cache.stop();
   }
 
   async #read(): Promise<void> {

@@ -1,6 +1,6 @@
 import { expect } from "chai";
-import { Throttle } from "../../../../../l7lb/agent/standalone/throttle.ts";
-import { fakeClock } from "../../../../support/fake-clock.ts";
+import { Throttle } from "../../../lib/throttle.ts";
+import { fakeClock } from "../../support/fake-clock.ts";
 
 describe("a throttle", () => {
   it("combines a burst of requests into one immediate and one delayed run", async () => {

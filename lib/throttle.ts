@@ -1,4 +1,4 @@
-import type { Cancel, Clock } from "../../../lib/clock.ts";
+import type { Cancel, Clock } from "./clock.ts";
 
 /** Runs an action at most once per interval. Requests within the interval share one run at its end, so none is lost. */
 export class Throttle {
