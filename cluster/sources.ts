@@ -1,7 +1,7 @@
 import { CniSource } from "../facts/sources/cni.ts";
-import { createDockerSource } from "../facts/sources/docker.ts";
+import { DockerSource } from "../facts/sources/docker.ts";
 import { createDockerEngine } from "../facts/sources/docker-engine.ts";
-import { createFileSource } from "../facts/sources/file.ts";
+import { FileSource } from "../facts/sources/file.ts";
 import { watchDirectory } from "../facts/sources/file-watch.ts";
 import type { Source } from "../facts/sources/source.ts";
 import { recordDirectory } from "../lib/container-records.ts";
@@ -17,10 +17,10 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
   ({ config, agent, bootId, files, clock, random }) =>
     config.task_dir === ""
       ? undefined
-      : createFileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
+      : new FileSource({ directory: config.task_dir, agent, bootId, files, watch: watchDirectory, clock, random }),
   ({ config, agent, overlays, clock, random, hasMasterStream }) =>
     config.docker_tasks === "on"
-      ? createDockerSource({
+      ? new DockerSource({
           engine: createDockerEngine(config.docker_socket, DOCKER_TIMEOUT_MS),
           isInstalled: createDockerDetector(config.docker_socket),
           agent,

@@ -1,5 +1,5 @@
 import { createPublishingSink } from "../facts/publish-source.ts";
-import { createFileSource } from "../facts/sources/file.ts";
+import { FileSource } from "../facts/sources/file.ts";
 import { watchDirectory } from "../facts/sources/file-watch.ts";
 import type { FactView } from "../facts/view.ts";
 import type { Services } from "../lib/services.ts";
@@ -32,7 +32,7 @@ export function createTaskView({ directory, node, addresses, bootId, files, log,
   });
   publisher.flush();
   const agent = { id: node, addresses };
-  const source = createFileSource({
+  const source = new FileSource({
     directory,
     agent,
     bootId,

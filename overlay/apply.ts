@@ -78,29 +78,7 @@ export interface OverlayReport {
 }
 
 /** Keeps a node's kernel state and CNI configuration in sync with the cluster. */
-export interface OverlayReconciler {
-  /**
-   * Reads the kernel once, plans, and applies the plan for the node named `self`. CNI files are written after the local
-   * overlay is ready and removed before it is torn down. If `removing` is false, nothing is deleted; pass false while
-   * the cluster view may be incomplete.
-   * Attempts every step. If any step fails, throws one NetError with the first failure as its cause. Throws `not-found`
-   * for an unknown node. If another program manages a conflicting network, changes nothing and throws `conflict`.
-   */
-  reconcile(cluster: Cluster, self: string, removing?: boolean): OverlayReport;
-  /**
-   * Checks cheaply for drift that Kernel.changed does not cover: the isolation table, sysctls and CNI files. Returns
-   * false before the first pass.
-   */
-  hasDrift(): boolean;
-  /** Turns a protected isolation table into a plain one. Call this before the process exits. */
-  releaseTable(): void;
-}
-
-export function createOverlayReconciler(options: OverlayOptions): OverlayReconciler {
-  return new Reconciler(options);
-}
-
-class Reconciler implements OverlayReconciler {
+export class OverlayReconciler {
   readonly #options: OverlayOptions;
   /**
    * The cached desired state and its inputs. With thousands of peers, recomputing the state would dominate an idle
@@ -132,10 +110,18 @@ class Reconciler implements OverlayReconciler {
     this.#table = new ManagedTable(options.kernel.nftables, ISOLATION_TABLE, { protects, ignoredSets: SERVICE_SETS });
   }
 
+  /** Turns a protected isolation table into a plain one. Call this before the process exits. */
   releaseTable(): void {
     this.#table.release(this.#fillServiceSets);
   }
 
+  /**
+   * Reads the kernel once, plans, and applies the plan for the node named `self`. CNI files are written after the local
+   * overlay is ready and removed before it is torn down. If `removing` is false, nothing is deleted; pass false while
+   * the cluster view may be incomplete.
+   * Attempts every step. If any step fails, throws one NetError with the first failure as its cause. Throws `not-found`
+   * for an unknown node. If another program manages a conflicting network, changes nothing and throws `conflict`.
+   */
   reconcile(cluster: Cluster, self: string, removing = true): OverlayReport {
     const { metrics } = this.#options;
     metrics.passes += 1;
@@ -147,6 +133,10 @@ class Reconciler implements OverlayReconciler {
     }
   }
 
+  /**
+   * Checks cheaply for drift that Kernel.changed does not cover: the isolation table, sysctls and CNI files. Returns
+   * false before the first pass.
+   */
   hasDrift(): boolean {
     const desired = this.#desiredCache?.desired;
     if (desired === undefined) return false;

@@ -23,33 +23,12 @@ export interface CampaignOptions extends Omit<LeaderOptions, "term" | "network">
   readonly random: () => number;
 }
 
-/** This process's ongoing participation in leader election. */
-export interface Campaign {
-  /** Returns the local leader, or undefined if another process leads or the store is unavailable. */
-  leader(): OverlayLeader | undefined;
-  /** Returns the error from the last attempt to lead, if any. */
-  problem(): string | undefined;
-  /**
-   * Registers a new or changed node. Does nothing unless this process is the leader. No registration is lost, because
-   * each term starts by registering all nodes.
-   */
-  observe(node: NodeRequest): void;
-  /** Applies the desired configuration on the leader. A rejection is reported in `networkProblem` and retried. */
-  reconfigure(): Promise<void>;
-  /** Resigns or leaves the election. */
-  stop(): Promise<void>;
-}
-
 /** Retry interval for a rejected configuration, which can become valid as containers exit and nodes report. */
 const NETWORK_RETRY_MS = 5000;
 const BACKOFF_MS = { first: 500, max: 15_000 } as const;
 
-/** Runs for leader until stopped, backing off after consecutive failures. */
-export function startCampaign(options: CampaignOptions): Campaign {
-  return new Runner(options);
-}
-
-class Runner implements Campaign {
+/** This process's participation in leader election. Runs for leader until stopped, backing off after failures. */
+export class Campaign {
   readonly #options: CampaignOptions;
   readonly #abort = new AbortController();
   readonly #finished: Promise<void>;
@@ -61,20 +40,27 @@ class Runner implements Campaign {
     this.#finished = this.#run();
   }
 
+  /** Returns the local leader, or undefined if another process leads or the store is unavailable. */
   leader(): OverlayLeader | undefined {
     return this.#leader;
   }
 
+  /** Returns the error from the last attempt to lead, if any. */
   problem(): string | undefined {
     return this.#problem;
   }
 
+  /**
+   * Registers a new or changed node. Does nothing unless this process is the leader. No registration is lost, because
+   * each term starts by registering all nodes.
+   */
   observe(node: NodeRequest): void {
     this.#leader?.register(node).catch((error: unknown) => {
       this.#options.log.warn("node not registered", { node: node.id, problem: messageOf(error) });
     });
   }
 
+  /** Applies the desired configuration on the leader. A rejection is reported in `networkProblem` and retried. */
   async reconfigure(): Promise<void> {
     const leader = this.#leader;
     if (leader === undefined) return;
@@ -87,6 +73,7 @@ class Runner implements Campaign {
     });
   }
 
+  /** Resigns or leaves the election. */
   async stop(): Promise<void> {
     this.#abort.abort();
     await this.#finished;

@@ -64,11 +64,11 @@ interface Content {
 class FileTerm implements Term {
   readonly epoch: number;
   readonly stored: StoredState;
-  readonly lost: Promise<NetError>;
+  readonly #ending = Promise.withResolvers<NetError>();
+  readonly lost = this.#ending.promise;
   readonly #files: Files;
   readonly #path: string;
   readonly #lock: FileLock;
-  readonly #resolveLost: (reason: NetError) => void;
   #state: StoredState;
   /** The pending write. Hold the lock until it finishes, or it could overwrite the next leader's data. */
   #writing: Promise<void> = Promise.resolve();
@@ -77,9 +77,6 @@ class FileTerm implements Term {
   #hasEnded = false;
 
   constructor(files: Files, path: string, lock: FileLock, above: number) {
-    const { promise, resolve } = Promise.withResolvers<NetError>();
-    this.lost = promise;
-    this.#resolveLost = resolve;
     this.#files = files;
     this.#path = path;
     this.#lock = lock;
@@ -122,7 +119,7 @@ class FileTerm implements Term {
 
   async #end(reason: NetError): Promise<void> {
     this.#hasEnded = true;
-    this.#resolveLost(reason);
+    this.#ending.resolve(reason);
     await this.#writing;
     this.#lock.release();
   }

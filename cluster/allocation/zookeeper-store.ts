@@ -147,11 +147,11 @@ async function readNode(session: ZooKeeperSession, path: string): Promise<NodeRe
 class ZooKeeperTerm implements Term {
   readonly epoch: number;
   readonly stored: StoredState;
-  readonly lost: Promise<NetError>;
+  readonly #ending = Promise.withResolvers<NetError>();
+  readonly lost = this.#ending.promise;
   readonly #session: ZooKeeperSession;
   readonly #options: ZooKeeperStoreOptions;
   readonly #candidate: string;
-  readonly #resolveLost: (reason: NetError) => void;
   /** Existing znodes, tracked because ZooKeeper has separate create and set operations. */
   readonly #existingZnodes: Set<string>;
   #cancelHeartbeat: Cancel = () => undefined;
@@ -164,9 +164,6 @@ class ZooKeeperTerm implements Term {
     epoch: number,
     stored: StoredState,
   ) {
-    const { promise, resolve } = Promise.withResolvers<NetError>();
-    this.lost = promise;
-    this.#resolveLost = resolve;
     this.#session = session;
     this.#options = options;
     this.#candidate = candidate;
@@ -232,7 +229,7 @@ class ZooKeeperTerm implements Term {
   #end(reason: NetError): void {
     this.#hasEnded = true;
     this.#cancelHeartbeat();
-    this.#resolveLost(reason);
+    this.#ending.resolve(reason);
   }
 }
 

@@ -1,7 +1,7 @@
 import type { NodeView } from "../../facts/view.ts";
 import { parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
-import { type Campaign, startCampaign } from "../allocation/campaign.ts";
+import { Campaign } from "../allocation/campaign.ts";
 import { isDcosNodeId } from "../allocation/dcos-id.ts";
 import type { Tunnel } from "../allocation/fact-body.ts";
 import type { OverlayLeader } from "../allocation/leader.ts";
@@ -55,7 +55,7 @@ export class Leadership {
     this.#options = options;
     const follower = options.dcos?.follower;
     this.#following = follower?.watch(() => this.leader(), onChange);
-    this.#campaign = startCampaign({
+    this.#campaign = new Campaign({
       store,
       network: (inForce) => this.#desiredNetwork(inForce),
       live: (id) => this.#liveNode(member.view.snapshot().nodes.get(id)),

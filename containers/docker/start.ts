@@ -42,14 +42,6 @@ export interface DockerDependencies extends Pick<DriverDependencies, "createClus
   readonly clock?: Clock;
 }
 
-/** The running Docker driver. */
-export interface DockerService extends RunningFeature, ContainerEngine {
-  /** Lists the containers that are attached to overlays, including those from before the agent started. */
-  attachments(): readonly Attachment[];
-  /** Sets or removes the only observer. It receives only later changes, so call {@link attachments} afterwards. */
-  observe(observer: AttachmentObserver | undefined): void;
-}
-
 interface JoinGate {
   wait?: () => Promise<void>;
 }
@@ -87,7 +79,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     return driver.answer(method, text);
   });
   log.info("Docker plugin listens", { socket: config.docker_plugin_socket });
-  return new Service(dependencies, clock, driver, socket, gate);
+  return new DockerService(dependencies, clock, driver, socket, gate);
 }
 
 function describePortHolder(address: string, port: number): string | undefined {
@@ -95,7 +87,8 @@ function describePortHolder(address: string, port: number): string | undefined {
   return holder && `${holder.program} (process ${holder.pid})`;
 }
 
-class Service implements DockerService {
+/** The running Docker driver. */
+export class DockerService implements RunningFeature, ContainerEngine {
   readonly state: SlotValues = CONTAINER_ENGINE.provide(() => this);
   readonly #driver: DockerDriver;
   readonly #socket: PluginSocket;
@@ -178,7 +171,7 @@ class Service implements DockerService {
     }
   }
 
-  readonly bridges: DockerService["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);
+  readonly bridges: ContainerEngine["bridges"] = () => this.#driver.store.networks().map(({ bridge }) => bridge);
 
   findDelay(name: string): NetworkDelay | undefined {
     const overlay = this.#driver.overlays.current()?.find((each) => each.name === name);
@@ -189,10 +182,12 @@ class Service implements DockerService {
     return this.#driver.store.networks().filter((network) => network.overlay === overlay).length;
   }
 
+  /** Lists the containers that are attached to overlays, including those from before the agent started. */
   attachments(): readonly Attachment[] {
     return this.#driver.sandboxes.attachments();
   }
 
+  /** Sets or removes the only observer. It receives only later changes, so call {@link attachments} afterwards. */
   observe(observer: AttachmentObserver | undefined): void {
     this.#driver.sandboxes.observe(observer);
   }

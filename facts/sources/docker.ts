@@ -42,11 +42,6 @@ export interface DockerSourceOptions extends Pick<Services, "clock" | "random"> 
   readonly maxRetryMs?: number;
 }
 
-/** Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they use an overlay. */
-export function createDockerSource(options: DockerSourceOptions): Source {
-  return new DockerSource(options);
-}
-
 interface KnownContainer {
   readonly container: ContainerInspection;
   readonly task: Task | undefined;
@@ -54,10 +49,11 @@ interface KnownContainer {
 }
 
 /**
+ * Reports local Docker containers as tasks if they have dcos-net labels, and as endpoints if they use an overlay.
  * Subscribes before listing so that no event is lost. Keeps the last known tasks while Docker is down, because
  * containers can outlive the daemon.
  */
-class DockerSource implements Source {
+export class DockerSource implements Source {
   readonly name = "docker";
   readonly #options: DockerSourceOptions;
   readonly #problems = new Problems(

@@ -39,11 +39,7 @@ export interface FileSourceOptions extends Pick<Services, "files" | "clock" | "r
 }
 
 /** Watches a directory of YAML and JSON task files. */
-export function createFileSource(options: FileSourceOptions): Source {
-  return new FileSource(options);
-}
-
-class FileSource implements Source {
+export class FileSource implements Source {
   readonly name = "file";
   readonly #options: FileSourceOptions;
   /** File metadata at the last read. A file that becomes invalid keeps its last valid tasks. */

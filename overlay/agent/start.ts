@@ -16,7 +16,7 @@ import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
-import { createOverlayReconciler, type OverlayReconciler, type OverlayReport } from "../apply.ts";
+import { OverlayReconciler, type OverlayReport } from "../apply.ts";
 import type { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
 import type { GuardRequest } from "../guard/request.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../metric.ts";
@@ -114,7 +114,7 @@ export class RunningOverlay implements RunningFeature {
     this.#savedAllocated = readAllocated(files, config.state_dir);
     const cni = isDcosMode(config) ? undefined : { dir: config.cni_dir, dataDir: config.data_dir, changes };
     const services = followContainerServices(config);
-    this.#reconciler = createOverlayReconciler({
+    this.#reconciler = new OverlayReconciler({
       kernel,
       files,
       metrics: this.#metrics,

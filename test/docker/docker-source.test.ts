@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { createDockerSource } from "../../facts/sources/docker.ts";
+import { DockerSource } from "../../facts/sources/docker.ts";
 import { createDockerEngine } from "../../facts/sources/docker-engine.ts";
 import type { Source } from "../../facts/sources/source.ts";
 import type { Task } from "../../facts/task.ts";
@@ -41,7 +41,7 @@ describeDocker("the Docker task source with a real engine", [], () => {
     const engine = createDockerEngine(machine.socket, REPLY_MS);
     // The poll interval is so long that only events can reveal changes.
     const options = { engine, agent: AGENT, clock: systemClock, random, listEveryMs: 3_600_000 };
-    source = createDockerSource({ ...options, overlays: new FakeOverlays({ "10.78.": "red" }), maxRetryMs: 500 });
+    source = new DockerSource({ ...options, overlays: new FakeOverlays({ "10.78.": "red" }), maxRetryMs: 500 });
     source.start(sink);
   }
 

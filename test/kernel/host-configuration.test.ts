@@ -8,7 +8,7 @@ import { TrialNetwork } from "../../kernel/trial-network.ts";
 import { IpvsAddresses } from "../../l4lb/dataplanes/ipvs-addresses.ts";
 import { changeVipRoutes, prepareVipDevice, readVipRoutes, removeVipRoutes } from "../../l4lb/dataplanes/vip-device.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
-import { createOverlayReconciler } from "../../overlay/apply.ts";
+import { OverlayReconciler } from "../../overlay/apply.ts";
 import { findOverlayLeftovers } from "../../overlay/leftovers.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
@@ -39,7 +39,7 @@ describe("the host's own network configuration", () => {
 
   function reconcile() {
     const cluster = testCluster(2, { overlays: [{ name: "dcos", subnet: "9.0.0.0/8", prefix: 24 }] });
-    const reconciler = createOverlayReconciler({ kernel, files, metrics: newOverlayMetrics(), cni: undefined });
+    const reconciler = new OverlayReconciler({ kernel, files, metrics: newOverlayMetrics(), cni: undefined });
     return reconciler.reconcile(cluster, cluster.nodes[0]?.name ?? "").plan;
   }
 

@@ -3,7 +3,7 @@ import { buildAddCommands } from "../../firewall/commands.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../firewall/portmap-rules.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { parsePrefix } from "../../lib/address.ts";
-import { createOverlayReconciler } from "../../overlay/apply.ts";
+import { OverlayReconciler } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import {
@@ -136,7 +136,7 @@ describe("closed and internal overlays", () => {
     await expectReached(path);
     getHosts(network).reconcile(1);
     await expectBlocked(path);
-    const successor = createOverlayReconciler({
+    const successor = new OverlayReconciler({
       kernel,
       files: linuxFiles,
       metrics: newOverlayMetrics(),

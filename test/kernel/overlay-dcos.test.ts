@@ -5,7 +5,7 @@ import type { OverlayScope } from "../../cluster/networks/scope.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Operation } from "../../kernel/kernel.ts";
 import { formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
-import { createOverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
+import { OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import { isEmpty } from "../../overlay/plan.ts";
 import { releaseTunnel } from "../../overlay/release.ts";
@@ -67,7 +67,7 @@ describe("overlay reconciler on a host migrated from DC/OS", () => {
 
   function reconcile(scope: OverlayScope, cluster = buildCluster(), narrow = new Map<string, number>()): OverlayReport {
     const options = { kernel: fixture.kernel, files: linuxFiles, metrics: newOverlayMetrics(), cni: undefined };
-    return createOverlayReconciler({ ...options, scope: () => scope, narrow: () => narrow }).reconcile(cluster, "n1");
+    return new OverlayReconciler({ ...options, scope: () => scope, narrow: () => narrow }).reconcile(cluster, "n1");
   }
 
   const listRoutes = (): string[] => fixture.kernel.routes().map(({ dst }) => formatPrefix(dst));

@@ -1,7 +1,7 @@
 // A test master that runs for leader on the given ZooKeeper. It reads new nodes from standard input as `<id> <address>`
 // lines and prints everything that it publishes as JSON lines.
 import { createInterface } from "node:readline";
-import { startCampaign } from "../../cluster/allocation/campaign.ts";
+import { Campaign } from "../../cluster/allocation/campaign.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
 import { defaultAllocationRequest, type NodeRequest } from "../../cluster/allocation/types.ts";
 import { createZooKeeperStore } from "../../cluster/allocation/zookeeper-store.ts";
@@ -16,7 +16,7 @@ const nodes = new Map<string, NodeRequest>();
 const emit = (value: object) => console.log(JSON.stringify(value));
 const note = (event: string, fields: object = {}) => emit({ event, ...fields });
 
-const campaign = startCampaign({
+const campaign = new Campaign({
   store: createZooKeeperStore({
     url: parseZooKeeperUrl(url),
     clock: systemClock,

@@ -1,7 +1,7 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { type Campaign, startCampaign } from "../../cluster/allocation/campaign.ts";
+import { Campaign } from "../../cluster/allocation/campaign.ts";
 import { parseDcosState } from "../../cluster/allocation/dcos-state.ts";
 import type { Publication } from "../../cluster/allocation/leader.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
@@ -129,7 +129,7 @@ describe("leader election with a real ZooKeeper", () => {
 
   function campaign(name: string, nodes: Map<string, NodeRequest>, at = url) {
     const publications: Publication[] = [];
-    const running: Campaign = startCampaign({
+    const running: Campaign = new Campaign({
       store: createZooKeeperStore({ url: at, clock: systemClock, sessionMs: SHORT_SESSION_MS, name }),
       network: () => NETWORK,
       live: (id) => nodes.get(id),

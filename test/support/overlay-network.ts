@@ -2,7 +2,7 @@ import type { Cluster } from "../../cluster/networks/cluster.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Netns, Operation } from "../../kernel/kernel.ts";
 import { formatIp, type Ip, offsetIp, parsePrefix } from "../../lib/address.ts";
-import { createOverlayReconciler, type OverlayOptions, type OverlayReport } from "../../overlay/apply.ts";
+import { type OverlayOptions, OverlayReconciler, type OverlayReport } from "../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../overlay/metric.ts";
 import type { DesiredState } from "../../overlay/table.ts";
 import { NamespaceLab } from "./namespace-lab.ts";
@@ -97,7 +97,7 @@ function buildNodes(
     location.kernel.apply([{ do: "address.add", address: { dev: "eth0", address: { ip: address, length: 24 } } }]);
     const { kernel } = location;
     const start = () =>
-      createOverlayReconciler({
+      new OverlayReconciler({
         kernel,
         files: linuxFiles,
         metrics: newOverlayMetrics(),

@@ -7,7 +7,7 @@ import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { contains, formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
-import { createOverlayReconciler, type OverlayReconciler } from "../../overlay/apply.ts";
+import { OverlayReconciler } from "../../overlay/apply.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { listUnreachableRoutes } from "../../overlay/observe.ts";
 import { isEmpty } from "../../overlay/plan.ts";
@@ -440,7 +440,7 @@ function newReconciler(kernel: Kernel, directory: string) {
   const cni = { dir: join(directory, "net.d"), dataDir: undefined };
   return {
     metrics,
-    reconciler: createOverlayReconciler({ kernel, files: linuxFiles, metrics, cni }),
+    reconciler: new OverlayReconciler({ kernel, files: linuxFiles, metrics, cni }),
   };
 }
 

@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { NetError } from "../../../lib/error.ts";
-import { createOverlayReconciler } from "../../../overlay/apply.ts";
+import { OverlayReconciler } from "../../../overlay/apply.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
 import { isEmpty } from "../../../overlay/plan.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -27,7 +27,7 @@ describe("overlay reconciler with kernel errors", () => {
     const kernel = openFake();
     const metrics = newOverlayMetrics();
     const dir = join(directory, "net.d");
-    const reconciler = createOverlayReconciler({
+    const reconciler = new OverlayReconciler({
       kernel,
       files: linuxFiles,
       metrics,

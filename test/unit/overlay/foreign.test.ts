@@ -7,7 +7,7 @@ import type { Operation } from "../../../kernel/kernel.ts";
 import { parsePrefix } from "../../../lib/address.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { Files } from "../../../lib/files.ts";
-import { createOverlayReconciler } from "../../../overlay/apply.ts";
+import { OverlayReconciler } from "../../../overlay/apply.ts";
 import { DCOS_LEASES } from "../../../overlay/foreign.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
 import { openFake } from "../../fake-kernel/kernel.ts";
@@ -41,7 +41,7 @@ describe("a network managed by another program", () => {
       list: (path) => (path === `${DCOS_LEASES}/dcos` ? [...leases] : linuxFiles.list(path)),
     };
     const dir = join(directory, "net.d");
-    const reconciler = createOverlayReconciler({ kernel, files, metrics: newOverlayMetrics(), cni: { dir, dataDir } });
+    const reconciler = new OverlayReconciler({ kernel, files, metrics: newOverlayMetrics(), cni: { dir, dataDir } });
     const before = textOf(snapshot(kernel));
     let refusal: unknown;
     try {

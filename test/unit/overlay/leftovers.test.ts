@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect } from "chai";
 import { linuxFiles } from "../../../kernel/file.ts";
 import { parseIp, parsePrefix } from "../../../lib/address.ts";
-import { createOverlayReconciler } from "../../../overlay/apply.ts";
+import { OverlayReconciler } from "../../../overlay/apply.ts";
 import { buildIsolationRemoval, ISOLATION_TABLE } from "../../../overlay/isolation.ts";
 import { findOverlayLeftovers } from "../../../overlay/leftovers.ts";
 import { newOverlayMetrics } from "../../../overlay/metric.ts";
@@ -42,7 +42,7 @@ describe("findOverlayLeftovers", () => {
 
   const leftovers = () => findOverlayLeftovers(kernel, linuxFiles, dir);
   const bringUp = () =>
-    createOverlayReconciler({
+    new OverlayReconciler({
       kernel,
       files: linuxFiles,
       metrics: newOverlayMetrics(),

@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { type Campaign, startCampaign } from "../../../../cluster/allocation/campaign.ts";
+import { Campaign } from "../../../../cluster/allocation/campaign.ts";
 import type { Publication } from "../../../../cluster/allocation/leader.ts";
 import type { OverlayNetwork } from "../../../../cluster/allocation/network.ts";
 import type { NodeRequest } from "../../../../cluster/allocation/types.ts";
@@ -47,7 +47,7 @@ async function stage(
   const clock = fakeClock();
   const publications: Publication[] = [];
   const all = { store, live, clock, publications, containers: 0, network: options.network ?? network() };
-  const campaign = startCampaign({
+  const campaign = new Campaign({
     store,
     network: () => all.network,
     live: (id) => live.get(id),
@@ -174,7 +174,7 @@ describe("a campaign", () => {
     await before.campaign.stop();
     const counted: { value: number | undefined } = { value: undefined };
     const clock = fakeClock();
-    const campaign = startCampaign({
+    const campaign = new Campaign({
       store,
       network: () => network({ overlays: [b] }),
       live: (id) => nodes.find((each) => each.id === id),

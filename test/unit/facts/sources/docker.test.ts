@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { createDockerSource } from "../../../../facts/sources/docker.ts";
+import { DockerSource } from "../../../../facts/sources/docker.ts";
 import type { ContainerInspection } from "../../../../facts/sources/docker-container.ts";
 import type { DockerEngine, EngineListener } from "../../../../facts/sources/docker-engine.ts";
 import { NetError } from "../../../../lib/error.ts";
@@ -73,7 +73,7 @@ describe("Docker source race conditions", () => {
 
   async function start(isInstalled = async () => true): Promise<() => Promise<void>> {
     const agent = { id: "node-a", addresses: ["10.0.0.1"] };
-    const source = createDockerSource({ engine, isInstalled, agent, overlays, clock, random: () => 0.5 });
+    const source = new DockerSource({ engine, isInstalled, agent, overlays, clock, random: () => 0.5 });
     source.start(sink);
     await clock.advance(20);
     return () => source.stop();

@@ -2,7 +2,7 @@ import { mkdirSync, mkdtempSync, renameSync, rmSync, symlinkSync, unlinkSync, wr
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
-import { createFileSource } from "../../../../facts/sources/file.ts";
+import { FileSource } from "../../../../facts/sources/file.ts";
 import { watchDirectory } from "../../../../facts/sources/file-watch.ts";
 import type { Source } from "../../../../facts/sources/source.ts";
 import { linuxFiles } from "../../../../kernel/file.ts";
@@ -36,7 +36,7 @@ describe("the file source", () => {
   function start(pollIntervalMs = NEVER): void {
     const clock = systemClock;
     const options = { directory, agent: AGENT, files: linuxFiles, watch: watchDirectory, clock, pollIntervalMs };
-    source = createFileSource({ ...options, bootId: "0123abcd-0000", random });
+    source = new FileSource({ ...options, bootId: "0123abcd-0000", random });
     source.start(sink);
   }
 
