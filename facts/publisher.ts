@@ -1,4 +1,4 @@
-import { messageOf, NetError } from "../lib/error.ts";
+import { type NetError, wrapError } from "../lib/error.ts";
 import { KeyedValues } from "../lib/keyed-values.ts";
 import { canonicalizeFact, type EncodedFact } from "./codec.ts";
 import { type Fact, type FactKind, type FactOf, factName, KIND_BY_NAME } from "./fact.ts";
@@ -163,8 +163,7 @@ export class Publisher {
       for (const [key, encoded] of batch) if (this.#pending.get(key) === encoded) this.#pending.delete(key);
       return undefined;
     } catch (error) {
-      if (error instanceof NetError) return error;
-      return new NetError("internal", { tried: "publish facts", said: messageOf(error), cause: error });
+      return wrapError(error, "internal", "publish facts");
     } finally {
       this.#inFlight = new Map();
     }

@@ -71,6 +71,11 @@ export function asNetError(error: unknown): NetError {
   throw error;
 }
 
+/** Returns `error` if it is a NetError, and otherwise wraps it as a failure of the operation `tried`. */
+export function wrapError(error: unknown, code: ErrorCode, tried: string): NetError {
+  return error instanceof NetError ? error : new NetError(code, { tried, said: messageOf(error), cause: error });
+}
+
 /** Returns the result of a synchronous `action`, or `fallback` if the action throws. */
 export function tryOr<T, F = T>(action: () => T, fallback: F): T | F {
   try {

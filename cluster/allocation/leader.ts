@@ -1,4 +1,4 @@
-import { messageOf, NetError } from "../../lib/error.ts";
+import { messageOf, NetError, wrapError } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { adopt } from "./adopt.ts";
 import { buildAssignment } from "./assignment.ts";
@@ -200,7 +200,7 @@ export class OverlayLeader {
     try {
       if (draft.changes.length > 0) await this.#store(draft.changes);
     } catch (error) {
-      this.#end(asNetError(error));
+      this.#end(wrapError(error, "unavailable", "store allocations"));
       for (const { failed } of accepted) failed(this.#endReason);
       return;
     }
@@ -327,9 +327,4 @@ function queueFullError(): NetError {
     said: `${MAX_QUEUE} requests are waiting for the store`,
     remedy: "check why the store is slow; the request is retried automatically",
   });
-}
-
-function asNetError(error: unknown): NetError {
-  if (error instanceof NetError) return error;
-  return new NetError("unavailable", { tried: "store allocations", said: messageOf(error), cause: error });
 }

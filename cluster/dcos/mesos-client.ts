@@ -1,6 +1,6 @@
 import { type Caller, callMesos, readHttpError, sendRequest } from "../../facts/sources/mesos-http.ts";
 import { createRedirectLeaderFinder } from "../../facts/sources/mesos-leader.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { messageOf, NetError, wrapError } from "../../lib/error.ts";
 import type { HttpResponse } from "../../lib/http.ts";
 import { readWhole } from "../../lib/stream.ts";
 import { listMesosMasterUrls } from "../mesos-sources.ts";
@@ -56,8 +56,7 @@ export class MesosLeaderClient {
       if (body === undefined) throw new Error(`the response is larger than ${MAX_BODY_BYTES >> 20} MiB`);
       return body;
     } catch (cause) {
-      if (cause instanceof NetError) throw cause;
-      throw new NetError("unavailable", { tried: `read ${url}`, said: messageOf(cause), cause });
+      throw wrapError(cause, "unavailable", `read ${url}`);
     } finally {
       cancel();
       abort.abort();

@@ -1,4 +1,4 @@
-import { messageOf, NetError } from "../../lib/error.ts";
+import { wrapError } from "../../lib/error.ts";
 import { asList, readMember } from "../../lib/lenient-json.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import {
@@ -146,7 +146,7 @@ export class MesosAgentSource implements PolledSource {
       backoff: { first: pollMs, max: pollMs },
       onFailure: (error) => {
         this.#isCurrent = false;
-        this.#problems.note("poll", toNetError(error));
+        this.#problems.note("poll", wrapError(error, "internal", "poll the Mesos agent"));
       },
     });
   }
@@ -251,9 +251,4 @@ export class MesosAgentSource implements PolledSource {
       this.#sink.replace(this.#cluster.published());
     }
   }
-}
-
-function toNetError(error: unknown): NetError {
-  if (error instanceof NetError) return error;
-  return new NetError("internal", { tried: "poll the Mesos agent", said: messageOf(error), cause: error });
 }

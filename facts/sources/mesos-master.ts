@@ -1,6 +1,6 @@
 import { backoffMs } from "../../lib/backoff.ts";
 import type { Cancel } from "../../lib/clock.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
+import { wrapError } from "../../lib/error.ts";
 import type { JsonObject } from "../../lib/lenient-json.ts";
 import { sleep } from "../../lib/poll.ts";
 import { runSliced, TIME_SLICE_MS } from "../../lib/time-slice.ts";
@@ -235,15 +235,7 @@ export class MesosMasterSource implements Source {
 
   #handleFailure(error: unknown): void {
     this.#failures += 1;
-    const netError =
-      error instanceof NetError
-        ? error
-        : new NetError("internal", {
-            tried: "subscribe to the Mesos master's events",
-            said: messageOf(error),
-            cause: error,
-          });
-    this.#problems.note("subscribe", netError);
+    this.#problems.note("subscribe", wrapError(error, "internal", "subscribe to the Mesos master's events"));
   }
 
   #handleLeaderChange(): void {

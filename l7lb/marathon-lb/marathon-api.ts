@@ -1,4 +1,4 @@
-import { messageOf, NetError } from "../../lib/error.ts";
+import { NetError, wrapError } from "../../lib/error.ts";
 import type { HttpResponse } from "../../lib/http.ts";
 import { parseLargeJson } from "../../lib/large-json.ts";
 import { readMember } from "../../lib/lenient-json.ts";
@@ -47,8 +47,7 @@ export class MarathonApi {
       try {
         return await parseBody(await this.#request(base, path, "application/json", signal), url);
       } catch (error) {
-        if (error instanceof NetError) throw error;
-        throw new NetError("unavailable", { tried: `GET ${url}`, said: messageOf(error), cause: error });
+        throw wrapError(error, "unavailable", `GET ${url}`);
       }
     }, stop);
   }
