@@ -1,25 +1,15 @@
-import type { NodeBody, NodeProblem, OverlayRequest, StatusBody } from "../facts/fact.ts";
-import type { NodeDcos, NodeKeys, NodeL7 } from "../facts/kinds/node.ts";
+import type { NodeBody, NodeProblem, StatusBody } from "../facts/fact.ts";
+import type { NodeDcos, NodeKeys } from "../facts/kinds/node.ts";
 import type { ContainerCounter } from "./containers.ts";
 import type { NodeFacts } from "./node-facts.ts";
 import type { NodeFields, PassOutcome } from "./source.ts";
 import type { TaskAuthority } from "./task-sources.ts";
 
 /** The descriptive fields of a node fact. */
-export interface NodeInfo {
-  readonly name: string;
-  readonly role: NodeBody["role"];
-  /** Canonical addresses in order of preference. */
-  readonly addresses: readonly string[];
-  readonly wish: OverlayRequest;
-  readonly allocated?: boolean;
-  readonly versions: Readonly<Record<string, string>>;
-  readonly bootId?: string;
-  readonly keys?: NodeKeys;
-  readonly features?: readonly string[];
-  readonly l7?: NodeL7;
-  readonly dcos?: NodeDcos;
-}
+export type NodeInfo = Pick<
+  NodeBody,
+  "name" | "role" | "addresses" | "wish" | "allocated" | "versions" | "bootId" | "keys" | "features" | "l7" | "dcos"
+>;
 
 /** Publishes this node's node fact and the local status of each overlay. */
 export class OwnFacts {

@@ -16,7 +16,7 @@ import { OwnFacts } from "./own-facts.ts";
 import { OwnSubnets } from "./own-subnets.ts";
 import { PoolDocuments } from "./pool-documents.ts";
 import { discardPreviousBootTasks } from "./previous-boot.ts";
-import { RpcDispatcher } from "./rpc/dispatcher.ts";
+import { RpcDispatcher, rejectRemoteCall } from "./rpc/dispatcher.ts";
 import type { Rpc } from "./rpc/rpc.ts";
 import type { StaticSettings } from "./settings.ts";
 import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
@@ -49,15 +49,7 @@ export class StaticCluster implements ClusterSource {
   readonly definition: ClusterDefinition;
   readonly drains: Drains;
   readonly pools: PoolDocuments;
-  readonly legacyRpc = {
-    async call(node: string): Promise<never> {
-      throw new NetError("unsupported", {
-        tried: `query node ${node}`,
-        said: "a static cluster does not support peer RPC",
-      });
-    },
-    listen(): void {},
-  };
+  readonly legacyRpc = { call: rejectRemoteCall, listen(): void {} };
   readonly isSettled = true;
   readonly #options: StaticClusterOptions;
   readonly #file: NodesFile;

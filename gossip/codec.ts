@@ -255,12 +255,12 @@ function getBody(input: Reader, type: Message["type"]): Message {
     case "digest":
       return {
         type,
-        cover: getList(input, getCoverage),
-        entries: getList(input, getDigestEntry),
+        cover: input.list(WIRE.list, getCoverage),
+        entries: input.list(WIRE.list, getDigestEntry),
         reply: getBoolean(input),
       };
     case "request":
-      return { type, wants: getList(input, getPosition) };
+      return { type, wants: input.list(WIRE.list, getPosition) };
     case "end":
       return { type, more: getBoolean(input) };
     case "claim":
@@ -362,13 +362,6 @@ function getCoverage(input: Reader): Coverage {
 function getDigestEntry(input: Reader): DigestEntry {
   const record = getRecord(input);
   return { record, absentSeconds: input.varint(), generation: input.varint(), version: input.varint() };
-}
-
-function getList<T>(input: Reader, get: (input: Reader) => T): T[] {
-  const count = input.count(WIRE.list);
-  const list: T[] = [];
-  while (list.length < count) list.push(get(input));
-  return list;
 }
 
 function getName(input: Reader): string {

@@ -131,8 +131,8 @@ function* encodeChunks({ savedAt, generation, members, logs }: NodeState): Gener
 function getState(input: Reader, hasMembers: boolean): NodeState {
   const savedAt = input.varint();
   const generation = input.varint();
-  const members = hasMembers ? getList(input, getMember) : [];
-  return { savedAt, generation, members, logs: getList(input, getLog) };
+  const members = hasMembers ? input.list(MAX_COUNT, getMember) : [];
+  return { savedAt, generation, members, logs: input.list(MAX_COUNT, getLog) };
 }
 
 function getMember(input: Reader): MemberRecord {
@@ -146,7 +146,7 @@ function getLog(input: Reader): SavedLog {
   const generation = input.varint();
   const version = input.varint();
   let last = 0;
-  const entries = getList(input, (): LogEntry => {
+  const entries = input.list(MAX_COUNT, (): LogEntry => {
     const key = input.text(WIRE.key);
     const at = input.varint();
     if (key === "" || at <= last || at > version) throw input.refusal("a fact is malformed");
@@ -154,13 +154,6 @@ function getLog(input: Reader): SavedLog {
     return { key, version: at, value: input.bytes(WIRE.value) };
   });
   return { owner, generation, version, entries };
-}
-
-function getList<T>(input: Reader, get: (input: Reader) => T): T[] {
-  const count = input.count(MAX_COUNT);
-  const list: T[] = [];
-  while (list.length < count) list.push(get(input));
-  return list;
 }
 
 function corruptSnapshotError(path: string, reason: string): NetError {

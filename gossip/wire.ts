@@ -166,6 +166,14 @@ export class Reader {
     return count;
   }
 
+  /** Reads a list of at most `limit` items. */
+  list<T>(limit: number, get: (input: Reader) => T): T[] {
+    const count = this.count(limit);
+    const list: T[] = [];
+    while (list.length < count) list.push(get(this));
+    return list;
+  }
+
   /** Reads and copies a length-prefixed array of at most `limit` bytes. */
   bytes(limit: number): Uint8Array {
     const length = this.count(limit);

@@ -14,7 +14,6 @@ const EMPTY = new Uint8Array();
 
 export const CONNTRACK_STATUS = {
   seenReply: 0x2,
-  sourceNat: 0x10,
   destinationNat: 0x20,
   sequenceAdjustment: 0x40,
   fixedTimeout: 0x400,

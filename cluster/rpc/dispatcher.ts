@@ -47,7 +47,7 @@ export class RpcDispatcher implements Rpc {
   }
 }
 
-async function rejectRemoteCall(node: string): Promise<never> {
+export async function rejectRemoteCall(node: string): Promise<never> {
   throw new NetError("unsupported", {
     tried: `query node ${node}`,
     said: "a static cluster does not support peer RPC",

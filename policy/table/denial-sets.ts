@@ -11,20 +11,6 @@ export const DENIAL_TIMEOUT_MS = 3_600_000;
 
 export type DenialOutcome = "refused" | "audited";
 
-/** The packets that this node refused, or that an audit policy would have refused. */
-export interface DenialCount {
-  readonly outcome: DenialOutcome;
-  readonly direction: Direction;
-  readonly client: string;
-  /** The server after translation. For a host port of another node, this is the node's address. */
-  readonly server: string;
-  /** The IP protocol number. */
-  readonly protocol: number;
-  /** 0 for a protocol without ports. */
-  readonly port: number;
-  readonly packets: number;
-}
-
 export function defineDenialSets(outcome: DenialOutcome, direction: Direction): FamilySets {
   return defineSets(`${outcome}_${direction}`, "dynamic", "ADDRESS . ADDRESS . inet_proto . inet_service");
 }

@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { evaluate } from "../../policy/evaluate.ts";
 import { DIRECTIONS, type Endpoint, type Policy, type Workload } from "../../policy/model.ts";
-import type { DenialCount } from "../../policy/table/denial-sets.ts";
 import { PROTOCOL_NUMBER } from "../../policy/table/keys.ts";
+import type { DenialCount } from "../support/denial-sets.ts";
 import { byLevel } from "../support/level.ts";
 import type { NamespaceLab } from "../support/namespace-lab.ts";
 import { needsRoot } from "../support/needs-root.ts";

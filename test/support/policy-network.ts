@@ -3,9 +3,9 @@ import { describeTopology, detectIpvs, type Topology } from "../../policy/agent/
 import { type AppliedChange, PolicyTable } from "../../policy/apply.ts";
 import { parsePolicy } from "../../policy/document.ts";
 import type { Policy, Workload } from "../../policy/model.ts";
-import { DENIAL_SETS, type DenialCount, defineDenialSets } from "../../policy/table/denial-sets.ts";
+import { DENIAL_SETS, defineDenialSets } from "../../policy/table/denial-sets.ts";
 import { getCluster, type Restrictions } from "./closed-network.ts";
-import { readDenialSet } from "./denial-sets.ts";
+import { type DenialCount, readDenialSet } from "./denial-sets.ts";
 import { LabState } from "./lab-state.ts";
 import { NamespaceLab } from "./namespace-lab.ts";
 import type { Container } from "./overlay-network.ts";
