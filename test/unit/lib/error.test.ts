@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { hasErrno, messageOf, NetError } from "../../../lib/error.ts";
+import { catchNetError, hasErrno, ignoreErrno, messageOf, NetError, wrapError } from "../../../lib/error.ts";
 
 describe("NetError", () => {
   it("includes the operation, cause and remedy in its message", () => {
@@ -28,5 +28,36 @@ describe("NetError", () => {
     expect(messageOf(new NetError("io", { tried: "read" }))).to.equal("cannot read");
     expect(messageOf("plain text")).to.equal("plain text");
     expect(messageOf(undefined)).to.equal("undefined");
+  });
+});
+
+describe("the error filters", () => {
+  const missing = new NetError("not-found", { tried: "read", errno: "ENOENT" });
+  const bug = new TypeError("bug");
+  const throwing = (error: Error) => () => {
+    throw error;
+  };
+
+  it("ignore only the listed errno names", () => {
+    expect([ignoreErrno(["ENOENT"], () => 1), ignoreErrno(["ENODEV", "ENOENT"], throwing(missing))]).to.deep.equal([
+      1,
+      undefined,
+    ]);
+    expect(() => ignoreErrno(["ENODEV"], throwing(missing))).to.throw(missing);
+    expect(() => ignoreErrno(["ENOENT"], throwing(bug))).to.throw(bug);
+  });
+
+  it("catch only a NetError", () => {
+    expect(catchNetError(throwing(missing))).to.equal(missing);
+    expect(() => catchNetError(throwing(bug))).to.throw(bug);
+  });
+
+  it("wrap only other errors", () => {
+    expect(wrapError(missing, "internal", "poll")).to.equal(missing);
+    expect(wrapError(bug, "internal", "poll")).to.include({
+      code: "internal",
+      message: "cannot poll: bug",
+      cause: bug,
+    });
   });
 });
