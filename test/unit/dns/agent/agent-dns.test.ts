@@ -158,8 +158,12 @@ describe("the DNS server of a DC/OS master", () => {
     const setLiveness = (owner: string, liveness: "alive" | "unreachable") =>
       view.apply([{ type: "owner", owner, liveness }]);
     dns.reconfigure(settings, []);
-    for (const number of [2, 3])
-      view.apply([{ type: "put", fact: nodeFact(`m${number}`, { role: "master", addresses: [`127.0.1.${number}`] }) }]);
+    for (const number of [2, 3]) {
+      const fact = nodeFact(`m${number}`);
+      view.apply([
+        { type: "put", fact: { ...fact, body: { ...fact.body, role: "master", addresses: [`127.0.1.${number}`] } } },
+      ]);
+    }
     await expectUpstreams("127.0.1.2", "127.0.1.3");
     setLiveness("m2", "unreachable");
     await expectUpstreams("127.0.1.3");
