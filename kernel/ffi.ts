@@ -7,7 +7,7 @@ export type Argument = number | Uint8Array | null;
 
 /**
  * System call numbers for [x86-64 (asm/unistd_64.h), arm64 (asm-generic/unistd.h)]. Each call must exist on both
- * architectures, which rules out `open`, `unlink` and `poll`. All but `bpf` exist in Linux 3.10.
+ * architectures, which rules out `open`, `unlink` and `poll`. All but `bpf` and `membarrier` exist in Linux 3.10.
  */
 const SYSCALL_NUMBERS = {
   read: [0, 63],
@@ -16,8 +16,6 @@ const SYSCALL_NUMBERS = {
   rt_sigprocmask: [14, 135],
   ioctl: [16, 29],
   ftruncate: [77, 46],
-  pread64: [17, 67],
-  pwrite64: [18, 68],
   socket: [41, 198],
   sendto: [44, 206],
   recvfrom: [45, 207],
@@ -32,7 +30,6 @@ const SYSCALL_NUMBERS = {
   getsockopt: [55, 209],
   fcntl: [72, 25],
   flock: [73, 32],
-  fchmod: [91, 52],
   umount2: [166, 39],
   exit_group: [231, 94],
   mount: [165, 40],
@@ -53,6 +50,7 @@ const SYSCALL_NUMBERS = {
   prlimit64: [302, 261],
   setns: [308, 268],
   bpf: [321, 280],
+  membarrier: [324, 283],
 } as const;
 
 export type SystemCall = keyof typeof SYSCALL_NUMBERS;

@@ -1,6 +1,7 @@
 import { backoffMs } from "../../lib/backoff.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
+import { sleep } from "../../lib/poll.ts";
 import { type LeaderOptions, OverlayLeader } from "./leader.ts";
 import type { OverlayNetwork } from "./network.ts";
 import type { LeaderStore } from "./store.ts";
@@ -22,33 +23,12 @@ export interface CampaignOptions extends Omit<LeaderOptions, "term" | "network">
   readonly random: () => number;
 }
 
-/** This process's ongoing participation in leader election. */
-export interface Campaign {
-  /** Returns the local leader, or undefined if another process leads or the store is unavailable. */
-  leader(): OverlayLeader | undefined;
-  /** Returns the error from the last attempt to lead, if any. */
-  problem(): string | undefined;
-  /**
-   * Registers a new or changed node. Does nothing unless this process is the leader. No registration is lost, because
-   * each term starts by registering all nodes.
-   */
-  observe(node: NodeRequest): void;
-  /** Applies the desired configuration on the leader. A rejection is reported in `networkProblem` and retried. */
-  reconfigure(): Promise<void>;
-  /** Resigns or leaves the election. */
-  stop(): Promise<void>;
-}
-
 /** Retry interval for a rejected configuration, which can become valid as containers exit and nodes report. */
 const NETWORK_RETRY_MS = 5000;
 const BACKOFF_MS = { first: 500, max: 15_000 } as const;
 
-/** Runs for leader until stopped, backing off after consecutive failures. */
-export function startCampaign(options: CampaignOptions): Campaign {
-  return new Runner(options);
-}
-
-class Runner implements Campaign {
+/** This process's participation in leader election. Runs for leader until stopped, backing off after failures. */
+export class Campaign {
   readonly #options: CampaignOptions;
   readonly #abort = new AbortController();
   readonly #finished: Promise<void>;
@@ -60,20 +40,27 @@ class Runner implements Campaign {
     this.#finished = this.#run();
   }
 
+  /** Returns the local leader, or undefined if another process leads or the store is unavailable. */
   leader(): OverlayLeader | undefined {
     return this.#leader;
   }
 
+  /** Returns the error from the last attempt to lead, if any. */
   problem(): string | undefined {
     return this.#problem;
   }
 
+  /**
+   * Registers a new or changed node. Does nothing unless this process is the leader. No registration is lost, because
+   * each term starts by registering all nodes.
+   */
   observe(node: NodeRequest): void {
     this.#leader?.register(node).catch((error: unknown) => {
       this.#options.log.warn("node not registered", { node: node.id, problem: messageOf(error) });
     });
   }
 
+  /** Applies the desired configuration on the leader. A rejection is reported in `networkProblem` and retried. */
   async reconfigure(): Promise<void> {
     const leader = this.#leader;
     if (leader === undefined) return;
@@ -86,12 +73,14 @@ class Runner implements Campaign {
     });
   }
 
+  /** Resigns or leaves the election. */
   async stop(): Promise<void> {
     this.#abort.abort();
     await this.#finished;
   }
 
   async #run(): Promise<void> {
+    const { clock, random } = this.#options;
     const { signal } = this.#abort;
     for (let failures = 0; !signal.aborted; ) {
       try {
@@ -103,7 +92,7 @@ class Runner implements Campaign {
         if (!signal.aborted) this.#handleFailure(error);
       }
       this.#options.onChange?.();
-      if (!signal.aborted) await this.#pause(failures);
+      if (!signal.aborted) await sleep(clock, backoffMs(BACKOFF_MS, failures, random), signal);
     }
   }
 
@@ -148,17 +137,5 @@ class Runner implements Campaign {
   #handleFailure(error: unknown): void {
     this.#problem = messageOf(error);
     this.#options.log.error("can't lead the overlay", { problem: this.#problem });
-  }
-
-  #pause(failures: number): Promise<void> {
-    const { clock, random } = this.#options;
-    const { promise, resolve } = Promise.withResolvers<void>();
-    const cancel = clock.schedule(backoffMs(BACKOFF_MS, failures, random), resolve);
-    const stop = () => {
-      cancel();
-      resolve();
-    };
-    this.#abort.signal.addEventListener("abort", stop, { once: true });
-    return promise.finally(() => this.#abort.signal.removeEventListener("abort", stop));
   }
 }

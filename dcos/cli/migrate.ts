@@ -7,7 +7,7 @@ import { withoutPassword } from "../../agent/config/settings-status.ts";
 import type { App } from "../../agent/feature.ts";
 import { executable, requireRoot } from "../../agent/host/self.ts";
 import { type AgentStatus, readStatus } from "../../agent/status/status-file.ts";
-import { NetError } from "../../lib/error.ts";
+import { NetError, tryOr } from "../../lib/error.ts";
 import { clearRefreshFailure, recordRefresh } from "../host/refresh-failure.ts";
 import type { UndoContext } from "../migrate/step.ts";
 import type { MigrationHost, Survey } from "../migrate/survey.ts";
@@ -21,8 +21,8 @@ interface Options {
 
 const DCOS_PLUGINS = "/opt/mesosphere/active/cni";
 const LOCK_FILE = "/run/dcos-net-migrate.lock";
-/** Long enough for a killed command to release the lock. */
-const LOCK_WAIT_MS = 200;
+/** Long enough for a killed command to release the lock, and for the refresh in a unit that it has restarted. */
+const LOCK_WAIT_MS = { command: 5000, refresh: 200 } as const;
 
 export function addMigrate(program: Command, app: App): void {
   const migrate = program
@@ -122,18 +122,14 @@ async function undo(app: App, options: Options): Promise<void> {
 }
 
 function readMembers({ files }: App, runDir: string): AgentStatus["cluster"] {
-  try {
-    return readStatus(files, runDir)?.cluster;
-  } catch {
-    // A damaged status file must not prevent a rollback.
-    return undefined;
-  }
+  // A damaged status file must not prevent a rollback.
+  return tryOr(() => readStatus(files, runDir)?.cluster, undefined);
 }
 
 async function refresh(app: App, print: (text: string) => void): Promise<void> {
   const tried = "refresh the migration";
   requireRoot(tried);
-  using lock = tryLockHost(app);
+  using lock = tryLockHost(app, LOCK_WAIT_MS.refresh);
   if (lock === undefined) {
     // This is normal, because `apply` restarts the unit that runs this command.
     print("nothing was refreshed, because another `dcos-net migrate` command is running");
@@ -166,15 +162,15 @@ async function requireMigration(app: App, host: MigrationHost, tried: string): P
 
 /** Keeps other `migrate` commands from changing the host. */
 function lockHost(app: App, tried: string): Disposable {
-  const lock = tryLockHost(app);
+  const lock = tryLockHost(app, LOCK_WAIT_MS.command);
   if (lock !== undefined) return lock;
   const said = "another `dcos-net migrate` command is running";
   throw new NetError("busy", { tried, said, remedy: "wait until it has finished, then rerun this command" });
 }
 
-function tryLockHost({ files }: App): Disposable | undefined {
+function tryLockHost({ files }: App, waitMs: number): Disposable | undefined {
   try {
-    const lock = files.lock(LOCK_FILE, LOCK_WAIT_MS);
+    const lock = files.lock(LOCK_FILE, waitMs);
     return { [Symbol.dispose]: () => lock.release() };
   } catch (error) {
     if (error instanceof NetError && error.code === "busy") return undefined;
