@@ -107,7 +107,7 @@ export class HostProbes {
     const read = (probes: ConfirmedProbes): Evidence =>
       probes.isProbed(node) ? (probes.answers(node, isDoubted) ?? "pending") : "none";
     const before = this.#states.get(node) ?? (isCurrent ? "serving" : "silent");
-    const state = decideState(peer, before, isCurrent, read(this.tunnel), read(this.#underlay));
+    const state = decideState(peer, before, { isCurrent, isDoubted }, read(this.tunnel), read(this.#underlay));
     this.#states.set(node, state);
     if (peer.status === "removed" || (isCurrent && (state ?? "serving") === "serving")) this.#watched.delete(node);
     else this.#watched.add(node);
@@ -117,7 +117,7 @@ export class HostProbes {
 function decideState(
   { status }: PeerHost,
   before: HostState,
-  isCurrent: boolean,
+  { isCurrent, isDoubted }: Readonly<Record<"isCurrent" | "isDoubted", boolean>>,
   tunnel: Evidence,
   underlay: Evidence,
 ): HostState | undefined {
@@ -126,7 +126,8 @@ function decideState(
   // An agent that returns after a reboot restores the tunnel before its new facts replace the old tasks.
   if (tunnel === "pending" || (status === "alive" && !isCurrent && before !== "serving")) return before;
   if (tunnel === true) return "serving";
-  if (underlay === false) return "silent";
+  // A host can reboot before gossip has given up on its agent.
+  if (underlay === false || (before === "silent" && isCurrent && isDoubted)) return "silent";
   if (tunnel === false) return underlay === true || (isCurrent && before !== "silent") ? "host-only" : "silent";
   if (underlay === "pending") return before;
   // Without a tunnel, an outage cannot be told from a reboot. The tasks must then answer themselves.

@@ -234,6 +234,7 @@ describeLab("the tasks of another host", function () {
     await lab.signal(2, "SIGKILL");
     await drop("iifname n2");
     await retry(expectLocal);
+    await awaitState("unreachable silent");
     const reject = `tcp dport ${HOST_PORT} reject with tcp reset`;
     const closePort = `table ip closed { chain in { type filter hook input priority 0; ${reject}; }; }`;
     await lab.shell(2, `ip link del vtep1024; ip link del dcos-wg || true; nft '${closePort}'`);

@@ -114,6 +114,16 @@ for (const [title, { hasOverlay, filter }] of Object.entries(NETWORKS)) {
       expect(await cluster.watch(30_000)).to.deep.equal([`${all},worker`]);
       expect(cluster.view.snapshot().nodes.get("n2")?.host).to.equal("host-only");
     });
+
+    it("do not come back after a reboot that is faster than gossip", async () => {
+      const cluster = await startFiltered();
+      cluster.suspects = ["n2"];
+      await reboot(cluster);
+      expect(await cluster.watch(5000)).to.deep.equal([all]);
+      cluster.suspects = [];
+      cluster.judge("n2", "unreachable");
+      expect(await cluster.watch(30_000)).to.deep.equal([all]);
+    });
   });
 }
 
