@@ -231,8 +231,9 @@ describeLab("the tasks of another host", function () {
   it("do not come back after a reboot without the agent", async () => {
     await retry(() => lab.run(1, "encryption set off"));
     await retry(expectBoth);
+    // The host must receive no probes, because it would repeat its answers after the simulated reboot.
+    await drop("iifname n2", "oifname n2");
     await lab.signal(2, "SIGKILL");
-    await drop("iifname n2");
     await retry(expectLocal);
     await awaitState("unreachable silent");
     const reject = `tcp dport ${HOST_PORT} reject with tcp reset`;
