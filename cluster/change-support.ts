@@ -1,13 +1,17 @@
 import type { Snapshot } from "../facts/view.ts";
 import { NetError } from "../lib/error.ts";
+import { formatList } from "../lib/log.ts";
 import { requireSupport, supportsDefinition } from "./definition/support.ts";
 import type { RpcMethod } from "./rpc/rpc.ts";
 import type { ClusterSource } from "./source.ts";
 
+/** Limits the sockets of one check. Further absent nodes count as running. */
+const MAX_PROBED_HOSTS = 64;
+
 /** The parts of a cluster source that the commands for settings and networks use. */
 export type ChangeSource = Pick<
   ClusterSource,
-  "self" | "definition" | "rpc" | "isSettled" | "master" | "members" | "trust" | "dcos"
+  "self" | "definition" | "rpc" | "isSettled" | "master" | "members" | "current" | "probeTunnel" | "trust" | "dcos"
 > & {
   readonly facts: { readonly view: { snapshot(): Snapshot } };
 };
@@ -49,6 +53,35 @@ export function noLeaderError(tried: string): NetError {
 
 export function nodeName({ facts }: ChangeSource, id: string): string {
   return facts.view.snapshot().nodes.get(id)?.fact.body.name ?? id;
+}
+
+/** Lists the nodes without a live agent, including those that keep their subnets after gossip has discarded them. */
+export function listAbsentNodes(source: ChangeSource): string[] {
+  const statuses = new Map(Array.from(source.members(), ({ id, status }) => [id, status]));
+  const ids = new Set([...statuses.keys(), ...(source.current()?.cluster.nodes.map(({ name }) => name) ?? [])]);
+  return [...ids].filter((id) => statuses.get(id) !== "alive");
+}
+
+/**
+ * Call before a change that breaks the tunnel to every node that has not applied it. Throws a NetError `unavailable` if
+ * an affected node cannot receive the change but still carries traffic. A host that is down loses nothing, because its
+ * agent receives the change when it boots.
+ */
+export async function requireNoUnattendedHosts(
+  source: ChangeSource,
+  tried: string,
+  remedy: string,
+  isAffected: (id: string) => boolean = () => true,
+): Promise<void> {
+  const absent = listAbsentNodes(source).filter(isAffected);
+  const areUp = await Promise.all(
+    // A probe that could not be sent is no evidence that the host is down.
+    absent.map((id, index) => index >= MAX_PROBED_HOSTS || source.probeTunnel?.(id).catch(() => true)),
+  );
+  const names = absent.filter((_, index) => areUp[index]).map((id) => nodeName(source, id));
+  if (names.length === 0) return;
+  const said = `these hosts are up without a reachable agent, and their containers would be disconnected until it returns: ${formatList(names.sort())}`;
+  throw new NetError("unavailable", { tried, said, remedy });
 }
 
 /** Calls a method on every live node that supports it. Returns the responses by node ID, without the failed calls. */

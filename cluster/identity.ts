@@ -5,16 +5,14 @@ import { replaceDurably } from "../lib/durable.ts";
 import type { Files } from "../lib/files.ts";
 import { loadOrCreateNodeId, readNodeId } from "./allocation/node-id.ts";
 import { nodeIdPath } from "./state-paths.ts";
+import { findStoppedOriginal, type OriginalSearchOptions } from "./stopped-original.ts";
+import { archiveFileStore } from "./store.ts";
 
 const MAX_NAME = 60;
 
-export interface IdentityOptions extends Omit<TransportOptions, "node"> {
-  readonly files: Files;
-  readonly stateDir: string;
+export interface IdentityOptions extends Omit<TransportOptions, "node" | "keys" | "clock">, OriginalSearchOptions {
   /** The hostname. */
   readonly name: string;
-  /** This node's advertised `address:port`. */
-  readonly endpoint: string;
   readonly seeds: readonly string[];
   /** State saved by the previous run. */
   readonly state: NodeState | undefined;
@@ -24,8 +22,9 @@ export interface IdentityOptions extends Omit<TransportOptions, "node"> {
  * Returns the node ID from the state directory, generating an ID if none is stored. A new ID starts with the hostname
  * so that operators can recognize it: `web01-3f9a2b7c44d1`.
  * A cloned machine inherits the original's ID. If this node's address has changed since the previous run, the node
- * therefore searches for a running node with the same ID. If a duplicate exists, this node generates a new ID. Rejects
- * with the errors of {@link loadOrCreateNodeId} and {@link startTransport}.
+ * therefore searches for another host with the same ID: first for its agent, and then for its kernel. If a duplicate
+ * exists, this node generates a new ID. Rejects with the errors of {@link loadOrCreateNodeId} and
+ * {@link startTransport}.
  */
 export async function resolveNodeId(options: IdentityOptions): Promise<string> {
   const { files, stateDir, log } = options;
@@ -33,6 +32,8 @@ export async function resolveNodeId(options: IdentityOptions): Promise<string> {
   const duplicateAddress = id === undefined ? undefined : await findDuplicate(id, options);
   if (duplicateAddress === undefined) return loadOrCreateNodeId(files, nodeIdPath(stateDir), () => generateId(options));
   const newId = generateId(options);
+  // A master with a copy of the allocation store would take the place of a stopped original.
+  archiveFileStore(files, stateDir);
   await replaceDurably(files, nodeIdPath(stateDir), `${newId}\n`, 0o644);
   log.warn("this machine is a copy of another node, and has an id of its own now", {
     id: newId,
@@ -51,7 +52,8 @@ async function findDuplicate(id: string, options: IdentityOptions): Promise<stri
   const { endpoint: address, seeds, state, clock } = options;
   const members = state?.members ?? [];
   const previousAddress = members.find(({ name }) => name === id)?.address;
-  const peers = [...seeds, ...members.flatMap((member) => (member.name === id ? [] : member.address))];
+  const others = members.filter(({ name }) => name !== id);
+  const peers = [...seeds, ...others.map((member) => member.address)];
   if (previousAddress === address || (previousAddress === undefined && peers.length === 0)) return undefined;
   const { promise, resolve: onEnd } = Promise.withResolvers<string | undefined>();
   const search = new DuplicateSearch({
@@ -62,12 +64,11 @@ async function findDuplicate(id: string, options: IdentityOptions): Promise<stri
     clock,
     onEnd,
   });
-  const transport = await startTransport({ ...options, node: search });
-  try {
-    return await promise;
-  } finally {
-    transport.stop(false);
-  }
+  const transport = await startTransport({ ...options, keys: options.keyring.keys(), node: search });
+  const running = await promise;
+  transport.stop(false);
+  // The saved members may not respond to gossip, because the copy can be older than the last secret rotation.
+  return running ?? findStoppedOriginal(id, [...search.responders.values(), ...others], options);
 }
 
 function generateId({ name, randomBytes }: Pick<IdentityOptions, "name" | "randomBytes">): string {

@@ -131,6 +131,8 @@ export interface ClusterSource {
   summary(): ClusterSummary | undefined;
   /** Returns the known gossip members, including this node. A static cluster returns only this node. */
   members(): Iterable<KnownMember>;
+  /** Returns a node's tunnel address if its kernel answers there. Absent in a static cluster. */
+  probeTunnel?(id: string): Promise<string | undefined>;
   /** Returns the status of each task source. */
   taskSources(): readonly SourceReport[];
   /** Undefined for a static cluster. */

@@ -1,4 +1,5 @@
 import { NetError } from "../lib/error.ts";
+import type { Files } from "../lib/files.ts";
 import type { Services } from "../lib/services.ts";
 import { createFileStore } from "./allocation/file-store.ts";
 import type { LeaderStore } from "./allocation/store.ts";
@@ -37,4 +38,15 @@ export function openUncheckedStore(options: UncheckedStoreOptions): LeaderStore 
 
 export function storePath(stateDir: string): string {
   return `${stateDir}/overlay.store`;
+}
+
+/** This file exists from an offline restore until the agent has checked that the cluster has a master. */
+export function restoreMarkerPath(stateDir: string): string {
+  return `${stateDir}/restored`;
+}
+
+/** Renames the file store, so that this node cannot later lead from its outdated content. */
+export function archiveFileStore(files: Files, stateDir: string): void {
+  const path = storePath(stateDir);
+  if (files.stat(path) !== undefined) files.rename(path, `${path}.unused`);
 }

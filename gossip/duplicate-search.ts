@@ -42,6 +42,8 @@ const PARTS = 65_536;
  * original node is unaffected. Every release supports these messages.
  */
 export class DuplicateSearch {
+  /** The peers that have responded, by name. */
+  readonly responders = new Map<string, MemberRecord>();
   readonly #options: DuplicateSearchOptions;
   readonly #self: MemberRecord;
   /** Addresses of possible duplicates. */
@@ -81,6 +83,7 @@ export class DuplicateSearch {
   receive(_via: Via, _from: string, { sender, messages }: Packet): Outgoing[] {
     if (this.#isOver || sender.address === this.#self.address) return [];
     if (sender.name === this.#self.name) this.#end(sender.address);
+    else this.responders.set(sender.name, sender);
     for (const message of messages) {
       if (message.type === "member") this.#learn(message.record);
       if (message.type === "digest") for (const { record } of message.entries) this.#learn(record);

@@ -3,6 +3,7 @@ import {
   nodeName,
   queryLiveNodes,
   requireLeader,
+  requireNoUnattendedHosts,
   requireSynced,
 } from "../../cluster/change-support.ts";
 import { settingKind } from "../../cluster/definition/kinds/setting.ts";
@@ -49,6 +50,8 @@ export async function changeSetting(context: ChangeContext, request: SettingRequ
     throw new NetError("conflict", { tried, said: reason, remedy: "choose another value, or pass --force" });
   }
   if (!force) requireAllChecked(source, new Set(checks.map(([id]) => id)), tried);
+  if (!force && check.breaksTunnel && readStored() !== value)
+    await requireNoUnattendedHosts(source, tried, "start these agents, or pass --force");
   const before = readStored();
   let reached = new Set(checks.map(([id]) => id));
   if (!dryRun) {

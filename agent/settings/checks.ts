@@ -12,6 +12,8 @@ export type HostContext = Pick<FeatureContext, "settings" | "kernel" | "files" |
 export interface SettingCheck {
   /** Set if the leader publishes the value in the assignments, which older nodes also follow. */
   readonly needsLeader?: true;
+  /** Set if two nodes with different values cannot reach each other. */
+  readonly breaksTunnel?: true;
   /** Throws if the value is unusable on any host. */
   validate?(source: ChangeSource, next: Config, tried: string): void;
   /** Lists the consequences that require `--force`. */

@@ -23,7 +23,7 @@ function withChangeOptions(command: Command): Command {
   return withApi(command)
     .argument("<key>", listClusterKeys(SCHEMA).join(", "), parseKey)
     .option("--dry-run", "check the value on all nodes without applying it")
-    .option("--force", "apply the value even if a node reports a conflict or fails to check the value");
+    .option("--force", "apply the value even if a node reports a conflict, cannot check it or would be disconnected");
 }
 
 async function change(app: App, request: object, options: WriteOptions): Promise<void> {

@@ -1,4 +1,5 @@
 import { FactView, type Snapshot } from "../../facts/view.ts";
+import { replaceDurably } from "../../lib/durable.ts";
 import { asNetError, NetError } from "../../lib/error.ts";
 import type { Files } from "../../lib/files.ts";
 import { formatList } from "../../lib/log.ts";
@@ -10,7 +11,7 @@ import { activeNetwork } from "../masters/records.ts";
 import { loadSavedView, missingStateError } from "../saved-cluster.ts";
 import type { MemberSettings } from "../settings.ts";
 import { snapshotPath } from "../state-paths.ts";
-import { openUncheckedStore, storePath } from "../store.ts";
+import { openUncheckedStore, restoreMarkerPath, storePath } from "../store.ts";
 import { createBackup } from "./create.ts";
 import { setsRequiredEncryption } from "./encryption.ts";
 import type { ClusterBackup } from "./format.ts";
@@ -62,6 +63,8 @@ export async function restoreOffline(
     await restoreAllocations(opened, allocations, AbortSignal.timeout(RESTORE_LIMIT_MS));
     definition.merge(records);
     await definition.flush();
+    // The agent appoints the master, because the node may have no ID yet and another master may have survived.
+    await replaceDurably(files, restoreMarkerPath(stateDir), "");
     return summary;
   } finally {
     await definition.stop();

@@ -17,7 +17,7 @@ import {
 import type { DefinitionReader } from "../definition/record-set.ts";
 import { claimedEpoch } from "../facts-cluster.ts";
 import { defineMethod } from "../rpc/rpc.ts";
-import { storePath } from "../store.ts";
+import { restoreMarkerPath, storePath } from "../store.ts";
 import { liveMasters, type MastersContext, nodeEpoch, nodeFact } from "./context.ts";
 import { activeNetwork, heldAllocation } from "./records.ts";
 
@@ -114,6 +114,7 @@ export class Appointments {
   /** Honors changes that an operator made while the agent was stopped: an edit of `overlay_store`, or a restore. */
   async applyOfflineChanges(): Promise<void> {
     const { config, member, files, log } = this.#context;
+    await this.#completeRestore();
     const appointment = this.current();
     if (appointment === undefined) return;
     const { master, store, configuredStore, epoch } = appointment;
@@ -160,6 +161,23 @@ export class Appointments {
       said: "no reachable master has the ZooKeeper password",
       remedy: "start another master, or supply the URL again: `dcos-net store move URL`",
     });
+  }
+
+  /**
+   * A backup names no masters, and a promotion is not in the settings. A node that was restored offline therefore
+   * becomes the master, unless another master is running or the cluster is known to elect one through ZooKeeper.
+   */
+  async #completeRestore(): Promise<void> {
+    const { config, member, definition, files, log } = this.#context;
+    const marker = restoreMarkerPath(config.state_dir);
+    if (files.stat(marker) === undefined) return;
+    const hasMaster = this.role() === "master" || liveMasters(member).length > 0;
+    if (!hasMaster && !this.isRemoved() && (this.current()?.store ?? "file") === "file") {
+      await this.appointSelf(config.overlay_store);
+      await definition.flush();
+      log.info("restored node appointed as master", { store: this.store() });
+    }
+    files.remove(marker);
   }
 
   #mayReplace({ store, master }: Appointment): boolean {

@@ -5,7 +5,7 @@ import { readStoredEpoch } from "../allocation/file-store.ts";
 import type { LeaderStore, Term } from "../allocation/store.ts";
 import { withChanges } from "../allocation/stored.ts";
 import { allocationKind } from "../definition/kinds/allocation.ts";
-import { openUncheckedStore, storePath } from "../store.ts";
+import { archiveFileStore, openUncheckedStore, storePath } from "../store.ts";
 import type { Appointments } from "./appointments.ts";
 import {
   findNodes,
@@ -88,12 +88,6 @@ export async function importAllocations(
   };
 }
 
-/** Renames the file store, so that this node cannot later lead from its outdated content. */
-export function archiveFileStore({ files, config }: MastersContext): void {
-  const path = storePath(config.state_dir);
-  if (files.stat(path) !== undefined) files.rename(path, `${path}.unused`);
-}
-
 /**
  * A master that finds no peers assumes that the cluster is new. If another leader's allocations appear before this
  * master has served any other node, this master archives its store and starts again from those allocations.
@@ -106,7 +100,7 @@ function watchForExistingCluster(context: MastersContext, term: Term): void {
     if (leader === undefined) return;
     if (leader === member.id) return cancel();
     try {
-      archiveFileStore(context);
+      archiveFileStore(context.files, context.config.state_dir);
     } catch (error) {
       log.error("can't lead the overlay", { problem: messageOf(error) });
       return;

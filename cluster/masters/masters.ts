@@ -18,9 +18,10 @@ import { subscribeToDesiredNetwork } from "../desired-network.ts";
 import { claimedEpoch, hasCompleteAssignments } from "../facts-cluster.ts";
 import { allocationRequestFor } from "../prepare.ts";
 import type { MasterReport } from "../source.ts";
+import { archiveFileStore } from "../store.ts";
 import { Appointments, storeUrlPath } from "./appointments.ts";
 import { AssignmentPublisher } from "./assignment-publisher.ts";
-import { archiveFileStore, openCheckedStore } from "./checked-store.ts";
+import { openCheckedStore } from "./checked-store.ts";
 import { MasterCommands } from "./commands.ts";
 import { liveMasters, type MastersContext, nodeName } from "./context.ts";
 import { Leadership } from "./leadership.ts";
@@ -255,7 +256,7 @@ export class Masters implements MasterControl {
   #discardUnusedFiles(appointment: Appointment | undefined): void {
     const { files, config } = this.#context;
     if (appointment === undefined) return;
-    if (this.role !== "master" || appointment.store !== "file") archiveFileStore(this.#context);
+    if (this.role !== "master" || appointment.store !== "file") archiveFileStore(files, config.state_dir);
     if (this.role !== "master" || appointment.store === "file") files.remove(storeUrlPath(config.state_dir));
   }
 

@@ -22,15 +22,20 @@ export interface IdentityKey {
  */
 export async function loadIdentityKey(files: Files, stateDir: string, node: string, log: Log): Promise<IdentityKey> {
   const path = identityPath(stateDir);
-  const bytes = files.read(path, MAX_FILE_BYTES);
-  const stored = bytes && parseIdentityKey(new TextDecoder().decode(bytes), node);
+  const stored = readIdentityKey(files, stateDir, node);
   if (stored !== undefined) return stored;
-  if (bytes !== undefined) {
+  if (files.stat(path) !== undefined) {
     log.warn("identity key replaced", { path, problem: "the file is damaged or belongs to another node ID" });
   }
   const generated = generateIdentityKey(node);
   await replaceDurably(files, path, generated.pem);
   return generated;
+}
+
+/** Returns undefined if the file is missing, is damaged or belongs to another node ID. */
+export function readIdentityKey(files: Files, stateDir: string, node: string): IdentityKey | undefined {
+  const bytes = files.read(identityPath(stateDir), MAX_FILE_BYTES);
+  return bytes && parseIdentityKey(new TextDecoder().decode(bytes), node);
 }
 
 /** Returns the stored public key and the node ID in its certificate, or undefined if the file is missing or damaged. */

@@ -11,9 +11,14 @@ import { NetError } from "../../lib/error.ts";
 import { networkInEffect } from "./networks/report.ts";
 
 export const CHECKS: SettingChecks = {
-  vxlan_vni: { needsLeader: true, findHostProblem: (_, next) => findMigrationProblem("vxlan_vni", next) },
+  vxlan_vni: {
+    needsLeader: true,
+    breaksTunnel: true,
+    findHostProblem: (_, next) => findMigrationProblem("vxlan_vni", next),
+  },
   vxlan_port: {
     needsLeader: true,
+    breaksTunnel: true,
     validate({ definition }, { vxlan_port: port }, tried) {
       const encryption = definition.get(encryptionKind, ENCRYPTION_KEY);
       if (encryption?.port === port && encryption.mode !== "off")

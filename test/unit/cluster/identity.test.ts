@@ -4,6 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { expect } from "chai";
 import { type IdentityOptions, readSavedId, resolveNodeId } from "../../../cluster/identity.ts";
+import { NO_ROTATION } from "../../../cluster/trust/rotation.ts";
 import { deriveClusterKey } from "../../../gossip/key.ts";
 import { memberRecord } from "../../../gossip/member.ts";
 import { GossipNode } from "../../../gossip/node.ts";
@@ -42,7 +43,8 @@ describe("the node ID", () => {
       endpoint: "10.0.0.1:1",
       listen: "127.0.0.1:1",
       seeds: [],
-      keys,
+      keyring: { keys: () => keys, rotation: NO_ROTATION },
+      isLocalAddress: () => false,
       state: undefined,
       clock: systemClock,
       log: silentLog,
