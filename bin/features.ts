@@ -28,6 +28,7 @@ import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
 import { dnsFeature } from "../dns/agent/feature.ts";
 import { bindingsFeature } from "../l4lb/agent/bindings/feature.ts";
 import { cniDnsOptOutFeature } from "../l4lb/agent/cni-dns.ts";
+import { drainFeature } from "../l4lb/agent/drain/feature.ts";
 import { l4lbFeature } from "../l4lb/agent/feature.ts";
 import { isolationFeature } from "../l4lb/agent/isolation/feature.ts";
 import { vipPoolsFeature } from "../l4lb/agent/pools/feature.ts";
@@ -72,6 +73,7 @@ export const FEATURES: readonly Feature[] = [
   l4lbFeature,
   l7lbFeature,
   l7SharingFeature,
+  drainFeature,
   guardFeature,
   wireguardFeature,
   policyEngineFeature,

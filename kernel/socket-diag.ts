@@ -89,6 +89,25 @@ export class SocketDiag {
    * returns all connected sockets, so callers must always compare cookies.
    */
   connected(protocol: "tcp" | "udp", destinations: readonly Destination[]): ConnectedSocket[] {
+    return this.#dumpConnected(protocol, destinations, decodeConnectedSocket);
+  }
+
+  /** Returns the owner's UID for each TCP socket that a process has connected to one of `destinations`. */
+  ownersOfConnectionsTo(destinations: readonly Destination[]): number[] {
+    const keyOf = ({ ip, port }: Destination): string => `${ip.family} ${ip.value} ${port}`;
+    const wanted = new Set(destinations.map(keyOf));
+    return this.#dumpConnected("tcp", destinations, (message) => {
+      const isHeld = readU32(message.payload, INODE_AT) !== 0;
+      const isWanted = isHeld && wanted.has(keyOf(decodeEstablishedSocket(message, "tcp").peer));
+      return isWanted ? [readU32(message.payload, USER_AT)] : [];
+    }).flat();
+  }
+
+  #dumpConnected<T>(
+    protocol: "tcp" | "udp",
+    destinations: readonly Destination[],
+    decode: (message: Message, protocol: "tcp" | "udp") => T,
+  ): T[] {
     if (destinations.length === 0) return [];
     const filter = destinations.length > DESTINATIONS_MAX ? undefined : buildDestinationFilter(destinations);
     // IPv6 sockets can be connected to IPv4-mapped addresses.
@@ -99,7 +118,7 @@ export class SocketDiag {
           message: encodeRequest(SOCK_DIAG_BY_FAMILY, family, protocol, noId, filter),
           tried: () => `list ${protocol} sockets`,
         },
-        (message) => decodeConnectedSocket(message, protocol),
+        (message) => decode(message, protocol),
       ),
     );
   }

@@ -17,7 +17,11 @@ export const EXAMPLES: Examples = {
   "binding add": ["dcos-net binding add '*.example.com' sales", "dcos-net binding add 10.200.1.0/24 red blue"],
   "binding rm": ["dcos-net binding rm 10.200.1.0/24 blue", "dcos-net binding rm '*.example.com'"],
   "binding ls": ["dcos-net binding ls", "dcos-net binding ls --json"],
-  "drain node": ["dcos-net drain node node-a", "dcos-net drain node node-a --off"],
+  "drain node": [
+    "dcos-net drain node node-a",
+    "dcos-net drain node node-a --wait --timeout 5m",
+    "dcos-net drain node node-a --off",
+  ],
   "drain task": ["dcos-net drain task web.4f1c", "dcos-net drain task web.4f1c --off"],
   "drain ls": ["dcos-net drain ls", "dcos-net drain ls --json"],
 };

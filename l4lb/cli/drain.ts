@@ -1,22 +1,31 @@
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgent, queryAgentPages, withApi } from "../../agent/cli/api-option.ts";
-import { resolveNodeId } from "../../agent/cli/arguments.ts";
+import { EXIT } from "../../agent/cli/app.ts";
+import { parseDuration, resolveNodeId } from "../../agent/cli/arguments.ts";
+import { UsageError } from "../../agent/cli/checked.ts";
 import { formatAge, show, table } from "../../agent/cli/output.ts";
 import type { App } from "../../agent/feature.ts";
 import type { DrainEntry } from "../../agent/http/drains.ts";
 import type { NodeEntry } from "../../agent/http/nodes.ts";
 import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { type TaskRef, taskKey } from "../../facts/task.ts";
+import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import type { DrainProgress } from "../api/drain-progress.ts";
+import { describeProgress, waitForDrain } from "./drain-wait.ts";
+
+const DEFAULT_TIMEOUT_MS = 600_000;
 
 interface Options extends ApiOptions {
   readonly off?: boolean;
+  readonly wait?: boolean;
+  readonly timeout?: number;
 }
 
 export function addDrain(program: Command, app: App): void {
   const drain = program
     .command("drain")
-    .description("stop sending new virtual IP connections to a node or task")
+    .description("stop sending new load-balanced connections to a node or task")
     .addHelpText(
       "after",
       `
@@ -28,6 +37,17 @@ node where you requested the drain.`,
     withApi(drain.command(`${name} <${argument}>`)).option("--off", "cancel the drain");
   command("node", "node")
     .description("drain all tasks on the node that has this ID or name")
+    .addOption(
+      new Option("--wait", "wait until no load balancer has a connection to the node's tasks").conflicts("off"),
+    )
+    .option("--timeout <time>", "how long to wait (default: 10m)", parseDuration)
+    .addHelpText(
+      "after",
+      `
+With --wait, the command counts the layer 4 and layer 7 connections on all nodes. It exits 1 if
+connections remain after the timeout, or if a node has not reported its count. The drain stays in
+effect in both cases.`,
+    )
     .action((node: string, options: Options) => drainNode(app, node, options));
   command("task", "task")
     .description("drain the task that has this ID")
@@ -38,8 +58,27 @@ node where you requested the drain.`,
 }
 
 async function drainNode(app: App, selector: string, options: Options): Promise<void> {
+  const { wait = false, json = false, timeout } = options;
+  if (timeout !== undefined && !wait)
+    throw new UsageError("invalid", { tried: "drain the node", said: "--timeout requires --wait" });
   const nodes = (await queryAgent(app, options, "/v1/nodes")) as readonly NodeEntry[];
-  await setDrain(app, { target: "node", id: resolveNodeId(selector, nodes), drain: options.off !== true }, options);
+  const id = resolveNodeId(selector, nodes);
+  const body = { target: "node", id, drain: options.off !== true };
+  if (!wait) return setDrain(app, body, options);
+  const entry = (await queryAgent(app, options, "/v1/drains", body)) as DrainEntry;
+  const path = `/v1/drains/connections?${new URLSearchParams({ node: id })}`;
+  const progress = await waitForDrain({
+    request: async () => (await queryAgent(app, options, path)) as DrainProgress,
+    note: (text) => (json ? undefined : app.out.note(text)),
+    clock: systemClock,
+    timeoutMs: timeout ?? DEFAULT_TIMEOUT_MS,
+  });
+  show(app.out, json, { ...entry, ...progress }, () => [
+    progress.isComplete
+      ? `node ${id} is drained, and no connections remain`
+      : `node ${id} may still serve connections after the timeout: ${describeProgress(progress)}`,
+  ]);
+  if (!progress.isComplete) app.exitCode = EXIT.bad;
 }
 
 async function drainTask(app: App, selector: string, options: Options): Promise<void> {

@@ -7,6 +7,9 @@ import { formatEndpoint } from "../../gossip/endpoint.ts";
 import { NetError } from "../../lib/error.ts";
 import type { VipAddressEntry, VipBackendEntry, VipEntry } from "../api/vips.ts";
 
+const LOCAL_COUNTS_NOTE =
+  "Counts cover only this node's clients. To count on all nodes, use `dcos-net drain node NODE --wait`.";
+
 export function addVip(program: Command, app: App): void {
   const vip = program.command("vip").description("inspect virtual IPs and their state on this node");
   withApi(vip.command("ls"))
@@ -34,7 +37,7 @@ async function showOne(app: App, name: string, options: ApiOptions): Promise<voi
       remedy: "list the virtual IPs with `dcos-net vip ls`, or diagnose a missing one with `dcos-net trace vip`",
     });
   }
-  show(app.out, options.json === true, vips, (output) => output.flatMap(formatVipDetails));
+  show(app.out, options.json === true, vips, (output) => [...output.flatMap(formatVipDetails), LOCAL_COUNTS_NOTE]);
   if (!vips.every(isServed)) app.exitCode = EXIT.bad;
 }
 
@@ -70,7 +73,7 @@ function formatVipDetails({ vip, protocol, backend, addresses, scheduler, affini
     ...problems.map((problem) => `  ! ${problem}`),
     ...addresses.map((address) => `  ${address.ip}: ${formatKernelState([address])}${formatRejection(address)}`),
     ...table(
-      ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
+      ["  BACKEND", "WEIGHT", "TASK", "STATE", "HEALTH", "LOCAL ACTIVE", "TOTAL", "IN", "OUT", "OWNER"],
       backend.map(formatBackendRow),
       [1, 5, 6, 7, 8],
     ),

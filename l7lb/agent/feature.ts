@@ -2,7 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import { keepsResources } from "../../agent/config/node.ts";
 import type { Feature } from "../../agent/feature.ts";
 import { bindingsFeature } from "../../l4lb/agent/bindings/feature.ts";
-import { SHARED_CLAIMS } from "../../l4lb/agent/state.ts";
+import { L7_CONNECTIONS, SHARED_CLAIMS } from "../../l4lb/agent/state.ts";
 import { L7_FINDINGS } from "./findings.ts";
 import { L7_METRICS } from "./metrics.ts";
 import { servePoolResults } from "./pool-rpc.ts";
@@ -45,6 +45,11 @@ export const l7lbFeature: Feature = {
   findings: L7_FINDINGS,
   rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   extensions: [
+    L7_CONNECTIONS.add(async ({ config, kernel, state }, tasks) => {
+      const l7 = L7_STATE.read(state);
+      if (l7 === undefined || config.l7 === "off") return 0;
+      return (await import("./drain-count.ts")).countProxyConnections(kernel, l7, tasks);
+    }),
     SHARED_CLAIMS.add((state) =>
       [...(L7_STATE.read(state)?.pools() ?? [])].flatMap((pool) => pool.sharedClaims?.() ?? []),
     ),
