@@ -1,7 +1,7 @@
 import { readReleaseHistory, recordDefaults } from "./config/release-history.ts";
 import type { AgentEnvironment, Feature, StopReason } from "./feature.ts";
 import { Lifecycle } from "./lifecycle.ts";
-import { holdRunDir } from "./run-dir.ts";
+import { holdRunDir, recordPid } from "./run-dir.ts";
 
 export interface Agent {
   reload(): Promise<void>;
@@ -18,6 +18,8 @@ export async function startAgent(environment: AgentEnvironment, features: readon
   });
   const lifecycle = new Lifecycle(features, environment);
   try {
+    // The lock does without the PID file if the run directory is full.
+    await retries.attempt("write the PID file", () => recordPid(files, config.run_dir, process.pid));
     const { defaults } = readReleaseHistory(files, config);
     await retries.attempt("record the release of the defaults", () =>
       recordDefaults(files, config.state_dir, defaults),

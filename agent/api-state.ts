@@ -40,8 +40,15 @@ export function createApiState(
     pools: () => source().pools.latest(),
     writePool: (name, document, nodes) => source().pools.write(name, document, nodes),
     rpc: () => source().rpc,
-    drain: (target, id) => source().drains.add(target, id),
-    undrain: (target, id) => source().drains.delete(target, id),
+    // Only this node stores its drains, so a restart would undo a change that it cannot save.
+    drain(target, id) {
+      source().definition.requireWritable(`drain ${target} ${id}`);
+      return source().drains.add(target, id);
+    },
+    undrain(target, id) {
+      source().definition.requireWritable(`stop draining ${target} ${id}`);
+      source().drains.delete(target, id);
+    },
     unfinished: () => retries.list(),
     sources: () => source().taskSources(),
     forget: (ids) => source().forget(ids),

@@ -1,5 +1,6 @@
 import { NetError } from "../lib/error.ts";
 import type { FileLock, Files } from "../lib/files.ts";
+import { writeIfPossible } from "../lib/storage.ts";
 import { readText } from "../lib/text-file.ts";
 
 /** The NetError fields to report if an agent holds the lock. */
@@ -15,14 +16,17 @@ export interface LockErrorContext {
 export function holdRunDir(files: Files, runDir: string, pid: number, purpose: LockErrorContext): FileLock {
   files.makeDirectory(runDir);
   const lock = lockRunDir(files, runDir, purpose);
-  const pidFile = pidPath(runDir);
-  files.replace(pidFile, `${pid}\n`, 0o644);
+  writeIfPossible(() => recordPid(files, runDir, pid));
   return {
     release() {
-      files.remove(pidFile);
+      writeIfPossible(() => files.remove(pidPath(runDir)));
       lock.release();
     },
   };
+}
+
+export function recordPid(files: Files, runDir: string, pid: number): void {
+  files.replace(pidPath(runDir), `${pid}\n`, 0o644);
 }
 
 /** Returns the process ID of the agent that uses a run directory, even if that agent has not written a status yet. */

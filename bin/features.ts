@@ -2,6 +2,7 @@ import { apiFeature } from "../agent/api/feature.ts";
 import { clusterFeature } from "../agent/cluster/feature.ts";
 import { buildSchema, listKeys } from "../agent/config/schema.ts";
 import { definitionFeature } from "../agent/definition/feature.ts";
+import { errorsFeature } from "../agent/errors/feature.ts";
 import type { Feature } from "../agent/feature.ts";
 import { listenersFeature } from "../agent/listeners/feature.ts";
 import { memoryFeature } from "../agent/memory/feature.ts";
@@ -48,7 +49,8 @@ import { webFeature } from "../web/agent/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
-  // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
+  errorsFeature,
+  // The Docker driver starts early, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
   clusterFeature,
   // Host processes can send plaintext until these two features have started.

@@ -21,10 +21,11 @@ export function isSynced({ isSettled, definition }: ChangeSource): boolean {
   return isSettled && definition.syncState !== "pending";
 }
 
-/** Throws a NetError unless this node has the current cluster definition and can share a change to it. */
+/** Throws a NetError unless this node has the current cluster definition and can store and share a change to it. */
 export function requireSynced(source: ChangeSource, tried: string): void {
   const rejection = source.trust?.commands.rejection();
   if (rejection !== undefined) throw new NetError("permission", { tried, ...rejection });
+  source.definition.requireWritable(tried);
   if (isSynced(source)) return;
   const reason = "this node has not completed its initial sync with the cluster";
   throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });

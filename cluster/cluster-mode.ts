@@ -125,6 +125,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       state: saved,
       clock,
       log,
+      retries: options.retries,
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);

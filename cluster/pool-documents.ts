@@ -56,6 +56,7 @@ export class PoolDocuments {
    */
   async write(name: string, document: string | undefined, nodes?: readonly string[]): Promise<void> {
     const { definition, facts, now } = this.#options;
+    definition.requireWritable(`${document === undefined ? "delete" : "store"} pool ${name}`);
     const at = Math.max(now(), (this.latest().get(name)?.at ?? 0) + 1);
     const pool = { at, ...(document !== undefined && { document }), ...(nodes && { nodes }) };
     // Publish the fact before storing the record, because facts have the stricter size limit.

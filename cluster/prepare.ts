@@ -58,7 +58,7 @@ export interface StartupParameters {
   readonly network: OverlayNetwork | undefined;
 }
 
-export interface PrepareOptions extends Pick<Services, "files" | "log" | "clock"> {
+export interface PrepareOptions extends Pick<Services, "files" | "log" | "clock" | "retries"> {
   readonly name: string;
   readonly config: MemberSettings;
   readonly kernel: Kernel;
@@ -81,6 +81,7 @@ export async function prepare({
   state,
   clock,
   log,
+  retries,
 }: PrepareOptions): Promise<StartupParameters> {
   const keyring = openKeyring(config, files, log);
   const network = config.role === "master" ? loadOverlayNetwork(config, log) : undefined;
@@ -112,7 +113,7 @@ export async function prepare({
     log,
     randomBytes,
   });
-  const identityKey = await loadIdentityKey(files, config.state_dir, id, log);
+  const identityKey = await loadIdentityKey(files, config.state_dir, id, log, retries);
   return {
     id,
     name,

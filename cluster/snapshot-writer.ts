@@ -19,7 +19,7 @@ const MAX_PAUSE_MS = 5000;
 const MAX_LOAD_DELAY_MS = 15_000;
 /** Save even without changes, so that the snapshot's age shows how long the node was down. */
 const MAX_GAP_MS = 300_000;
-const BACKOFF_MS = { first: 5000, max: 60_000 };
+const BACKOFF_MS = { first: 5000, max: 10_000 };
 
 export interface SnapshotWriterOptions extends Pick<Services, "files" | "log" | "clock" | "random"> {
   readonly path: string;

@@ -3,6 +3,7 @@ import type { Cancel } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import type { Services } from "../lib/services.ts";
+import { writeIfPossible } from "../lib/storage.ts";
 import { VERSION } from "../lib/version.ts";
 import { ContainerCounter } from "./containers.ts";
 import { ClusterDefinition } from "./definition/definition.ts";
@@ -79,7 +80,7 @@ export class StaticCluster implements ClusterSource {
     this.origin = path;
     const addresses = nodeAddresses(this.#file.own());
     this.self = { id: name, name, role: "agent", addresses, startedAt: clock.now() };
-    files.makeDirectory(stateDir, 0o700);
+    writeIfPossible(() => files.makeDirectory(stateDir, 0o700));
     const saved = staticSnapshotPath(stateDir);
     const restored = discardPreviousBootTasks(loadPreviousState(files, saved, log), { id: name, bootId }, log);
     this.facts = new LocalFacts({

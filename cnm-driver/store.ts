@@ -2,6 +2,7 @@ import { replaceDurably } from "../lib/durable.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import type { Log } from "../lib/log.ts";
+import { writeIfPossible } from "../lib/storage.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
 const VERSION = 1;
@@ -31,10 +32,12 @@ export class DockerStore {
     this.#files = files;
     this.#directory = directory;
     this.#log = log;
-    files.makeDirectory(directory, 0o700);
     const names = files.list(directory);
-    // Remove temporary files left by an interrupted write.
-    for (const name of names) if (TEMPORARY_FILE.test(name)) files.remove(`${directory}/${name}`);
+    writeIfPossible(() => {
+      files.makeDirectory(directory, 0o700);
+      // Remove temporary files left by an interrupted write.
+      for (const name of names) if (TEMPORARY_FILE.test(name)) files.remove(`${directory}/${name}`);
+    });
     this.#networks = this.#load<NetworkRecord>("network", names);
     this.#endpoints = this.#load<EndpointRecord>("endpoint", names);
   }
@@ -106,15 +109,17 @@ export class DockerStore {
     if (bytes === undefined) return undefined;
     if (bytes.length === 0) {
       // Power was lost before the endpoint record reached the disk.
-      this.#files.remove(path);
+      writeIfPossible(() => this.#files.remove(path));
       return undefined;
     }
     try {
       return decode<T>(decoder.decode(bytes), path, id);
     } catch (error) {
       this.#log.error("Docker record put aside", { path, problem: messageOf(error) });
-      this.#files.replace(`${path}.damaged`, bytes);
-      this.#files.remove(path);
+      writeIfPossible(() => {
+        this.#files.replace(`${path}.damaged`, bytes);
+        this.#files.remove(path);
+      });
       return undefined;
     }
   }

@@ -22,6 +22,8 @@ export interface Observations {
   readonly dnsNeedsAgent?: boolean;
   /** True if `dcos-net leave` has started on this host and has not finished. */
   readonly isLeaving?: boolean;
+  /** True if an agent holds the run directory, but cannot write its status file there. */
+  readonly isStatusOutdated?: boolean;
   readonly overlay?: OverlayObservation;
   readonly cluster?: ClusterObservation;
   readonly host?: HostResources;

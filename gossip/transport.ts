@@ -27,6 +27,8 @@ export interface TransportOptions extends Pick<Services, "log" | "clock"> {
   readonly configureListener?: (fd: number) => void;
 }
 
+const FAILED_TICK_PAUSE_MS = 100;
+
 /**
  * Prefix of join and peer RPC connections. Older releases read the prefix as an unknown encryption format and reject
  * the connection cleanly.
@@ -412,7 +414,13 @@ class SocketTransport implements Transport {
   #tick(): void {
     this.#cancel = undefined;
     this.#wakeAt = Number.POSITIVE_INFINITY;
-    this.#sendAll(this.#options.node.tick());
+    try {
+      this.#sendAll(this.#options.node.tick());
+    } catch (error) {
+      // The work that failed is still due, so an immediate tick could fail in a tight loop.
+      if (!this.#isStopped) this.#cancel ??= this.#options.clock.schedule(FAILED_TICK_PAUSE_MS, () => this.#tick());
+      throw error;
+    }
     this.#scheduleTick();
   }
 }

@@ -1,7 +1,8 @@
-import { cString, fromCString } from "../lib/bytes.ts";
-import { hasErrno, NetError } from "../lib/error.ts";
+import { cString, equalBytes, fromCString } from "../lib/bytes.ts";
+import { hasErrno, NetError, tryOr } from "../lib/error.ts";
 import type { FileLock, FileStat, Files } from "../lib/files.ts";
-import { errnoError, namedErrnoError } from "./errno.ts";
+import { isStorageError, STORAGE_ERRORS } from "../lib/storage.ts";
+import { errnoName, namedErrnoError } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
 import { statAt } from "./stat.ts";
 
@@ -27,11 +28,17 @@ const ENOENT = 2;
 const EAGAIN = 11;
 const EEXIST = 17;
 const ENOTDIR = 20;
+const EROFS = 30;
 
 const READ_LIMIT = 16 << 20;
 /** Initial read buffer size. Most files are a single line, and a larger buffer takes longer to zero. */
 const CHUNK = 4 << 10;
 const utf8 = new TextEncoder();
+
+function fileError(errno: number, tried: string): NetError {
+  const name = errnoName(errno);
+  return namedErrnoError(name, { tried, said: STORAGE_ERRORS[name] ?? "" });
+}
 
 /** Opens `path` and returns a descriptor, or a negated errno. */
 function open(path: string, flags: number, mode = 0): number {
@@ -40,7 +47,7 @@ function open(path: string, flags: number, mode = 0): number {
 
 function openOrThrow(tried: string, path: string, flags: number, mode = 0): number {
   const descriptor = open(path, flags, mode);
-  if (descriptor < 0) throw errnoError(-descriptor, { tried: `${tried} ${path}` });
+  if (descriptor < 0) throw fileError(-descriptor, `${tried} ${path}`);
   return descriptor;
 }
 
@@ -79,7 +86,9 @@ export function readAll(descriptor: number, what: string, limit: number): Uint8A
 export function writeAll(descriptor: number, what: string, content: string | Uint8Array): void {
   let rest = toBytes(content);
   while (rest.length > 0) {
-    rest = rest.subarray(systemCall(`write ${what}`, "write", descriptor, rest, rest.length));
+    const count = trySystemCall("write", descriptor, rest, rest.length);
+    if (count < 0) throw fileError(-count, `write ${what}`);
+    rest = rest.subarray(count);
   }
 }
 
@@ -105,15 +114,21 @@ function read(path: string, limit = READ_LIMIT): Uint8Array | undefined {
   // O_NONBLOCK prevents a hang if the path is a named pipe without a writer.
   const descriptor = open(path, O_NONBLOCK);
   if (descriptor === -ENOENT || descriptor === -ENOTDIR) return undefined;
-  if (descriptor < 0) throw errnoError(-descriptor, { tried: `read ${path}` });
+  if (descriptor < 0) throw fileError(-descriptor, `read ${path}`);
   return withDescriptor(descriptor, () => readAll(descriptor, path, limit));
 }
 
 function create(path: string, content: string | Uint8Array, mode = 0o600): boolean {
   const descriptor = open(path, O_WRONLY | O_CREAT | O_EXCL, mode);
   if (descriptor === -EEXIST) return false;
-  if (descriptor < 0) throw errnoError(-descriptor, { tried: `create ${path}` });
-  withDescriptor(descriptor, () => writeAll(descriptor, path, content));
+  if (descriptor < 0) throw fileError(-descriptor, `create ${path}`);
+  try {
+    withDescriptor(descriptor, () => writeAll(descriptor, path, content));
+  } catch (error) {
+    // A full disk still has room for an empty file, which would look like a lease or a backup.
+    unlink(path, 0);
+    throw error;
+  }
   return true;
 }
 
@@ -125,7 +140,8 @@ function replace(path: string, content: string | Uint8Array, mode = 0o600): void
     rename(temporary, path);
   } catch (error) {
     unlink(temporary, 0);
-    throw error;
+    const present = isStorageError(error) ? tryOr(() => read(path), undefined) : undefined;
+    if (present === undefined || !equalBytes(present, toBytes(content))) throw error;
   }
 }
 
@@ -160,7 +176,9 @@ function removeWith(flags: number): (path: string) => boolean {
   return (path) => {
     const result = unlink(path, flags);
     if (result === -ENOENT || result === -ENOTDIR) return false;
-    if (result < 0) throw errnoError(-result, { tried: `remove ${path}` });
+    // The kernel checks the mount before it looks up the name.
+    if (result === -EROFS && stat(path) === undefined) return false;
+    if (result < 0) throw fileError(-result, `remove ${path}`);
     return true;
   };
 }
@@ -172,7 +190,7 @@ const LIST_BUFFER = 32 << 10;
 function list(path: string): string[] {
   const descriptor = open(path, O_DIRECTORY);
   if (descriptor === -ENOENT) return [];
-  if (descriptor < 0) throw errnoError(-descriptor, { tried: `list ${path}` });
+  if (descriptor < 0) throw fileError(-descriptor, `list ${path}`);
   return withDescriptor(descriptor, () => {
     const names: string[] = [];
     const buffer = new Uint8Array(LIST_BUFFER);
@@ -194,7 +212,7 @@ function makeDirectory(path: string, mode = 0o755): void {
   const result = trySystemCall("mkdirat", AT_FDCWD, cString(path), mode);
   if (result >= 0 || result === -EEXIST) return;
   const slash = path.lastIndexOf("/");
-  if (result !== -ENOENT || slash <= 0) throw errnoError(-result, { tried: `create directory ${path}` });
+  if (result !== -ENOENT || slash <= 0) throw fileError(-result, `create directory ${path}`);
   makeDirectory(path.slice(0, slash), mode);
   makeDirectory(path, mode);
 }
@@ -203,7 +221,7 @@ function stat(path: string): FileStat | undefined {
   const result = statAt(AT_FDCWD, path, AT_SYMLINK_NOFOLLOW);
   if (typeof result !== "number") return result;
   if (result === -ENOENT || result === -ENOTDIR) return undefined;
-  throw errnoError(-result, { tried: `stat ${path}` });
+  throw fileError(-result, `stat ${path}`);
 }
 
 /** As a tv_nsec value, leaves the timestamp unchanged (linux/stat.h). */
@@ -252,7 +270,10 @@ function lockByte(path: string, offset: number, waitMs: number): FileLock {
  * returns a negative errno on failure.
  */
 function pollForLock(path: string, waitMs: number, attempt: (descriptor: number) => number): FileLock {
-  const descriptor = openOrThrow("lock", path, O_RDWR | O_CREAT, 0o600);
+  let descriptor = open(path, O_RDWR | O_CREAT, 0o600);
+  // flock(2) needs write access only on NFS.
+  if (descriptor === -EROFS && stat(path) !== undefined) descriptor = open(path, 0);
+  if (descriptor < 0) throw fileError(-descriptor, `lock ${path}`);
   for (let waited = 0; ; waited += LOCK_RETRY_MS) {
     const result = attempt(descriptor);
     if (result >= 0) break;
@@ -261,7 +282,7 @@ function pollForLock(path: string, waitMs: number, attempt: (descriptor: number)
       continue;
     }
     trySystemCall("close", descriptor);
-    if (result !== -EAGAIN) throw errnoError(-result, { tried: `lock ${path}` });
+    if (result !== -EAGAIN) throw fileError(-result, `lock ${path}`);
     throw new NetError("busy", {
       tried: `lock ${path}`,
       said: `another process has held the lock for more than ${waitMs} ms`,

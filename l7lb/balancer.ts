@@ -2,6 +2,7 @@ import type { Cancel } from "../lib/clock.ts";
 import { messageOf } from "../lib/error.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import type { Services } from "../lib/services.ts";
+import { isStorageError } from "../lib/storage.ts";
 import { waitAtMost } from "../lib/time-limit.ts";
 import type { Config } from "./config.ts";
 import type { Worker } from "./control.ts";
@@ -252,7 +253,11 @@ export class Balancer {
     if (found === undefined || (host.runsOtherProgram() && (await this.#canSwitchProgram()))) {
       // A process that does not respond can still hold the ports.
       await host.stop();
-      await this.#loadPool(undefined);
+      await this.#loadPool(undefined).catch(async (error: unknown) => {
+        // The last saved configuration is better than none. The next pass attaches and updates the servers.
+        if (isStorageError(error) && this.#process.readInstalled() !== undefined) await host.start();
+        throw error;
+      });
       log.info("balancer started", { pool: name, backends: this.#worker?.servers.backends.size ?? 0 });
       return;
     }

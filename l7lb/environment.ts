@@ -5,6 +5,8 @@ export interface HaproxyEnvironment {
   readonly config: string;
   /** The directory of map files. */
   readonly maps: string;
+  /** Holds the files of a validation if the directory of `config` takes no writes. */
+  readonly spareDirectory?: string;
   /** The current worker's socket, used to update servers and routes. */
   readonly runtimeSocket: string;
   /** The master process's socket, used for reloads. */

@@ -1,5 +1,6 @@
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
+import { selectScratchDirectory } from "../lib/storage.ts";
 import { buildConfig, renderConfigFile } from "./config.ts";
 import { type HaproxyEnvironment, MAPS, mapFile } from "./environment.ts";
 import { listListeners } from "./listeners.ts";
@@ -33,7 +34,11 @@ let validations = 0;
  * not change the installed files. Throws a NetError `invalid` if no part is reproducibly responsible.
  */
 export async function validatePool(pool: Pool, { environment, files, check }: ValidationOptions): Promise<Validation> {
-  const parent = environment.config.replace(/[^/]*$/, "candidates");
+  const parent = selectScratchDirectory(
+    files,
+    environment.config.replace(/[^/]*$/, "candidates"),
+    environment.spareDirectory,
+  );
   const scratch = { ...environment, maps: `${parent}/${validations++}` };
   const file = `${scratch.maps}/haproxy.cfg`;
   const checkPool: Check = async (candidate) => {

@@ -24,11 +24,11 @@ export interface Files {
   read(path: string, limit?: number): Uint8Array | undefined;
   /** Creates or overwrites a file, not atomically. `mode` applies only to a new file (default 0o600). */
   write(path: string, content: string | Uint8Array, mode?: number): void;
-  /** Creates a file exclusively. Returns false if it already exists. */
+  /** Creates a file exclusively. Returns false if it already exists. A failure leaves no file. */
   create(path: string, content: string | Uint8Array, mode?: number): boolean;
   /**
    * Replaces a file atomically by renaming a temporary file. A power failure can leave the file empty; use
-   * `replaceDurably` in durable.ts to prevent that.
+   * `replaceDurably` in durable.ts to prevent that. On a full or read-only disk, succeeds if the content is unchanged.
    */
   replace(path: string, content: string | Uint8Array, mode?: number): void;
   /** Renames a file atomically, replacing any file at the destination. */

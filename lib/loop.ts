@@ -118,7 +118,7 @@ class Runner implements Loop {
       const { promise, resolve } = Promise.withResolvers<void>();
       // Set this first, because the pass may call request() synchronously.
       this.#current = promise;
-      void this.#runPass().then(() => {
+      void this.#runPass().finally(() => {
         this.#current = undefined;
         this.#scheduleNextPass();
         resolve();

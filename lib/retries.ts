@@ -2,8 +2,11 @@ import { backoffMs } from "./backoff.ts";
 import type { Cancel, Clock } from "./clock.ts";
 import { messageOf } from "./error.ts";
 import type { Log } from "./log.ts";
+import { isStorageError } from "./storage.ts";
 
 const BACKOFF_MS = { first: 1000, max: 60_000 } as const;
+/** A failed write costs little, and its finding must not outlast the repair of the disk. */
+const STORAGE_BACKOFF_MS = { first: 1000, max: 5000 } as const;
 
 /** A failed operation that is being retried. */
 export interface PendingRetry {
@@ -103,7 +106,8 @@ export class Retries {
       this.note(what, messageOf(error));
       if (this.#isStopped) return;
       const retry = () => void this.#runAttempt(what, attempt, runs + 1);
-      attempt.cancelRetry = this.#clock.schedule(backoffMs(BACKOFF_MS, runs), retry);
+      const backoff = isStorageError(error) ? STORAGE_BACKOFF_MS : BACKOFF_MS;
+      attempt.cancelRetry = this.#clock.schedule(backoffMs(backoff, runs), retry);
     }
   }
 }

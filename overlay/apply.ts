@@ -8,6 +8,7 @@ import type { Prefix } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast, type Revised } from "../lib/memo.ts";
+import { isStorageError } from "../lib/storage.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { matchRoutingToLinks } from "./encryption/routing.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
@@ -71,6 +72,8 @@ export interface OverlayReport {
   /** Paths of the CNI configuration files that were written or removed. */
   readonly filesWritten: readonly string[];
   readonly filesRemoved: readonly string[];
+  /** The error of a full or read-only disk that prevented an update of the CNI configuration files. */
+  readonly fileProblem?: string;
   /** Messages about conflicting resources that were left unchanged. */
   readonly conflicts: readonly string[];
   /** Messages about bridges of other programs whose addresses are outside this node's subnets. */
@@ -180,21 +183,27 @@ class Reconciler implements OverlayReconciler {
     // The guard creates a bridge.
     if (desired.scope.isTunnelOnly) apply();
     else guardTunnelSwap(kernel, cluster, desired.claimed, hostNetwork.links, intended, apply);
-    const { plan, failures } = separateOccupiedRoutes(intended, failedSteps);
+    // The tunnel and the features that wait for a successful pass do not depend on the files.
+    const unsaved = failedSteps.filter(({ isFileStep, error }) => isFileStep && isStorageError(error));
+    const { plan, failures } = separateOccupiedRoutes(
+      intended,
+      failedSteps.filter((step) => !unsaved.includes(step)),
+    );
     this.#updateMetrics(cluster, desired, plan, failures);
     const conflicts = [...plan.conflicts, ...(files?.conflicts ?? [])];
     metrics.conflicts = conflicts.length + plan.routeConflicts.length;
     if (failures.length > 0) throw summarizeFailures(failures);
     this.#lastApplied = desired;
-    const filesWritten = files?.write.map(({ path }) => path) ?? [];
+    const saved = unsaved.length === 0 ? files : undefined;
     return {
       desired,
       plan,
       routes: hostNetwork.routes,
       links: hostNetwork.links,
       addresses: hostNetwork.addresses,
-      filesWritten,
-      filesRemoved: [...(files?.remove ?? []), ...(files?.superseded ?? [])],
+      filesWritten: saved?.write.map(({ path }) => path) ?? [],
+      filesRemoved: [...(saved?.remove ?? []), ...(saved?.superseded ?? [])],
+      ...(unsaved[0] && { fileProblem: messageOf(unsaved[0].error) }),
       conflicts,
       misplacedBridges: desired.scope.isTunnelOnly ? findMisplacedBridges(cluster, self, hostNetwork) : [],
     };
@@ -255,7 +264,16 @@ class Reconciler implements OverlayReconciler {
     removing: boolean,
   ): void {
     const { kernel, files: disk, cni } = this.#options;
-    if (files !== undefined) attempt(failures, "remove CNI configuration", () => removeCniFiles(disk, files));
+    const changeFiles = (what: string, change: () => void): boolean => {
+      try {
+        change();
+        return true;
+      } catch (error) {
+        failures.push({ what, error, isFileStep: true });
+        return false;
+      }
+    };
+    if (files !== undefined) changeFiles("remove CNI configuration", () => removeCniFiles(disk, files));
     // If the view is incomplete and no table is needed, an existing table is kept.
     if (removing || desired.isolation.length > 0) {
       attempt(failures, "set up isolation", () => this.#isolate(plan, desired));
@@ -272,8 +290,8 @@ class Reconciler implements OverlayReconciler {
     failures.push(...applyOperations(kernel, plan.peers));
     if (moving?.length) this.#options.onTunnelSwitch?.(moving);
     if (isLocalReady && files !== undefined && cni !== undefined) {
-      attempt(failures, "write CNI configuration", () => writeCniFiles(disk, cni.dir, files));
-      this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;
+      if (changeFiles("write CNI configuration", () => writeCniFiles(disk, cni.dir, files)))
+        this.#options.metrics.files += files.write.length + files.remove.length + files.superseded.length;
     }
   }
 
@@ -325,6 +343,7 @@ interface FailedStep {
   readonly what: string;
   readonly error: unknown;
   readonly operation?: Operation;
+  readonly isFileStep?: true;
 }
 
 /** Turns the route additions that collided with an unmanaged route into conflicts, so that the pass can succeed. */

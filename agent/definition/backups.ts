@@ -37,6 +37,7 @@ export async function restoreStagedBackup(
   if (isStatic) throw staticClusterError(tried);
   const backup = readClusterBackup(files, stagedBackupPath(config.state_dir, id));
   if (definition.syncState === "pending") throw notSyncedError(tried);
+  definition.requireWritable(tried);
   const view = facts.view.snapshot();
   requireSupport(view, `${tried} while the agent is running`);
   const { records, summary } = planRestore(backup, definition, view);

@@ -37,6 +37,7 @@ export function diagnose(
           scope,
           suppresses: _,
           explainedBy: __,
+          explains: ___,
           severity = rule.severity,
           area = rule.area,
           subjects,
@@ -66,7 +67,9 @@ function omitConsequences(matches: readonly Match[]): Match[] {
     for (const kind of found.suppresses ?? rule.suppresses ?? [])
       suppressed.getOrInsertComputed(kind, () => new Set()).add(found.scope);
   }
-  return matches.filter(({ rule, found: { scope, explainedBy = [] } }) => {
+  const general = matches.filter(({ found }) => found.explains !== undefined);
+  return matches.filter(({ rule, found: { scope, cause, explainedBy = [] } }) => {
+    if (general.some((other) => other.rule !== rule && other.found.explains?.(cause))) return false;
     const causes = [suppressed.get(rule.kind), ...explainedBy.map((kind) => present.get(kind))];
     return !causes.some((scopes) => scopes?.has(undefined) || scopes?.has(scope));
   });

@@ -14,6 +14,8 @@ export interface RuleMatch extends Pick<Finding, "object" | "cause" | "remedy" |
   readonly suppresses?: readonly string[];
   /** The kinds of findings that suppress this one, in addition to those that list it in `suppresses`. */
   readonly explainedBy?: readonly string[];
+  /** Suppresses the findings of any other kind whose cause matches. */
+  readonly explains?: (cause: string) => boolean;
   /** A node ID or resource name that links this finding to the findings it causes. */
   readonly scope?: string;
 }

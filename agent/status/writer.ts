@@ -3,6 +3,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
+import { ProblemRegistry } from "../../lib/problems.ts";
 import { buildSettingsStatus } from "../config/settings-status.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { identifyProcess, type ProcessId } from "../host/process.ts";
@@ -36,6 +37,7 @@ export class StatusWriter implements RunningFeature {
   readonly #startedAt: string;
   #cancelHeartbeat: Cancel | undefined;
   readonly #pendingWrite = new Deferred(() => this.#write());
+  readonly #problem = new ProblemRegistry();
   #written: { readonly text: string; readonly at: number } | undefined;
 
   constructor(options: StatusOptions) {
@@ -73,9 +75,11 @@ export class StatusWriter implements RunningFeature {
       if (text === this.#written?.text && at - this.#written.at < HEARTBEAT_MS) return;
       writeStatus(files, config.run_dir, { ...status, writtenAt: this.#now() });
       this.#written = { text, at };
+      this.#problem.clear();
     } catch (error) {
       // A full disk must not stop the network.
-      log.warn("can't write the status", { problem: messageOf(error) });
+      const problem = messageOf(error);
+      if (this.#problem.note(problem)) log.warn("can't write the status", { problem });
     }
   }
 

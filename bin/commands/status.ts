@@ -6,6 +6,7 @@ import { readTolerantSettings } from "../../agent/cli/tolerant-config.ts";
 import type { App, Feature } from "../../agent/feature.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../agent/health/finding.ts";
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
+import { isRunDirLocked } from "../../agent/run-dir.ts";
 import { type AgentStatus, formatRepairs, readStatus } from "../../agent/status/status-file.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/agent/host.ts";
@@ -51,7 +52,8 @@ export function addStatus(program: Command, app: App): void {
       // Only root can read the state directory.
       const isLeaving =
         settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
-      const observed = { host, dnsNeedsAgent, isLeaving, invalidSettings: settings?.problems ?? [] };
+      const isStatusOutdated = host.unwritableDirectories.length > 0 && isRunDirLocked(app.files, directory);
+      const observed = { host, dnsNeedsAgent, isLeaving, isStatusOutdated, invalidSettings: settings?.problems ?? [] };
       const { isReady: _, ...assessed } = assessHealth(agent, directory, Date.now(), observed);
       const health = { ...assessed, ...(settings && { findings: withAgentUnit(assessed.findings, settings.config) }) };
       const beside = [...new Set(app.kernel.links().flatMap(({ name }) => foreignNetworkOf(name) ?? []))];

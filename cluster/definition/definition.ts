@@ -110,6 +110,14 @@ export class ClusterDefinition implements DefinitionReader {
     return this.#records.records();
   }
 
+  /**
+   * Call before an operator's change, which must not take effect if a restart could undo it. The agent's own writes and
+   * the records from peers do not wait for the disk.
+   */
+  requireWritable(tried: string): void {
+    this.storage.requireWritable(tried, this.self);
+  }
+
   /** Writes a value. Throws a NetError `invalid`, `exhausted`, or `conflict` if the stored record has a higher rank. */
   put<T>(kind: RecordKind<T>, key: string, value: T): void {
     const stored = this.record(kind, key);

@@ -156,12 +156,19 @@ export class Replicator implements Replication {
   }
 
   #runRound(): void {
+    try {
+      this.update();
+      // Correct this node's stored endpoint only in rounds without changes. Otherwise, two clones with the same ID
+      // would overwrite each other's endpoint in a tight loop.
+      if (this.#recent.size === 0) this.#updateContacts();
+    } finally {
+      this.#nextRound = undefined;
+      this.#startExchanges();
+    }
+  }
+
+  #startExchanges(): void {
     const { definition, random } = this.#options;
-    this.update();
-    // Correct this node's stored endpoint only in rounds without changes. Otherwise, two clones with the same ID would
-    // overwrite each other's endpoint in a tight loop.
-    if (this.#recent.size === 0) this.#updateContacts();
-    this.#nextRound = undefined;
     for (const peer of this.#selectPeers()) this.#due.add(peer);
     const recent = [...this.#recent.keys()];
     this.#recent.clear();

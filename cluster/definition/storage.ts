@@ -1,13 +1,16 @@
 import { Deferred } from "../../lib/deferred.ts";
 import { replaceDurably } from "../../lib/durable.ts";
-import { messageOf } from "../../lib/error.ts";
+import { messageOf, NetError } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
+import { testWrite } from "../../lib/storage.ts";
 import { definitionPath, formatDefinitionFile, loadDefinitionFile, unreadableDefinitionPath } from "./file.ts";
 import type { RecordSet } from "./record-set.ts";
 
 const RETRY_MS = 5000;
 /** Each save rewrites the file, so background saves are delayed in proportion to its size. */
 const SAVED_BYTES_PER_MS = 2000;
+/** The room for a change, in addition to the second copy of the file that each save needs. */
+const HEADROOM_BYTES = 16 << 10;
 
 export interface StorageOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly stateDir: string;
@@ -58,6 +61,22 @@ export class DefinitionStorage {
     const path = unreadableDefinitionPath(this.#options.stateDir);
     this.#hasUnreadableFile &&= !this.#hasSynced && (this.#isDamaged || this.#options.files.stat(path) !== undefined);
     return this.#hasUnreadableFile ? path : undefined;
+  }
+
+  /** Throws a NetError `unavailable` if a save would fail. `node` names this node in the error. */
+  requireWritable(tried: string, node: string): void {
+    const { files, stateDir } = this.#options;
+    try {
+      testWrite(files, stateDir, (files.stat(definitionPath(stateDir))?.size ?? 0) + HEADROOM_BYTES);
+    } catch (cause) {
+      const reason = (cause instanceof NetError && cause.said) || messageOf(cause);
+      throw new NetError("unavailable", {
+        tried,
+        said: `node ${node} cannot store changes in ${stateDir}: ${reason}`,
+        remedy: "nothing was changed; run `dcos-net status` on that node for the fix, or use another node",
+        cause,
+      });
+    }
   }
 
   markSynced(): void {

@@ -100,6 +100,7 @@ export class MasterCommands implements MasterOperations {
         remedy: "promote another node first: `dcos-net node promote NODE`",
       });
     }
+    definition.requireWritable(tried);
     definition.put(roleKind, node, { role: "agent" } as const);
     await definition.replicate();
     await this.#waitFor(tried, "the node has not stepped down", () => !this.#masterIds().includes(node));
@@ -138,6 +139,7 @@ export class MasterCommands implements MasterOperations {
     await this.#awaitReady(tried);
     const isOnlyMaster = this.#masterIds().every((id) => id === member.id);
     if (isOnlyMaster && this.#candidacy.leader() !== undefined) return this.#localStatus();
+    definition.requireWritable(tried);
     const store = await this.#discoverStore(tried);
     if (store === "file") return this.#takeOver(store, tried);
     await prepareZooKeeper(this.#context, store, store);
@@ -164,6 +166,7 @@ export class MasterCommands implements MasterOperations {
     await this.#awaitReady(tried);
     this.#requireUpgraded(this.#masterIds(), tried);
     if (store === this.#appointments.localStore() && this.#candidacy.leader() !== undefined) return this.#localStatus();
+    this.#context.definition.requireWritable(tried);
     recordAssignments(this.#context);
     if (store !== "file") await prepareZooKeeper(this.#context, store, this.#appointments.store());
     return this.#takeOver(store, tried);
@@ -209,6 +212,7 @@ export class MasterCommands implements MasterOperations {
       const running = findNodes(member, ({ key }) => member.isAlive(key)).map(({ key }) => key);
       this.#requireUpgraded(running, "forget the last leader", "run `dcos-net node promote` first");
     }
+    definition.requireWritable("forget nodes");
     recordAssignments(this.#context);
     for (const id of nodes) {
       // A DC/OS host may still run the DC/OS daemon. The leader releases its allocation when Mesos does.
@@ -250,6 +254,7 @@ export class MasterCommands implements MasterOperations {
         remedy: "nothing was changed",
       });
     }
+    definition.requireWritable(tried);
     await leader.renumber(node);
     const record = leader.registry.records.get(node);
     if (record === undefined) {

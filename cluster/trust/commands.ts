@@ -118,6 +118,7 @@ export class TrustCommands {
       const remedy = "copy the command from the output of `dcos-net status` on that node";
       throw new NetError("conflict", { tried, said: "the node does not use this key", remedy });
     }
+    definition.requireWritable(tried);
     identities.replace(node, publicKey);
     await definition.replicate();
   }
@@ -149,6 +150,7 @@ export class TrustCommands {
   async #prepareRotation(tried: string, excluded?: string): Promise<void> {
     const { rotator, definition, isSettled } = this.#options;
     this.#requireTrusted(tried);
+    definition.requireWritable(tried);
     if (!isSettled() || definition.syncState === "pending") {
       const reason = "this node has not completed its initial sync";
       throw new NetError("unavailable", { tried, said: reason, remedy: "try again in a few seconds" });

@@ -3,6 +3,7 @@ import { bits, identifier, integer, sequence, set, time, utf8 } from "../../lib/
 import { replaceDurably } from "../../lib/durable.ts";
 import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
+import type { Retries } from "../../lib/retries.ts";
 
 const MAX_FILE_BYTES = 16 * 1024;
 /** RFC 5280 reserves this date for certificates that do not expire. */
@@ -18,9 +19,15 @@ export interface IdentityKey {
 
 /**
  * Loads this node's key, or generates one. The certificate names the node ID, so a cloned machine that gets a new ID
- * also stops using the original's key.
+ * also stops using the original's key. With `retries`, a key that cannot be stored yet is used from memory.
  */
-export async function loadIdentityKey(files: Files, stateDir: string, node: string, log: Log): Promise<IdentityKey> {
+export async function loadIdentityKey(
+  files: Files,
+  stateDir: string,
+  node: string,
+  log: Log,
+  retries?: Retries,
+): Promise<IdentityKey> {
   const path = identityPath(stateDir);
   const stored = readIdentityKey(files, stateDir, node);
   if (stored !== undefined) return stored;
@@ -28,7 +35,8 @@ export async function loadIdentityKey(files: Files, stateDir: string, node: stri
     log.warn("identity key replaced", { path, problem: "the file is damaged or belongs to another node ID" });
   }
   const generated = generateIdentityKey(node);
-  await replaceDurably(files, path, generated.pem);
+  const save = (): Promise<void> => replaceDurably(files, path, generated.pem);
+  await (retries?.attempt("store the identity key", save) ?? save());
   return generated;
 }
 

@@ -19,6 +19,7 @@ import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { memoLast, memoUntilChange } from "../../lib/memo.ts";
+import { isStorageError } from "../../lib/storage.ts";
 import { readText } from "../../lib/text-file.ts";
 import { WIREGUARD_DEVICE } from "../../overlay/encryption/model.ts";
 import { withAgentUnit } from "../migrated-remedies.ts";
@@ -152,6 +153,7 @@ export class RunningDiagnosis {
       clock,
       collectDiagnosisRules(features),
     );
+    this.#runCheck("host", () => this.#inspectHost());
     every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
   }
 
@@ -222,7 +224,9 @@ export class RunningDiagnosis {
     this.#runCheck("reception", () =>
       this.#inspectReception(state.self.address, isTroubled || isSlowCheckDue ? this.#pollCount : undefined),
     );
-    if (isSlowCheckDue) this.#runCheck("host", () => this.#inspectHost());
+    // The state of the disk explains failed writes, so it must not lag behind them.
+    const hasFailedWrites = this.#findingTracker.latest.some(({ cause }) => isStorageError(cause));
+    if (isSlowCheckDue || hasFailedWrites) this.#runCheck("host", () => this.#inspectHost());
     if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
     if (cluster !== undefined) {
       if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
@@ -287,11 +291,12 @@ export class RunningDiagnosis {
   }
 
   #inspectHost(): void {
-    const { state_dir, run_dir, data_dir } = this.#dependencies.config;
+    const { state_dir, run_dir, data_dir, docker, docker_dir } = this.#dependencies.config;
+    const directories = [state_dir, run_dir, data_dir, ...(docker === "on" ? [docker_dir] : [])];
     const descriptors = readDescriptorUsage(process.pid);
     this.#record({
       host: {
-        unwritableDirectories: findUnwritableDirectories([state_dir, run_dir, data_dir]),
+        unwritableDirectories: findUnwritableDirectories(directories),
         ...(descriptors && { descriptors }),
       },
     });

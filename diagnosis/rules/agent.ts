@@ -26,8 +26,8 @@ export const AGENT_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "agent-absent",
     severity: "failing",
-    *find({ agent, invalidSettings = [] }) {
-      if (agent === undefined || agent.pid !== undefined) return;
+    *find({ agent, invalidSettings = [], isStatusOutdated }) {
+      if (agent === undefined || agent.pid !== undefined || isStatusOutdated) return;
       yield {
         object: "agent",
         cause: `the agent is not running (no status file in ${agent.runDir})`,
@@ -41,8 +41,8 @@ export const AGENT_RULES: readonly DiagnosisRule<Observations>[] = [
   {
     kind: "agent-ended",
     severity: "failing",
-    *find({ agent, invalidSettings = [], dnsNeedsAgent = false }) {
-      if (agent?.pid === undefined || agent.isAlive) return;
+    *find({ agent, invalidSettings = [], dnsNeedsAgent = false, isStatusOutdated }) {
+      if (agent?.pid === undefined || agent.isAlive || isStatusOutdated) return;
       yield {
         object: "agent",
         cause: `the agent (process ${agent.pid}) has exited; the overlay keeps its last configuration`,

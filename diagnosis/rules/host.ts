@@ -1,4 +1,5 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
+import { isStorageError } from "../../lib/storage.ts";
 import type { Observations, UnwritableDirectory } from "../observations.ts";
 
 const DISK_CAUSES: Readonly<Record<UnwritableDirectory["problem"], string>> = {
@@ -26,6 +27,7 @@ export const HOST_RULES: readonly DiagnosisRule<Observations>[] = [
               ? `check \`dmesg\` for errors, then run \`mount -o remount,rw ${mount}\``
               : `free up space; to list the largest files and directories, run \`du -ax ${mount} | sort -n | tail -n 20\``,
           impact: "containers cannot start on this node, and the agent cannot save its state",
+          explains: (cause) => isStorageError(cause) && (cause.includes(mount) || cause.includes(path)),
           scope: "heartbeat",
         };
       }

@@ -29,6 +29,7 @@ export interface CertificateOptions extends Pick<Services, "files" | "log" | "cl
   readonly clientAuthorities: string;
   /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
   readonly stateDir: string;
+  readonly spareDirectory?: string;
   readonly ignored: IgnoredInputs;
   readonly haproxy: string;
   /** Called when the load balancers must update their certificates. */
@@ -72,6 +73,7 @@ export class RunningCertificates {
     this.#sources = sources.map((source) => ({ ...source, reader: new CertificateReader(source.directory) }));
     this.certificateStore = new CertificateStore({
       directory: `${stateDir}/certificates`,
+      spareDirectory: options.spareDirectory,
       files,
       clock,
       check: (file) => checkConfigFile(haproxy, file),
@@ -86,7 +88,7 @@ export class RunningCertificates {
       random: Math.random,
       minGapMs: DEBOUNCE_MS,
       maxGapMs: RECHECK_INTERVAL_MS,
-      backoff: { first: 1000, max: 30_000 },
+      backoff: { first: 1000, max: 10_000 },
       onFailure: (error) => {
         // Do not log the same error on every retry.
         if (messageOf(error) !== this.#failure?.problem) {
@@ -162,8 +164,10 @@ export class RunningCertificates {
     this.#signature = signature;
     this.#checkedAt = clock.now();
     this.#isReady = true;
-    this.#failure = undefined;
+    if (this.certificateStore.saveError === undefined) this.#failure = undefined;
     onChange();
+    // The loop reports the error and retries.
+    if (this.certificateStore.saveError !== undefined) throw this.certificateStore.saveError;
   }
 
   #watch(directories: readonly string[]): void {

@@ -1,12 +1,14 @@
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { existsSync, mkdirSync, readFileSync } from "node:fs";
 import { basename, dirname } from "node:path";
 import { CORE_SETTINGS } from "../../agent/config/schema.ts";
 import { identifyProcess, isAlive, type ProcessId, terminateProcesses } from "../../agent/host/process.ts";
 import { runProgram } from "../../agent/host/run-program.ts";
 import { childEnvironment } from "../../agent/host/systemd.ts";
 import { probeBind } from "../../kernel/bind-probe.ts";
+import { linuxFiles } from "../../kernel/file.ts";
 import { parseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
+import { writeIfPossible } from "../../lib/storage.ts";
 import { readText } from "../../lib/text-file.ts";
 import { splitWords } from "../../lib/words.ts";
 import type { HaproxyEnvironment } from "../environment.ts";
@@ -44,7 +46,7 @@ export function createHaproxyHost(
     stop: () => stopHaproxy(directory),
     async start() {
       mkdirSync(directory, { recursive: true, mode: 0o700 });
-      writeFileSync(programFile, program);
+      writeIfPossible(() => linuxFiles.replace(programFile, program, 0o644));
       if (unit !== undefined && (await hasUnit(unit))) {
         // Enable the unit, so that after a reboot HAProxy serves traffic before the agent is up.
         await run(["systemctl", "enable", unit]);

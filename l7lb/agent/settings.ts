@@ -79,3 +79,8 @@ export function findPortConflicts(config: Config): string[] {
     port === 0 || users.length < 2 ? [] : `${users.map(({ key }) => key).join(" and ")} use the same port, ${port}`,
   );
 }
+
+/** Returns the directory for validations while the state directory is full or read-only. */
+export function scratchDirectory({ run_dir: directory }: Pick<Config, "run_dir">): string {
+  return `${directory}/l7-scratch`;
+}

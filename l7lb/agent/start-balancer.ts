@@ -21,7 +21,7 @@ import { checkConfigFile, createHaproxyHost, findWorkerUser } from "./haproxy.ts
 import { acceptsSharedNames } from "./haproxy-version.ts";
 import { lookupServerName, readSavedAddresses } from "./hostnames.ts";
 import { L7_SETTINGS } from "./schema/l7.ts";
-import { parseTrustedProxies } from "./settings.ts";
+import { parseTrustedProxies, scratchDirectory } from "./settings.ts";
 
 export interface EnvironmentOptions extends Pick<FeatureContext, "config" | "files" | "log"> {
   /** Letters, digits and `-` only, because the name appears in unit names and paths. */
@@ -100,6 +100,7 @@ export function buildEnvironment(options: EnvironmentOptions): HaproxyEnvironmen
   return {
     config: `${state}/haproxy.cfg`,
     maps: `${state}/maps`,
+    spareDirectory: scratchDirectory(config),
     runtimeSocket: `${run}/runtime.sock`,
     masterSocket: `${run}/master.sock`,
     user: findWorkerUser(),

@@ -21,7 +21,7 @@ import { RunningAdminRouter } from "./admin-router.ts";
 import { RunningCertificates } from "./certificates.ts";
 import { RunningDocuments } from "./documents.ts";
 import { RunningLabelPool } from "./label-pool.ts";
-import { labelPoolName, listManagementListeners, parseTrustedProxies } from "./settings.ts";
+import { labelPoolName, listManagementListeners, parseTrustedProxies, scratchDirectory } from "./settings.ts";
 
 /** Interval between checks for completion of the initial sync. */
 const POLL_INTERVAL_MS = 100;
@@ -77,6 +77,7 @@ export class RunningL7 implements L7State {
       acmeDirectory: this.#acme?.directory,
       clientAuthorities: config.l7_client_authorities,
       stateDir: `${config.state_dir}/l7`,
+      spareDirectory: scratchDirectory(config),
       haproxy: config.l7_haproxy,
       ignored: readIgnoredInputs(config),
       files: dependencies.files,

@@ -1,4 +1,5 @@
 import type { Clock } from "../../lib/clock.ts";
+import { isStorageError, writeIfPossible } from "../../lib/storage.ts";
 import { findNextChange, findValidityProblems, isPreferred, listServed, selectCertificates } from "./choice.ts";
 import { decodeFile } from "./formats.ts";
 import {
@@ -65,6 +66,7 @@ export class CertificateStore {
   readonly #legacyFiles: readonly string[];
   #operatorHostnames: ReadonlySet<string> = new Set();
   #nextChange = Number.POSITIVE_INFINITY;
+  #saveError: unknown;
 
   constructor(options: CertificateStoreOptions) {
     this.#options = options;
@@ -99,7 +101,16 @@ export class CertificateStore {
     // HAProxy cannot delete a crt-list entry at runtime if its path contains a colon.
     const fixedEntries = this.#options.directory.includes(":") ? this.#lines : this.#legacyFiles;
     const list = fixedEntries.length === 0 ? [] : [Bun.hash(fixedEntries.join()).toString(16)];
-    return [...clients, ...list, ...oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(" ");
+    // A worker that starts in the meantime loads outdated files.
+    const unsaved = this.#saveError === undefined ? [] : ["unsaved"];
+    return [...clients, ...list, ...unsaved, ...oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(
+      " ",
+    );
+  }
+
+  /** Set if the last update is only in memory, from where a running HAProxy still receives it. */
+  get saveError(): unknown {
+    return this.#saveError;
   }
 
   get reports(): readonly CertificateReport[] {
@@ -138,7 +149,7 @@ export class CertificateStore {
   /** Updates the store from the current contents of the source files. */
   async update(contents: ReadonlyMap<string, FileContent>, clients: FileContent = { text: "" }): Promise<void> {
     const { files, directory, clock } = this.#options;
-    files.makeDirectory(directory, 0o700);
+    writeIfPossible(() => files.makeDirectory(directory, 0o700));
     const now = clock.now();
     const found = findIdentities(contents, this.#caches);
     this.#caches.certificates.evictUnused();
@@ -165,7 +176,16 @@ export class CertificateStore {
       const exclusions = (choice.exclusions.get(identity) ?? []).slice(0, MAX_EXCLUSIONS).map((name) => `!${name}`);
       return hostnames.length === 0 ? [] : [[this.#pathFor(identity.file), ...hostnames, ...exclusions].join(" ")];
     });
-    this.#write(stored, [`${this.#fallback} ${PLACEHOLDER_HOSTNAME}`, ...lines.sort()]);
+    const entries = [`${this.#fallback} ${PLACEHOLDER_HOSTNAME}`, ...lines.sort()];
+    try {
+      this.#write(stored, entries);
+      this.#saveError = undefined;
+    } catch (error) {
+      if (!isStorageError(error)) throw error;
+      this.#saveError = error;
+    }
+    this.#stored = stored;
+    this.#lines = entries;
     this.#paths = new Map(identities.flatMap(({ file, files: all }) => all.map((each) => [each, this.#pathFor(file)])));
     this.#problems = [...clientProblems, ...problems, ...findValidityProblems(choice, now)];
     this.#reports = listServed(choice).map(([{ file, certificate }, names]) => {
@@ -199,7 +219,6 @@ export class CertificateStore {
       problem = "HAProxy rejected the CA certificates";
     }
     this.#clientCas = problem === undefined ? text : before;
-    if (this.#clientCas !== before) this.#replace(path, this.#clientCas);
     if (problem === undefined) return [];
     const remedy = "set l7_client_authorities to a PEM file with the client CA certificates";
     return [{ file: "client authorities", problem, remedy }];
@@ -235,10 +254,10 @@ export class CertificateStore {
 
   #write(stored: ReadonlyMap<string, StoredCertificate>, lines: readonly string[]): void {
     const { files, directory, isUsed } = this.#options;
+    const clients = `${directory}/${CLIENT_CA_FILE}`;
+    if (this.#clientCas !== (this.#read(clients) ?? "")) this.#replace(clients, this.#clientCas);
     for (const [path, { text }] of stored) this.#replace(path, text);
     this.#replace(this.list, `${lines.join("\n")}\n`);
-    this.#stored = stored;
-    this.#lines = lines;
     for (const name of files.list(directory)) {
       const path = `${directory}/${name}`;
       if (path === this.list || name === CLIENT_CA_FILE || stored.has(path) || isUsed(path)) continue;

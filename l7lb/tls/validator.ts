@@ -1,9 +1,12 @@
 import type { Files } from "../../lib/files.ts";
+import { selectScratchDirectory } from "../../lib/storage.ts";
 import { type Directive, directive, word } from "../directive.ts";
 
 export interface ValidatorOptions {
   /** A private directory for temporary files. */
   readonly directory: string;
+  /** Used while `directory` takes no writes. */
+  readonly spareDirectory?: string | undefined;
   readonly files: Files;
   /** Returns HAProxy's errors for a configuration file, or undefined if the file is valid. */
   readonly check: (file: string) => Promise<string | undefined>;
@@ -56,7 +59,8 @@ export class CertificateValidator {
   }
 
   async #runConfigCheck(pems: readonly string[], authorities?: string): Promise<string | undefined> {
-    const { files, directory, check } = this.#options;
+    const { files, check, spareDirectory } = this.#options;
+    const directory = selectScratchDirectory(files, this.#options.directory, spareDirectory);
     const [config, clients] = [`${directory}/trial`, `${directory}/trial.clients`];
     const paths = pems.map((_, index) => `${config}.${index}.pem`);
     try {

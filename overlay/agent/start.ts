@@ -49,6 +49,7 @@ const NO_PATH_MTUS: ReadonlyMap<string, number> = new Map();
 const MAX_REPAIR_HISTORY = 20;
 const MAX_LISTED_OBJECTS = 20;
 const BLOCKED_ROUTE_IMPACT = "traffic to some containers follows another route and does not arrive";
+const OUTDATED_CNI_IMPACT = "new containers on this node may fail to start, or get outdated network settings";
 
 export interface OverlayOptions
   extends Pick<
@@ -271,6 +272,7 @@ export class RunningOverlay implements RunningFeature {
     }
     const blocking = truncateList(listRouteConflicts(report, true), MAX_LISTED_OBJECTS);
     this.#dependencies.retries.note("route overlay traffic", blocking.join("; ") || undefined, BLOCKED_ROUTE_IMPACT);
+    this.#dependencies.retries.note("update the CNI configuration", report.fileProblem, OUTDATED_CNI_IMPACT);
     if (report.desired.scope.isTunnelOnly) this.#reportDcosModeProblems(known, report);
     this.#appliedCluster = known;
     this.#report = report;

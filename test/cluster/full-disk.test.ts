@@ -1,0 +1,83 @@
+import { readFileSync } from "node:fs";
+import { expect } from "chai";
+import { useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { isProcessAlive } from "../support/process-state.ts";
+import { expectProblems, SmallDisk } from "../support/small-disk.ts";
+import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
+
+describeLab("an agent that cannot write", function () {
+  this.timeout(TEST_LIMIT_MS);
+  this.bail(true);
+  const lab = useClusterLab();
+
+  before(() => lab.up("--nodes", "1"));
+
+  /** Starts the agent without waiting for its status file. */
+  const launch = (output: string) =>
+    lab.shell(
+      1,
+      `setsid -f sh -c 'dcos-net --config ${lab.path(1, "config.json")} agent 2>&1 ${output}' </dev/null >/dev/null 2>&1`,
+    );
+  const servesNewTask = async (name: string): Promise<void> => {
+    lab.setTask(1, name, { addresses: ["10.9.9.9"] });
+    await retry(() => lab.run(1, `dns query ${name}.lab.containerip.dcos.thisdcos.directory`));
+  };
+
+  it("starts on a read-only state disk, reports it once, refuses changes and recovers", async () => {
+    await lab.signal(1, "SIGTERM");
+    const disk = await SmallDisk.mount(lab, lab.path(1, "state"));
+    await disk.break("read-only");
+    await lab.start(1);
+    await servesNewTask("first");
+    const [finding] = await expectProblems(lab, 1, "disk");
+    expect(finding?.remedy).to.include(`mount -o remount,rw ${disk.path}`);
+    expect(await lab.refused(1, "config set log_level debug")).to.include("the file system is read-only");
+    await disk.repair("read-only");
+    expect(await lab.run(1, "config set log_level debug")).to.include("from info to debug");
+  });
+
+  restAtFullLevel();
+
+  it("starts with a full run directory, and is not reported as stopped", async () => {
+    await expectProblems(lab, 1);
+    await lab.signal(1, "SIGTERM");
+    const disk = await SmallDisk.mount(lab, lab.path(1, "run"));
+    await disk.break("full");
+    await launch(`>>${lab.path(1, "agent.log")}`);
+    await servesNewTask("second");
+    await expectProblems(lab, 1, "disk");
+    await disk.repair("full");
+    await expectProblems(lab, 1);
+    const readPid = () => Number(readFileSync(lab.path(1, "run/agent.pid"), "utf8"));
+    await retry(() => expect(readPid()).to.equal(lab.agentStatus(1).process.pid));
+  });
+
+  it("applies a new network to the kernel while the CNI directory is full, and writes its file later", async () => {
+    await lab.signal(1, "SIGTERM");
+    const disk = await SmallDisk.mount(lab, lab.path(1, "cni"));
+    await disk.break("full");
+    await lab.start(1);
+    await retry(() => lab.run(1, "network create red --subnet 10.64.0.0/16"));
+    await lab.onHost(1, "ip", "link", "show", "m-red");
+    const [finding] = await expectProblems(lab, 1, "unfinished");
+    expect(finding?.cause).to.match(/^cannot update the CNI configuration: .*the disk is full/);
+    await disk.repair("full");
+    await expectProblems(lab, 1);
+    await lab.labs.ok("lab", "run", "--node", "1", "--name", "user", "--overlay", "red", "--", "sleep", "1h");
+  });
+
+  for (const [destination, output] of [
+    ["full", ">/dev/full"],
+    ["a closed pipe", "| true"],
+  ] as const) {
+    it(`keeps running if its log is ${destination}`, async () => {
+      await lab.signal(1, "SIGTERM");
+      await launch(output);
+      await until(() => isProcessAlive(lab.agentStatus(1).process.pid), "the agent's status");
+      await servesNewTask(destination.replaceAll(" ", "-"));
+      await expectProblems(lab, 1);
+    });
+  }
+});
