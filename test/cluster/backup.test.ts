@@ -3,7 +3,8 @@ import type { NodeEntry } from "../../agent/http/nodes.ts";
 import { writePoolFile } from "../released/lab-node.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab, eventually } from "../support/lab.ts";
-import { HANG_MS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { itAtFullLevel } from "../support/level.ts";
+import { HANG_MS, retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
 describeLab("a backup of a cluster whose hosts all lose their state", function () {
   this.timeout(TEST_LIMIT_MS);
@@ -47,5 +48,20 @@ describeLab("a backup of a cluster whose hosts all lose their state", function (
         ({ status }) => status === 0,
       );
     expect(await lab.command(3, "overlay", "show")).to.include("UDP port 4790");
+  });
+
+  itAtFullLevel("makes a promoted node the leader again, although its settings name no master", async () => {
+    await lab.run(1, "node promote n2");
+    const [subnets, file] = [await lab.subnetsOf(2), lab.path(2, "promoted.json")];
+    await lab.command(2, "backup", file);
+    for (const host of lab.hosts) await lab.signal(host, "SIGTERM");
+    for (const host of lab.hosts) lab.wipe(host);
+    await lab.command(2, "restore", file);
+    await lab.start(2);
+    await until(() => lab.agentStatus(2).cluster?.leader?.leads === true, "the restored node's term");
+    expect(await retry(() => lab.subnetsOf(2))).to.deep.equal(subnets);
+    await lab.start(1);
+    await until(() => lab.agentStatus(1).cluster?.alive === 2 && !lab.agentStatus(1).cluster?.leader, "one master");
+    await retry(() => lab.run(1, "network create blue"));
   });
 });

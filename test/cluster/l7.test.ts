@@ -1,13 +1,17 @@
 import { existsSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { expect } from "chai";
 import type { Finding } from "../../agent/health/finding.ts";
+import type { DrainProgress } from "../../l4lb/api/drain-progress.ts";
 import type { PoolNodeEntry } from "../../l7lb/api/pool-nodes.ts";
 import type { NodeResult } from "../../l7lb/api/pool-status.ts";
 import { useClusterLab } from "../support/cluster-lab.ts";
 import { buildDefinition } from "../support/l7lb/pool-api.ts";
 import { describeLab, eventually, eventuallyEquals } from "../support/lab.ts";
 import { atFullLevel, restAtFullLevel } from "../support/level.ts";
-import { HANG_MS, REPLY_SECONDS, TEST_LIMIT_MS } from "../support/wait.ts";
+import { startBackend } from "../support/vip-lab.ts";
+import { BACKEND_PORT } from "../support/vip-network.ts";
+import { startPeer } from "../support/vip-peers.ts";
+import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
@@ -65,6 +69,38 @@ describeLab("layer 7 load balancers on three hosts", function () {
     killBalancer(3);
     for (const host of [1, 2]) expect(await servers(`10.77.0.${host}`)).to.equal("shop1");
     await eventuallyEquals(HANG_MS, () => servers("10.77.0.3"), "shop1");
+  });
+
+  it("count as connections of a drained node, as the virtual IPs of other nodes do", async () => {
+    const server = await startBackend(lab, "stream", 3);
+    const labels = { HAPROXY_GROUP: "external", HAPROXY_0_PORT: "10100", HAPROXY_0_MODE: "tcp" };
+    const ports = [{ container: BACKEND_PORT, vips: ["11.9.0.1:80"] }];
+    lab.setTask(3, "stream", { addresses: [server.address], ports, labels });
+    const client = await startPeer(lab.kernelAt(await lab.netnsOf("client")));
+    lab.defer(() => client.stop());
+    const open = (address: string, port: number) =>
+      retry(async () => {
+        const connection = await client.open("tcp", { address, port });
+        expect(connection.greeting).to.include(server.address);
+        return connection;
+      });
+    const connections = [await open("11.9.0.1", 80), await open("10.77.0.1", 10_100)];
+    // A connection by address does not end with a drain, so it must not count.
+    await open(server.address, BACKEND_PORT);
+    await retry(async () => {
+      const { status, stdout } = await lab.tryRun(3, "drain node n3 --wait --timeout 1s --json");
+      const { nodes, unknown }: DrainProgress = JSON.parse(stdout);
+      expect(nodes.map(({ name, l4, l7 }) => [name, l4, l7])).to.deep.equal([
+        ["n1", 0, 1],
+        ["n2", 1, 0],
+      ]);
+      expect([status, unknown]).to.deep.equal([1, []]);
+    });
+    const waiting = lab.run(3, "drain node n3 --wait");
+    for (const connection of connections) await connection.close();
+    expect(await waiting).to.include("no connections remain");
+    await lab.run(3, "drain node n3 --off");
+    lab.setTask(3, "stream");
   });
 
   const restartWith = async (settings: object) => {

@@ -179,6 +179,16 @@ describeLab("settings and networks in a running cluster", function () {
     }
   });
 
+  it("needs --force to change the tunnel while a host is up without its agent", async () => {
+    await lab.signal(3, "SIGUSR1");
+    await until(() => status(2)?.cluster?.unreachable === 1, "the absence of the agent");
+    for (const line of ["config set vxlan_port 4799", "config unset vxlan_vni"])
+      expect(await fails(2, line)).to.include("would be disconnected until it returns: n3");
+    expect((await json(2, "config set vxlan_port 4799 --force")).pendingOn).to.deep.equal(["n3"]);
+    await lab.start(3);
+    await showsTunnel(3, /id 7 .*dstport 4799/);
+  });
+
   it("applies edits of the leader's files, and reports an edit on another node", async () => {
     const path = lab.path(1, "overlays.json");
     const network = JSON.parse(readFileSync(lab.config(1)["overlay_network_file"] ?? "", "utf8"));

@@ -160,4 +160,19 @@ describeDocker("a master with every feature, whose state disk fails", ["wireguar
       });
     });
   }
+
+  it("delays a secret rotation without losing contact, and lets another node take over", async () => {
+    await disk.break("read-only");
+    await lab.restart(1);
+    await expectProblems(lab, 1, "disk");
+    await lab.run(1, "node promote n2");
+    await lab.run(2, "network create late");
+    await lab.api(2, "/v1/secrets/rotate", {});
+    await expectUpdates("rotating");
+    await expectProblems(lab, 1, "disk");
+    await disk.repair("read-only");
+    await retry(() => expect(JSON.parse(readFileSync(`${disk.path}/keyring.json`, "utf8")).previous).to.deep.equal([]));
+    await lab.agree();
+    await expectProblems(lab, 1);
+  });
 });

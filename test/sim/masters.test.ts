@@ -2,6 +2,8 @@ import { expect } from "chai";
 import { restoreAllocations } from "../../cluster/allocation/backup.ts";
 import { createFileStore } from "../../cluster/allocation/file-store.ts";
 import { DEFAULT_NETWORK, parseOverlayNetwork } from "../../cluster/allocation/network.ts";
+import { createBackup } from "../../cluster/backup/create.ts";
+import { restoreOffline } from "../../cluster/backup/offline.ts";
 import { allocationKind } from "../../cluster/definition/kinds/allocation.ts";
 import { overlayKind } from "../../cluster/definition/kinds/overlay.ts";
 import { clusterFromFacts } from "../../cluster/facts-cluster.ts";
@@ -15,6 +17,7 @@ import type { NodeState } from "../../gossip/state.ts";
 import { messageOf } from "../../lib/error.ts";
 import { FakeDisk } from "../fake-kernel/files.ts";
 import { SILENT_LOG } from "../support/definition.ts";
+import { fakeClock } from "../support/fake-clock.ts";
 import { SEED } from "../support/seed.ts";
 import { type Host, Network } from "./operations/network.ts";
 import { type Replica, STATE_DIR, startReplica } from "./operations/replica.ts";
@@ -269,6 +272,34 @@ describe("masters with a file store", () => {
     await run(a.masters.commands.forget(["n2"]));
     b = await reboot(b);
     expect(subnetOn(a, b)).to.equal("9.0.1.0/24");
+  });
+
+  describe("after an offline restore on a node whose role setting is agent", () => {
+    async function restore(host: Host, source: Node): Promise<void> {
+      const backup = createBackup(source.definition, source.member.view.snapshot()) ?? expect.fail("no backup");
+      network.cutPower(host);
+      await restoreOffline(backup, { config: AGENT, files: host.disk.files(), clock: fakeClock(), log: SILENT_LOG });
+    }
+
+    it("that node leads if all hosts were lost, and the first master returns as an agent", async () => {
+      await promote(b);
+      for (const node of [a, b]) await kill(node);
+      const host = reinstall(b);
+      await restore(host, b);
+      let restored = await start(AGENT, host);
+      expect([roles(restored), subnetOn(restored)]).to.deep.equal([["leader"], "9.0.1.0/24"]);
+      const first = await start(MASTER, reinstall(a));
+      restored = await reboot(restored);
+      expect([roles(first, restored), subnetOn(first)]).to.deep.equal([["agent", "leader"], "9.0.0.0/24"]);
+    });
+
+    it("a running master keeps leading, and the node does not take over later", async () => {
+      await restore(b.host, b);
+      b = await reboot(b);
+      expect(roles(a, b)).to.deep.equal(["leader", "agent"]);
+      await kill(a);
+      expect(roles(await reboot(b))).to.deep.equal(["agent"]);
+    });
   });
 
   for (const wasPromoted of [false, true]) {

@@ -1,4 +1,5 @@
 import type { DefinitionObservations } from "../../agent/health/rules/definition.ts";
+import type { ErrorObservations } from "../../agent/health/rules/errors.ts";
 import type { ListenerObservations } from "../../agent/health/rules/listeners.ts";
 import type { SettingsObservations } from "../../agent/health/rules/settings.ts";
 import type { UnreachableNode } from "../../agent/health/unreachable.ts";
@@ -37,6 +38,7 @@ type Example = SettingsObservations &
   Observations &
   CapacityObservations &
   DefinitionObservations &
+  ErrorObservations &
   CniServerObservations &
   TunnelFilterObservations &
   ListenerObservations &
@@ -470,6 +472,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "upgrade the node, or keep the selected tasks off the node",
     ),
   ],
+  "internal-error": [{ unexpectedErrors: { count: 2, first: "TypeError: entry is undefined", since: SEEN_AT } }],
   "definition-not-saved": [{ definition: { saveProblem: "cannot write /var/lib/dcos-net/definition.part: ENOSPC" } }],
   "definition-damaged": [{ definition: { unrecoveredFile: "/var/lib/dcos-net/definition.unreadable" } }],
   "definition-record-ignored": [{ definition: { unreadableRecords: ["overlay/blue"] } }],

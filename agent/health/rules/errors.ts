@@ -16,8 +16,7 @@ export const ERROR_RULES: readonly DiagnosisRule<ErrorObservations>[] = [
       yield {
         object: "agent",
         cause: `the agent has continued after ${formatCount(count, "unexpected error")}, starting with: ${first}`,
-        remedy:
-          "collect the log for a bug report with `dcos-net report`, and then run `systemctl restart dcos-net-agent`",
+        remedy: "collect the data for a bug report with `dcos-net report`, and then restart the agent",
         since,
       };
     },

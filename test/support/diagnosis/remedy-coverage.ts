@@ -85,6 +85,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["subnet-conflict", "dcos-net node forget"],
     ["subnet-conflict", "dcos-net node renumber"],
   ],
+  "test/cluster/degraded-agent.test.ts": [["internal-error", "dcos-net report"]],
   "test/qemu/remedies.test.ts": [
     ["conntrack-full", "sysctl -w"],
     ["disk", "dmesg"],

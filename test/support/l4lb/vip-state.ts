@@ -111,7 +111,7 @@ export function stateCases(current: () => VipFixture): void {
     expect(named).to.have.deep.members(expected);
   });
 
-  it("counts open connections as active, but not closed ones", async () => {
+  it("counts open connections as active, also during a drain, but not closed ones", async () => {
     const { peers, plane, want } = current();
     want(...THREE);
     const targets = ["11.0.0.1", "fd11::1"].map((address) => ({ address, port: 80 }));
@@ -124,6 +124,8 @@ export function stateCases(current: () => VipFixture): void {
     const expectActive = (expected: number[]) => eventuallyEquals(REPLY_MS, readActive, expected.join());
     for (const target of targets) await peers.client.probe(target, 5);
     const open = await Promise.all([...targets, ...targets.slice(1)].map((each) => peers.client.open("tcp", each)));
+    await expectActive([1, 2]);
+    want(...THREE.map((each) => ({ ...each, backends: each.backends.map((backend) => ({ ...backend, weight: 0 })) })));
     await expectActive([1, 2]);
     for (const connection of open) await connection.close();
     await expectActive([0, 0]);

@@ -67,6 +67,14 @@ describe("a finding", () => {
     expect(kindsOf(example("disk"), { agent: { ...agent, state: "T" } })).to.have.members(["disk", "agent-hung"]);
   });
 
+  it("about a full disk hides the writes that fail on it, but no other errors", () => {
+    const failed = (problem: string) => ({ unfinished: [{ what: "save", problem, since: SEEN_AT }] });
+    const onDisk = [failed("cannot write /var/lib/dcos-net/a: ENOSPC"), example("definition-not-saved")];
+    expect(kindsOf(example("disk"), ...onDisk)).to.deep.equal(["disk"]);
+    for (const problem of ["cannot write /etc/a: EROFS", "cannot update a BPF map: ENOSPC", "cannot read /var/a: EIO"])
+      expect(kindsOf(example("disk"), failed(problem)), problem).to.deep.equal(["disk", "unfinished"]);
+  });
+
   it("about a node's address on this host hides the symptoms for that node", () => {
     expect(kindsOf(example("node-address-local"), example("node-missing"))).to.deep.equal(["node-address-local"]);
   });

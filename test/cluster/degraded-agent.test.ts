@@ -4,10 +4,13 @@ import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { isProcessAlive } from "../support/process-state.ts";
+import { Remedies } from "../support/remedies.ts";
 import { expectProblems, SmallDisk } from "../support/small-disk.ts";
 import { retry, TEST_LIMIT_MS, until } from "../support/wait.ts";
 
-describeLab("an agent that cannot write", function () {
+const FAULTY_AGENT = new URL("../support/faulty-agent.ts", import.meta.url).pathname;
+
+describeLab("a degraded agent", function () {
   this.timeout(TEST_LIMIT_MS);
   this.bail(true);
   const lab = useClusterLab();
@@ -15,10 +18,10 @@ describeLab("an agent that cannot write", function () {
   before(() => lab.up("--nodes", "1"));
 
   /** Starts the agent without waiting for its status file. */
-  const launch = (output: string) =>
+  const launch = (output: string, program = "dcos-net") =>
     lab.shell(
       1,
-      `setsid -f sh -c 'dcos-net --config ${lab.path(1, "config.json")} agent 2>&1 ${output}' </dev/null >/dev/null 2>&1`,
+      `setsid -f sh -c '${program} --config ${lab.path(1, "config.json")} agent 2>&1 ${output}' </dev/null >/dev/null 2>&1`,
     );
   const servesNewTask = async (name: string): Promise<void> => {
     lab.setTask(1, name, { addresses: ["10.9.9.9"] });
@@ -38,10 +41,33 @@ describeLab("an agent that cannot write", function () {
     expect(await lab.run(1, "config set log_level debug")).to.include("from info to debug");
   });
 
+  it("continues after errors that no code handles, and reports them", async () => {
+    await lab.signal(1, "SIGTERM");
+    await launch(`>>${lab.path(1, "agent.log")}`, `${process.execPath} ${FAULTY_AGENT}`);
+    await until(() => isProcessAlive(lab.agentStatus(1).process.pid), "the agent's status");
+    process.kill(lab.agentStatus(1).process.pid, "SIGUSR2");
+    await retry(() =>
+      expect(
+        lab
+          .findings(1)
+          .map(({ cause }) => cause)
+          .join(),
+      ).to.include("4 unexpected errors"),
+    );
+    await servesNewTask("survivor");
+    expect(lab.log(1)).to.match(/"unexpected error".*faulty-agent\.ts/);
+  });
+
   restAtFullLevel();
 
-  it("starts with a full run directory, and is not reported as stopped", async () => {
+  it("ends the report of unexpected errors with the suggested fix", async () => {
+    const command = await Remedies.inLab(lab, 1).command("internal-error", "dcos-net report");
+    await lab.shell(1, `cd ${lab.path(1, ".")}; ${command}`);
+    await lab.restart(1);
     await expectProblems(lab, 1);
+  });
+
+  it("starts with a full run directory, and is not reported as stopped", async () => {
     await lab.signal(1, "SIGTERM");
     const disk = await SmallDisk.mount(lab, lab.path(1, "run"));
     await disk.break("full");

@@ -1,0 +1,141 @@
+import { cpSync, readFileSync } from "node:fs";
+import { dirname } from "node:path";
+import { expect } from "chai";
+import type { NodeEntry } from "../../agent/http/nodes.ts";
+import type { DrainProgress } from "../../l4lb/api/drain-progress.ts";
+import { type ClusterLab, useClusterLab } from "../support/cluster-lab.ts";
+import { describeLab } from "../support/lab.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { RELEASES, releasedExecutable, requireRelease } from "../support/released.ts";
+import { PROBE_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+
+const DROP_PINGS = "table inet quiet { chain in { type filter hook input priority 0; icmp type echo-request drop; }; }";
+
+const readId = (lab: ClusterLab, host: number) => readFileSync(lab.path(host, "state/node-id"), "utf8").trim();
+const listNodes = async (lab: ClusterLab, host: number): Promise<NodeEntry[]> =>
+  JSON.parse(await lab.run(host, "node ls --json"));
+
+/** Removes a stopped host's links and rules, as a reboot does. */
+const resetKernel = (lab: ClusterLab, host: number) => lab.run(host, "cleanup --force");
+
+restAtFullLevel();
+
+for (const options of [[], ["--encrypt"]]) {
+  describeLab(`a host whose agent is stopped${options.length > 0 ? ", with encryption" : ""}`, function () {
+    this.timeout(TEST_LIMIT_MS);
+    this.bail(true);
+    const lab = useClusterLab();
+
+    before(async () => {
+      await lab.up("--nodes", "3", ...options);
+      for (const host of [1, 2])
+        await lab.labs.ok("lab", "run", "--node", String(host), "--name", `c${host}`, "--", "sleep", "1h");
+    });
+
+    const expectPing = () =>
+      retry(async () => lab.inContainer("c1", "ping", "-c1", `-W${PROBE_SECONDS}`, await lab.addressOf("c2")));
+
+    /** Boots host 3 from a copy of the disk of a host whose agent is stopped. */
+    async function bootClone(original: number): Promise<void> {
+      for (const host of [original, 3]) await lab.signal(host, "SIGTERM");
+      await resetKernel(lab, 3);
+      lab.wipe(3);
+      cpSync(lab.path(original, "state"), lab.path(3, "state"), { recursive: true });
+      lab.configure(3, { ...lab.config(3), role: lab.config(original)["role"] ?? "agent" });
+      await lab.start(3);
+      expect(readId(lab, 3)).not.to.equal(readId(lab, original));
+    }
+
+    it("keeps its ID and subnet if a clone boots, even if it ignores pings", async () => {
+      await lab.onHost(2, "nft", DROP_PINGS);
+      await bootClone(2);
+      await lab.agree([1, 3], 2, 1);
+      await expectPing();
+      await lab.onHost(2, "nft", "delete table inet quiet");
+      await lab.start(2);
+      await lab.agree();
+    });
+
+    it("stays the master if a clone boots", async () => {
+      await lab.run(1, "node promote n2");
+      await lab.run(1, "node promote n1");
+      await retry(() => expect(readFileSync(lab.path(1, "state/definition"), "utf8")).to.include('"epoch":2'));
+      await bootClone(1);
+      await retry(() => expect(lab.agentStatus(3).cluster?.isSynced).to.equal(true));
+      await expectPing();
+      await lab.start(1);
+      await lab.agree();
+      expect((await listNodes(lab, 3)).flatMap(({ id, leader }) => (leader ? id : []))).to.deep.equal([readId(lab, 1)]);
+    });
+
+    if (options.length > 0) {
+      it("stays connected, because `encryption set off` needs --force", async () => {
+        await lab.signal(2, "SIGTERM");
+        await lab.agree([1, 3], 2, 1);
+        expect(await lab.refused(1, "encryption set off")).to.include("would be disconnected until it returns: n2");
+        await expectPing();
+        await lab.run(1, "encryption set off --force");
+        await lab.start(2);
+        await lab.agree();
+        await lab.run(1, "encryption set required");
+      });
+    }
+
+    for (const [number, hasRebooted] of [false, true].entries()) {
+      it(`keeps its ID at a new address ${hasRebooted ? "after" : "without"} a reboot, although another host has the old one`, async () => {
+        const id = readId(lab, 2);
+        const [from, to] = [`10.77.0.${2 + 10 * number}`, `10.77.0.${12 + 10 * number}`];
+        await lab.signal(2, "SIGTERM");
+        if (hasRebooted) await resetKernel(lab, 2);
+        await lab.shell(2, `ip address del ${from}/24 dev eth0; ip address add ${to}/24 dev eth0`);
+        await lab.shell(3, `ip address add ${from}/24 dev eth0`);
+        lab.configure(2, { ...lab.config(2), node: `renamed${number}` });
+        await lab.start(2);
+        expect(readId(lab, 2)).to.equal(id);
+        await retry(async () =>
+          expect((await listNodes(lab, 1)).find((node) => node.id === id)).to.include({ private_ip: to }),
+        );
+        if (!hasRebooted) await expectPing();
+      });
+    }
+  });
+}
+
+describeLab("nodes that cannot follow a change", function () {
+  this.timeout(TEST_LIMIT_MS);
+  this.bail(true);
+  const lab = useClusterLab();
+
+  before(() => lab.upAndAgree(3));
+
+  async function expectUnknown(cause: string): Promise<void> {
+    await retry(async () => {
+      const { status, stdout } = await lab.tryRun(1, "drain node n2 --wait --timeout 1s --json");
+      const { isComplete, connections, unknown }: DrainProgress = JSON.parse(stdout);
+      expect({ status, isComplete, connections }).to.deep.equal({ status: 1, isComplete: false, connections: 0 });
+      expect(unknown).to.deep.equal([{ id: readId(lab, 3), name: "n3", cause }]);
+    });
+  }
+
+  for (const release of RELEASES) {
+    it(`prevent the all-clear of a drain if they run release ${release}`, async function () {
+      requireRelease(this, release);
+      const path = `PATH=${dirname(await releasedExecutable(release))}`;
+      await lab.signal(3, "SIGTERM");
+      await lab.start(3, path);
+      await expectUnknown("the node runs an older release");
+    });
+  }
+
+  it("prevent the all-clear of a drain if they are absent", async () => {
+    await lab.restart(3);
+    await lab.agree();
+    await lab.signal(3, "SIGTERM");
+    await expectUnknown("no agent is reachable");
+  });
+
+  it("do not prevent a change of the tunnel if their host is down", async () => {
+    await lab.plug(3, false);
+    expect(JSON.parse(await lab.run(1, "config set vxlan_vni 7 --json")).pendingOn).to.deep.equal(["n3"]);
+  });
+});
