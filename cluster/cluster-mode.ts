@@ -306,7 +306,9 @@ export class ClusterMode implements ClusterSource {
       rpc.handle(PROBE_CALLER, async ({ endpoint }, caller) => {
         const known = this.#findEndpoint(caller) ?? "";
         const tunnelAddress = known === endpoint ? undefined : await this.probeTunnel(caller);
-        return { host: tunnelAddress === undefined ? undefined : { endpoint: known, tunnelAddress } };
+        if (tunnelAddress === undefined) return {};
+        const hasContainers = member.view.ownedBy(caller, "status").some(({ body }) => (body.containers ?? 0) > 0);
+        return { host: { endpoint: known, tunnelAddress, hasContainers } };
       }),
       definition.subscribe(earlyHostKind, () => this.onChange()),
     );

@@ -108,6 +108,7 @@ export async function prepare({
     seeds,
     state,
     keyring,
+    mayBeMoved: config.role === "master" && config.advertise_address !== "",
     isLocalAddress: (text) => kernel.addresses().some(({ address }) => formatIp(address.ip) === text),
     clock,
     log,

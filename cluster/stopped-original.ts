@@ -13,12 +13,14 @@ const address = v.pipe(v.string(), v.maxLength(64));
 
 /**
  * Probes the tunnel address of the calling node, which is about to advertise `endpoint`. If a kernel answers at another
- * endpoint, the response names that endpoint and the tunnel address.
+ * endpoint, the response describes that host.
  */
 export const PROBE_CALLER = defineMethod({
   name: "identity.probe-caller",
   request: v.object({ endpoint: address }),
-  response: v.object({ host: v.optional(v.object({ endpoint: address, tunnelAddress: address })) }),
+  response: v.object({
+    host: v.optional(v.object({ endpoint: address, tunnelAddress: address, hasContainers: v.boolean() })),
+  }),
   timeoutMs: PROBE_TIMEOUT_MS + 3000,
 });
 
@@ -27,6 +29,11 @@ export interface OriginalSearchOptions extends Pick<Services, "files" | "log" | 
   readonly keyring: TlsTransportOptions["keyring"];
   /** This node's advertised `address:port`. */
   readonly endpoint: string;
+  /**
+   * True for a master with a configured address. An operator moves a master by copying its files and editing that
+   * setting, so the ID may follow unless the previous host has containers.
+   */
+  readonly mayBeMoved: boolean;
   readonly isLocalAddress: (address: string) => boolean;
 }
 
@@ -40,7 +47,7 @@ export async function findStoppedOriginal(
   peers: readonly Pick<MemberRecord, "name" | "address">[],
   options: OriginalSearchOptions,
 ): Promise<string | undefined> {
-  const { files, stateDir, endpoint, isLocalAddress } = options;
+  const { files, stateDir, endpoint, mayBeMoved, isLocalAddress } = options;
   const key = readIdentityKey(files, stateDir, id);
   if (key === undefined) return undefined;
   const definition = readDefinition(files, stateDir);
@@ -62,8 +69,9 @@ export async function findStoppedOriginal(
   const { promise, resolve } = Promise.withResolvers<string>();
   const calls = [...endpoints.keys()].slice(0, MAX_PEERS).map(async (node) => {
     const { host } = await transport.rpc.call(node, PROBE_CALLER, { endpoint });
+    if (host === undefined || (mayBeMoved && !host.hasContainers)) return;
     // A host that changed its address without a reboot answers the probe itself, because WireGuard follows it.
-    if (host !== undefined && !isLocalAddress(host.tunnelAddress)) resolve(host.endpoint);
+    if (!isLocalAddress(host.tunnelAddress)) resolve(host.endpoint);
   });
   const unanswered = Promise.allSettled(calls).then(() => undefined);
   return Promise.race([promise, unanswered]).finally(() => transport.stop());

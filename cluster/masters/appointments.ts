@@ -178,6 +178,8 @@ export class Appointments {
       log.info("restored node appointed as master", { store: this.store() });
     }
     files.remove(marker);
+    // A marker that survives a power failure could depose a master that is only restarting.
+    await files.flush(config.state_dir);
   }
 
   #mayReplace({ store, master }: Appointment): boolean {

@@ -41,7 +41,11 @@ for (const options of [[], ["--encrypt"]]) {
       await resetKernel(lab, 3);
       lab.wipe(3);
       cpSync(lab.path(original, "state"), lab.path(3, "state"), { recursive: true });
-      lab.configure(3, { ...lab.config(3), role: lab.config(original)["role"] ?? "agent" });
+      lab.configure(3, {
+        ...lab.config(3),
+        role: lab.config(original)["role"] ?? "agent",
+        advertise_address: "10.77.0.3",
+      });
       await lab.start(3);
       expect(readId(lab, 3)).not.to.equal(readId(lab, original));
     }
@@ -60,6 +64,9 @@ for (const options of [[], ["--encrypt"]]) {
       await lab.run(1, "node promote n2");
       await lab.run(1, "node promote n1");
       await retry(() => expect(readFileSync(lab.path(1, "state/definition"), "utf8")).to.include('"epoch":2'));
+      await retry(async () =>
+        expect(await lab.run(2, "facts --kind status --json")).to.match(/"containers": 1.*"containers": 1/s),
+      );
       await bootClone(1);
       await retry(() => expect(lab.agentStatus(3).cluster?.isSynced).to.equal(true));
       await expectPing();
@@ -100,6 +107,23 @@ for (const options of [[], ["--encrypt"]]) {
     }
   });
 }
+
+describeLab("a master without containers", function () {
+  this.timeout(TEST_LIMIT_MS);
+  const lab = useClusterLab();
+
+  it("moves to a host that has its files and a configured address, although the old host is up", async () => {
+    await lab.upAndAgree(3);
+    for (const host of [1, 3]) await lab.signal(host, "SIGTERM");
+    await resetKernel(lab, 3);
+    lab.wipe(3);
+    cpSync(lab.path(1, "state"), lab.path(3, "state"), { recursive: true });
+    lab.configure(3, { ...lab.config(3), role: "master", advertise_address: "10.77.0.3" });
+    await lab.start(3);
+    expect(readId(lab, 3)).to.equal(readId(lab, 1));
+    await retry(() => expect(lab.agentStatus(3).cluster?.leader?.leads).to.equal(true));
+  });
+});
 
 describeLab("nodes that cannot follow a change", function () {
   this.timeout(TEST_LIMIT_MS);

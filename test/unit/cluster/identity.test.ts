@@ -44,6 +44,7 @@ describe("the node ID", () => {
       listen: "127.0.0.1:1",
       seeds: [],
       keyring: { keys: () => keys, rotation: NO_ROTATION },
+      mayBeMoved: false,
       isLocalAddress: () => false,
       state: undefined,
       clock: systemClock,
