@@ -1,6 +1,5 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
-import { parseEndpoint } from "../gossip/endpoint.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
@@ -57,11 +56,11 @@ import type {
 } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
 import { snapshotPath } from "./state-paths.ts";
-import { PROBE_CALLER } from "./stopped-original.ts";
+import { PROBE_CALLER, probeCaller } from "./stopped-original.ts";
 import { validateStore } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
-import { probeTunnel } from "./tunnel-probe.ts";
+import { probeNode } from "./tunnel-probe.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;
@@ -303,13 +302,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
       options.seedWatch.watch(member),
-      rpc.handle(PROBE_CALLER, async ({ endpoint }, caller) => {
-        const known = this.#findEndpoint(caller) ?? "";
-        const tunnelAddress = known === endpoint ? undefined : await this.probeTunnel(caller);
-        if (tunnelAddress === undefined) return {};
-        const hasContainers = member.view.ownedBy(caller, "status").some(({ body }) => (body.containers ?? 0) > 0);
-        return { host: { endpoint: known, tunnelAddress, hasContainers } };
-      }),
+      rpc.handle(PROBE_CALLER, ({ endpoint }, caller) => probeCaller(this, caller, endpoint)),
       definition.subscribe(earlyHostKind, () => this.onChange()),
     );
     this.trust.start();
@@ -383,13 +376,8 @@ export class ClusterMode implements ClusterSource {
     return this.facts.members();
   }
 
-  async probeTunnel(id: string): Promise<string | undefined> {
-    const nodes = this.#currentCluster?.cluster.nodes ?? [];
-    const [from, to] = [this.#self.id, id].map((node) => nodes.find(({ name }) => name === node)?.vtep.ip.ip);
-    if (from === undefined || to === undefined) return undefined;
-    const endpoint = this.#findEndpoint(id);
-    const port = endpoint === undefined ? this.#options.config.gossip_port : parseEndpoint(endpoint).port;
-    return (await probeTunnel(this.#options, from, to, port)) ? formatIp(to) : undefined;
+  probeTunnel(id: string): Promise<string | undefined> {
+    return probeNode(this.#options, this, id);
   }
 
   get hasReadTasks(): boolean {
@@ -505,11 +493,6 @@ export class ClusterMode implements ClusterSource {
       dcosMasters: () => this.dcos?.masters.addresses ?? [],
       expectsNewNodes: this.dcos !== undefined,
     });
-  }
-
-  /** Gossip discards a node after a long absence, but the definition keeps its endpoint. */
-  #findEndpoint(id: string): string | undefined {
-    return [...this.members()].find((member) => member.id === id)?.address ?? this.definition.get(contactKind, id);
   }
 
   /** Returns the endpoints of the seeds and the other live members. An isolated node includes unreachable members. */

@@ -5,8 +5,9 @@ import { readDefinition } from "./definition/file.ts";
 import { identityKind } from "./definition/kinds/identity.ts";
 import { defineMethod } from "./rpc/rpc.ts";
 import { TlsTransport, type TlsTransportOptions } from "./rpc/tls-transport.ts";
+import type { ClusterSource } from "./source.ts";
 import { readIdentityKey } from "./trust/identity-key.ts";
-import { PROBE_TIMEOUT_MS } from "./tunnel-probe.ts";
+import { findEndpoint, PROBE_TIMEOUT_MS } from "./tunnel-probe.ts";
 
 const MAX_PEERS = 16;
 const address = v.pipe(v.string(), v.maxLength(64));
@@ -23,6 +24,15 @@ export const PROBE_CALLER = defineMethod({
   }),
   timeoutMs: PROBE_TIMEOUT_MS + 3000,
 });
+
+/** Serves {@link PROBE_CALLER}. */
+export async function probeCaller(source: ClusterSource, caller: string, newEndpoint: string) {
+  const endpoint = findEndpoint(source, caller) ?? "";
+  const tunnelAddress = endpoint === newEndpoint ? undefined : await source.probeTunnel?.(caller);
+  if (tunnelAddress === undefined) return {};
+  const hasContainers = source.facts.view.ownedBy(caller, "status").some(({ body }) => (body.containers ?? 0) > 0);
+  return { host: { endpoint, tunnelAddress, hasContainers } };
+}
 
 export interface OriginalSearchOptions extends Pick<Services, "files" | "log" | "clock"> {
   readonly stateDir: string;

@@ -1,9 +1,13 @@
+import { parseEndpoint } from "../gossip/endpoint.ts";
 import { EchoSocket } from "../kernel/echo.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { probe } from "../kernel/probe.ts";
-import { equalIp, type Ip } from "../lib/address.ts";
+import { equalIp, formatIp, type Ip } from "../lib/address.ts";
 import type { Clock } from "../lib/clock.ts";
 import { pollUntil } from "../lib/poll.ts";
+import { contactKind } from "./definition/kinds/contact.ts";
+import type { MemberSettings } from "./settings.ts";
+import type { ClusterSource } from "./source.ts";
 
 /** Allows for one lost SYN. */
 export const PROBE_TIMEOUT_MS = 2000;
@@ -12,6 +16,22 @@ const PING_INTERVAL_MS = 100;
 interface Prober {
   readonly kernel: Kernel;
   readonly clock: Clock;
+  readonly config: Pick<MemberSettings, "gossip_port">;
+}
+
+/** Returns a node's gossip endpoint. The definition keeps it after gossip has discarded the node. */
+export function findEndpoint(source: ClusterSource, id: string): string | undefined {
+  return [...source.members()].find((member) => member.id === id)?.address ?? source.definition.get(contactKind, id);
+}
+
+/** Returns a node's tunnel address if a kernel answers there. Rejects like {@link probeTunnel}. */
+export async function probeNode(prober: Prober, source: ClusterSource, id: string): Promise<string | undefined> {
+  const nodes = source.current()?.cluster.nodes ?? [];
+  const [from, to] = [source.self.id, id].map((node) => nodes.find(({ name }) => name === node)?.vtep.ip.ip);
+  if (from === undefined || to === undefined) return undefined;
+  const endpoint = findEndpoint(source, id);
+  const port = endpoint === undefined ? prober.config.gossip_port : parseEndpoint(endpoint).port;
+  return (await probeTunnel(prober, from, to, port)) ? formatIp(to) : undefined;
 }
 
 /**
@@ -19,7 +39,7 @@ interface Prober {
  * booted has this address. A firewall may drop pings, so the probe also connects to the node's gossip port. Throws a
  * NetError if this host lacks its own tunnel address `from`.
  */
-export async function probeTunnel(prober: Prober, from: Ip, to: Ip, gossipPort: number): Promise<boolean> {
+async function probeTunnel(prober: Prober, from: Ip, to: Ip, gossipPort: number): Promise<boolean> {
   const socket = prober.kernel.enter(() => EchoSocket.open(from));
   let hasTcpAnswer = false;
   // Without a TCP socket, the pings decide.

@@ -294,11 +294,7 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } }
       responses: { "200": { description: The created or canceled drain, content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains/connections:
-    get:
-      operationId: drainConnections
-      summary: Count the connections to a drained node on all nodes
-      parameters: [{ name: node, in: query, required: true, schema: { type: string }, example: n2-92aff8eb199b }]
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: drainConnections, summary: Count the connections to a drained node, parameters: [{ name: node, in: query, required: true, schema: { type: string }, example: n2-92aff8eb199b }], responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/tasks:
     get:
       operationId: tasks

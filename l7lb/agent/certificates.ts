@@ -128,7 +128,8 @@ export class RunningCertificates {
   /** Polls for changes that inotify misses, such as a modified symlink target or a newly created directory. */
   #poll(): void {
     const startedAt = this.#options.clock.monotonic();
-    const { signature } = this.#scan();
+    // The loop repeats a failed scan, and reports its error.
+    const signature = tryOr(() => this.#scan().signature, undefined);
     const now = this.#options.clock.now();
     const isDue = now >= this.certificateStore.nextChange || Math.abs(now - this.#checkedAt) > RECHECK_INTERVAL_MS;
     if (signature !== this.#signature || isDue) this.#loop.request();

@@ -11,7 +11,7 @@ import { atFullLevel, restAtFullLevel } from "../support/level.ts";
 import { startBackend } from "../support/vip-lab.ts";
 import { BACKEND_PORT } from "../support/vip-network.ts";
 import { startPeer } from "../support/vip-peers.ts";
-import { HANG_MS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
+import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
 const LABELS = ["--label", "HAPROXY_GROUP=external", "--label", "HAPROXY_0_VHOST=*"];
 const POOL = "external.dcos-net.l4lb.thisdcos.directory";
@@ -88,7 +88,7 @@ describeLab("layer 7 load balancers on three hosts", function () {
     // A connection by address does not end with a drain, so it must not count.
     await open(server.address, BACKEND_PORT);
     await retry(async () => {
-      const { status, stdout } = await lab.tryRun(3, "drain node n3 --wait --timeout 1s --json");
+      const { status, stdout } = await lab.tryRun(3, `drain node n3 --wait --timeout ${PROBE_SECONDS}s --json`);
       const { nodes, unknown }: DrainProgress = JSON.parse(stdout);
       expect(nodes.map(({ name, l4, l7 }) => [name, l4, l7])).to.deep.equal([
         ["n1", 0, 1],

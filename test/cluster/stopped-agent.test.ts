@@ -134,7 +134,7 @@ describeLab("nodes that cannot follow a change", function () {
 
   async function expectUnknown(cause: string): Promise<void> {
     await retry(async () => {
-      const { status, stdout } = await lab.tryRun(1, "drain node n2 --wait --timeout 1s --json");
+      const { status, stdout } = await lab.tryRun(1, `drain node n2 --wait --timeout ${PROBE_SECONDS}s --json`);
       const { isComplete, connections, unknown }: DrainProgress = JSON.parse(stdout);
       expect({ status, isComplete, connections }).to.deep.equal({ status: 1, isComplete: false, connections: 0 });
       expect(unknown).to.deep.equal([{ id: readId(lab, 3), name: "n3", cause }]);

@@ -17,7 +17,7 @@ import { DNS_STATE } from "../../dns/agent/state.ts";
 import type { DnsState } from "../../dns/report.ts";
 import type { Fact } from "../../facts/fact.ts";
 import { FactView } from "../../facts/view.ts";
-import { BINDINGS_STATE, VIP_STATE } from "../../l4lb/agent/state.ts";
+import { BINDINGS_STATE, DRAIN_STATE, VIP_STATE } from "../../l4lb/agent/state.ts";
 import type { VipState } from "../../l4lb/report.ts";
 import { L7_STATE, TLS_STATE } from "../../l7lb/agent/state.ts";
 import type { TlsReport } from "../../l7lb/tls/report.ts";
@@ -100,6 +100,7 @@ export function sampleState(): SampleState {
       })),
       ...POLICY_STATE.provide(() => SAMPLE_POLICY_STATE),
       ...SERVICE_MAP_STATE.provide(() => ({ report: async () => NO_TRAFFIC, recordDenial: () => {} })),
+      ...DRAIN_STATE.provide(() => async () => ({ isComplete: true, connections: 0, nodes: [], unknown: [] })),
       ...BINDINGS_STATE.provide(() => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],
         change: async () => ({

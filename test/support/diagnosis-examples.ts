@@ -472,7 +472,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
       "upgrade the node, or keep the selected tasks off the node",
     ),
   ],
-  "internal-error": [{ unexpectedErrors: { count: 2, first: "TypeError: entry is undefined", since: SEEN_AT } }],
+  "internal-error": [{ unexpectedErrors: { count: 2, first: "RangeError: Invalid array length", since: SEEN_AT } }],
   "definition-not-saved": [{ definition: { saveProblem: "cannot write /var/lib/dcos-net/definition.part: ENOSPC" } }],
   "definition-damaged": [{ definition: { unrecoveredFile: "/var/lib/dcos-net/definition.unreadable" } }],
   "definition-record-ignored": [{ definition: { unreadableRecords: ["overlay/blue"] } }],

@@ -9,6 +9,8 @@ import { startTransport, type Transport } from "../../../gossip/transport.ts";
 import { systemClock } from "../../../lib/clock.ts";
 import { LISTENER_LIMITS } from "../../../lib/listeners/limits.ts";
 import { createJsonLog, type Fields } from "../../../lib/log.ts";
+import { SILENT_LOG } from "../../support/definition.ts";
+import { fakeClock } from "../../support/fake-clock.ts";
 import { openIdleConnections } from "../../support/idle-connections.ts";
 import { seededRandom } from "../../support/random.ts";
 import { SEED } from "../../support/seed.ts";
@@ -56,6 +58,21 @@ describe("the transport", () => {
     running.push(started);
     return started;
   }
+
+  it("keeps its timer running after a tick has thrown", async () => {
+    const clock = fakeClock();
+    let ticks = 0;
+    const tick = () => {
+      if (++ticks === 1) throw new Error("a bug");
+      return [];
+    };
+    const node = { tick, nextWake: () => clock.monotonic() + 1000, receive: () => [], leave: () => [] };
+    const transport = await startTransport({ node, listen: freeAddress(), keys, clock, log: SILENT_LOG, randomBytes });
+    expect(await clock.advance(1000).catch(String)).to.include("a bug");
+    await clock.advance(1100);
+    transport.stop(false);
+    expect(ticks).to.equal(3);
+  });
 
   afterEach(() => {
     for (const { transport } of running.splice(0)) transport.stop(false);

@@ -11,6 +11,7 @@ import { messageOf, NetError } from "../../../lib/error.ts";
 import { drainFact, sampleTask, taskFact } from "../../support/facts.ts";
 import { fakeClock } from "../../support/fake-clock.ts";
 import { VipNode } from "../../support/vip-node.ts";
+import { REPLY_MS } from "../../support/wait.ts";
 
 describe("a node's count of connections to a drained node", () => {
   const task = (number: number): Fact =>
@@ -88,9 +89,9 @@ describe("waiting for a drain", () => {
     const clock = fakeClock();
     const notes: string[] = [];
     const request = async () => (reports.length > 1 ? reports.shift() : reports[0]) ?? expect.fail("no report");
-    const waiting = waitForDrain({ request, note: (text) => notes.push(text), clock, timeoutMs: 10_000 });
+    const waiting = waitForDrain({ request, note: (text) => notes.push(text), clock, timeoutMs: REPLY_MS });
     const ended = waiting.then(({ isComplete }) => ({ isComplete, notes, ms: clock.monotonic() }));
-    await clock.advance(20_000);
+    await clock.advance(2 * REPLY_MS);
     return ended;
   }
 
@@ -106,7 +107,7 @@ describe("waiting for a drain", () => {
     expect(await wait(UNKNOWN)).to.deep.equal({
       isComplete: false,
       notes: ["waiting: no count from n2: no agent is reachable"],
-      ms: 10_000,
+      ms: REPLY_MS,
     });
   });
 });

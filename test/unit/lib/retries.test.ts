@@ -44,6 +44,15 @@ describe("Retries", () => {
     expect([retries.list(), clock.pending()]).to.deep.equal([[], 0]);
   });
 
+  it("notices within 5 s that a disk is writable again", async () => {
+    let isFull = true;
+    await retries.attempt("save", () => (isFull ? Promise.reject(new Error("cannot write /a: ENOSPC")) : undefined));
+    await clock.advance(600_000);
+    isFull = false;
+    await clock.advance(5000);
+    expect(retries.list()).to.deep.equal([]);
+  });
+
   it("does not retry after stop", async () => {
     await retries.attempt("read", () => Promise.reject(new Error("no")));
     retries.stop();

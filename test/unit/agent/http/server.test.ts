@@ -127,6 +127,7 @@ describe("the HTTP API on a loopback port", () => {
         .replace(/^\/status$/, "/status?application=dcos_dns")
         .replace("{name}", "ready.spartan")
         .replace("policy/check", "policy/check?from=web&to=db&port=tcp/80")
+        .replace("drains/connections", "drains/connections?node=m1")
         .replace("query", "query?name=ready.spartan");
       const drain = '{"target": "node", "id": "m1", "drain": true}';
       const web = '{"action": "create", "pool": {"name": "web", "haproxy": {"frontends": [], "backends": []}}}';

@@ -1,8 +1,10 @@
 import { expect } from "chai";
 import { createTlsContext } from "../../../../cluster/rpc/tls-channel.ts";
 import { loadIdentityKey } from "../../../../cluster/trust/identity-key.ts";
+import { Retries } from "../../../../lib/retries.ts";
 import { FakeDisk } from "../../../fake-kernel/files.ts";
 import { SILENT_LOG } from "../../../support/definition.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 import { seededRandom } from "../../../support/random.ts";
 import { SEED } from "../../../support/seed.ts";
 
@@ -14,6 +16,19 @@ describe("the identity key", () => {
     const key = await load(disk, node);
     expect(await load(disk.powerCut(seededRandom(SEED)), node)).to.deep.equal(key);
     expect(() => createTlsContext(key)).not.to.throw();
+  });
+
+  it("is used from memory while the disk is full, and stored later", async () => {
+    const [disk, clock] = [new FakeDisk(), fakeClock()];
+    disk.onStep = (operation) => {
+      if (operation === "create") throw new Error("ENOSPC");
+    };
+    const retries = new Retries(clock, SILENT_LOG);
+    const key = await loadIdentityKey(disk.files(), "/state", "a", SILENT_LOG, retries);
+    expect(retries.list()).to.have.length(1);
+    disk.onStep = () => {};
+    await clock.advance(5000);
+    expect(await load(disk, "a")).to.deep.equal(key);
   });
 
   it("is replaced if a clone gets a new node ID, or if the file is damaged", async () => {

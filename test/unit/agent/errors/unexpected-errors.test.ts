@@ -1,7 +1,7 @@
 import { expect } from "chai";
-import { UnexpectedErrors } from "../../../agent/errors/unexpected-errors.ts";
-import { SILENT_LOG } from "../../support/definition.ts";
-import { fakeClock } from "../../support/fake-clock.ts";
+import { UnexpectedErrors } from "../../../../agent/errors/unexpected-errors.ts";
+import { SILENT_LOG } from "../../../support/definition.ts";
+import { fakeClock } from "../../../support/fake-clock.ts";
 
 describe("unexpected errors", () => {
   it("are all counted but logged at a limited rate, and the report keeps the first", async () => {
