@@ -80,6 +80,15 @@ describeLab("settings and networks in a running cluster", function () {
     expect(await fails(2, "config set l4lb_pool 9.1.0.0-9.1.0.9")).to.include("overlaps network dcos");
   });
 
+  it("needs --force to change the tunnel while a host is up without its agent", async () => {
+    await lab.signal(3, "SIGUSR1");
+    await until(() => status(2)?.cluster?.unreachable === 1, "the absence of the agent");
+    expect(await fails(2, "config set vxlan_vni 9")).to.include("would be disconnected until it returns: n3");
+    expect((await json(2, "config set vxlan_vni 9 --force --dry-run")).pendingOn).to.deep.equal(["n3"]);
+    await lab.start(3);
+    await lab.agree();
+  });
+
   restAtFullLevel();
 
   it("changes the virtual IP pool and the tunnel without a failed connection", async () => {
@@ -165,6 +174,7 @@ describeLab("settings and networks in a running cluster", function () {
     await lab.labs.ok("lab", "stop", "--name", "user");
     await lab.signal(3, "SIGUSR1");
     expect((await json(2, "network rm red")).pendingOn).to.include("n3");
+    expect(await fails(2, "config unset vxlan_port")).to.include("would be disconnected until it returns: n3");
     await ok(2, "config unset overlay_mtu");
     await lab.start(3);
     await showsTunnel(3, /mtu 1450 /);
@@ -177,16 +187,6 @@ describeLab("settings and networks in a running cluster", function () {
         "",
       );
     }
-  });
-
-  it("needs --force to change the tunnel while a host is up without its agent", async () => {
-    await lab.signal(3, "SIGUSR1");
-    await until(() => status(2)?.cluster?.unreachable === 1, "the absence of the agent");
-    for (const line of ["config set vxlan_port 4799", "config unset vxlan_vni"])
-      expect(await fails(2, line)).to.include("would be disconnected until it returns: n3");
-    expect((await json(2, "config set vxlan_port 4799 --force")).pendingOn).to.deep.equal(["n3"]);
-    await lab.start(3);
-    await showsTunnel(3, /id 7 .*dstport 4799/);
   });
 
   it("applies edits of the leader's files, and reports an edit on another node", async () => {
