@@ -103,9 +103,8 @@ export class CertificateStore {
     const list = fixedEntries.length === 0 ? [] : [Bun.hash(fixedEntries.join()).toString(16)];
     // A worker that starts in the meantime loads outdated files.
     const unsaved = this.#saveError === undefined ? [] : ["unsaved"];
-    return [...clients, ...list, ...unsaved, ...oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8))].join(
-      " ",
-    );
+    const fingerprints = oversized.map(([, { fingerprint }]) => fingerprint.slice(0, 8));
+    return [...clients, ...list, ...unsaved, ...fingerprints].join(" ");
   }
 
   /** Set if the last update is only in memory, from where a running HAProxy still receives it. */

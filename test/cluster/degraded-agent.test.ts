@@ -68,7 +68,8 @@ describeLab("a degraded agent", function () {
   });
 
   it("starts with a full run directory, and is not reported as stopped", async () => {
-    await lab.signal(1, "SIGTERM");
+    // This signal also ends the DNS process, whose socket cannot be copied.
+    await lab.signal(1, "SIGUSR1");
     const disk = await SmallDisk.mount(lab, lab.path(1, "run"));
     await disk.break("full");
     await launch(`>>${lab.path(1, "agent.log")}`);
