@@ -71,11 +71,35 @@ export function asNetError(error: unknown): NetError {
   throw error;
 }
 
+/** Returns `error` if it is a NetError, and otherwise wraps it as a failure of the operation `tried`. */
+export function wrapError(error: unknown, code: ErrorCode, tried: string): NetError {
+  return error instanceof NetError ? error : new NetError(code, { tried, said: messageOf(error), cause: error });
+}
+
 /** Returns the result of a synchronous `action`, or `fallback` if the action throws. */
 export function tryOr<T, F = T>(action: () => T, fallback: F): T | F {
   try {
     return action();
   } catch {
     return fallback;
+  }
+}
+
+/** Returns the result of a synchronous `action`, or undefined if the action fails with one of the errno names. */
+export function ignoreErrno<T>(errnos: readonly string[], action: () => T): T | undefined {
+  try {
+    return action();
+  } catch (error) {
+    if (errnos.some((errno) => hasErrno(error, errno))) return undefined;
+    throw error;
+  }
+}
+
+/** Returns the result of a synchronous `action`, or the NetError that it throws. Other errors are bugs, and propagate. */
+export function catchNetError<T>(action: () => T): T | NetError {
+  try {
+    return action();
+  } catch (error) {
+    return asNetError(error);
   }
 }
