@@ -207,6 +207,7 @@ export const WALKS: readonly Walk[] = [
       "dcos-net store move file": { verify: `${CLUSTER_INTACT}; ${checkNodes('map(.role) == ["master", "agent"]')}` },
     },
   },
+  { page: "docs/guides/operations/nodes.md", on: ["a"], until: "## Remove a node" },
   {
     page: "docs/start/getting-started.md",
     on: ["b"],
@@ -216,6 +217,7 @@ export const WALKS: readonly Walk[] = [
   {
     page: "docs/guides/operations/nodes.md",
     on: ["a"],
+    from: "## Remove a node",
     steps: { "dcos-net node forget": { verify: checkNodes("length == 1") } },
   },
   { page: "docs/guides/operations/uninstall.md", on: ["a"], steps: { systemctl: { before: REMOVE_CONTAINERS } } },
