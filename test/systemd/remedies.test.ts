@@ -164,6 +164,13 @@ describePeer("the commands that findings print, on hosts with systemd", NEEDS, f
     await worker.must(`umount /root/read-only; ${RESTART}`);
   });
 
+  it("show the log entry for a DNS process that cannot start", async () => {
+    await worker.must(`systemctl stop ${AGENT_UNIT}; dcos-net dns remove; touch /run/dcos-net/dns; ${RESTART}`);
+    expect(await onWorker.run("dns-process", "journalctl")).to.include("DNS process failed");
+    await worker.must("rm /run/dcos-net/dns");
+    await worker.retry(RESOLVE_EXTERNAL);
+  });
+
   it("disable a service that holds the DNS port", async () => {
     await worker.write(
       "/etc/systemd/system/dnsmasq.service",

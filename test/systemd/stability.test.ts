@@ -96,7 +96,7 @@ describePeer("applications with required encryption, a policy and both load bala
     }
     await formCluster(pair());
     await master.must("dcos-net encryption set required");
-    await changeSettings(master, { l7: "on" });
+    await changeSettings(master, { l7: "on", dns_resolved: "off", dns_resolv_conf: "/etc/resolv.conf" });
     await master.must(RESTART);
     await startLoad(hosts, master);
     await expectHealthy(pair());

@@ -55,6 +55,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["agent-hung", "kill -KILL"],
     ["dns-address", "systemctl disable"],
     ["dns-problem", "journalctl"],
+    ["dns-process", "journalctl"],
     ["l7-failing", "journalctl"],
     ["leave-unfinished", "dcos-net leave"],
     ["network-file-not-applied", "systemctl reload"],
