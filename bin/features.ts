@@ -2,6 +2,7 @@ import { apiFeature } from "../agent/api/feature.ts";
 import { clusterFeature } from "../agent/cluster/feature.ts";
 import { buildSchema, listKeys } from "../agent/config/schema.ts";
 import { definitionFeature } from "../agent/definition/feature.ts";
+import { errorsFeature } from "../agent/errors/feature.ts";
 import type { Feature } from "../agent/feature.ts";
 import { listenersFeature } from "../agent/listeners/feature.ts";
 import { memoryFeature } from "../agent/memory/feature.ts";
@@ -29,6 +30,7 @@ import { serviceMapFeature } from "../diagnosis/traffic/agent/map-feature.ts";
 import { dnsFeature } from "../dns/agent/feature.ts";
 import { bindingsFeature } from "../l4lb/agent/bindings/feature.ts";
 import { cniDnsOptOutFeature } from "../l4lb/agent/cni-dns.ts";
+import { drainFeature } from "../l4lb/agent/drain/feature.ts";
 import { l4lbFeature } from "../l4lb/agent/feature.ts";
 import { isolationFeature } from "../l4lb/agent/isolation/feature.ts";
 import { vipPoolsFeature } from "../l4lb/agent/pools/feature.ts";
@@ -48,7 +50,8 @@ import { webFeature } from "../web/agent/feature.ts";
 
 /** All features in start order. Shutdown and `cleanup` use the reverse order. */
 export const FEATURES: readonly Feature[] = [
-  // The Docker driver starts first, because a starting Docker engine blocks until its network plugins respond.
+  errorsFeature,
+  // The Docker driver starts early, because a starting Docker engine blocks until its network plugins respond.
   dockerFeature,
   clusterFeature,
   // Host processes can send plaintext until these two features have started.
@@ -74,6 +77,7 @@ export const FEATURES: readonly Feature[] = [
   l4lbFeature,
   l7lbFeature,
   l7SharingFeature,
+  drainFeature,
   guardFeature,
   wireguardFeature,
   policyEngineFeature,

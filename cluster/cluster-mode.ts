@@ -56,9 +56,11 @@ import type {
 } from "./source.ts";
 import { createTaskSources } from "./sources.ts";
 import { snapshotPath } from "./state-paths.ts";
+import { PROBE_CALLER, probeCaller } from "./stopped-original.ts";
 import { validateStore } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
+import { probeNode } from "./tunnel-probe.ts";
 
 /** Minimum time to batch changes before recomputing the cluster. */
 const BATCH_DELAY_MS = 20;
@@ -122,6 +124,7 @@ export async function startClusterMode(options: ClusterModeOptions): Promise<Clu
       state: saved,
       clock,
       log,
+      retries: options.retries,
     });
     const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
     const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);
@@ -299,6 +302,7 @@ export class ClusterMode implements ClusterSource {
       every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
       every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
       options.seedWatch.watch(member),
+      rpc.handle(PROBE_CALLER, ({ endpoint }, caller) => probeCaller(this, caller, endpoint)),
       definition.subscribe(earlyHostKind, () => this.onChange()),
     );
     this.trust.start();
@@ -374,6 +378,10 @@ export class ClusterMode implements ClusterSource {
 
   suspects(): Iterable<string> {
     return this.facts.gossip.members.suspects;
+  }
+
+  probeTunnel(id: string): Promise<string | undefined> {
+    return probeNode(this.#options, this, id);
   }
 
   get hasReadTasks(): boolean {

@@ -133,6 +133,8 @@ export interface ClusterSource {
   members(): Iterable<KnownMember>;
   /** Returns the IDs of the live members that have missed a gossip probe. Absent in a static cluster. */
   suspects?(): Iterable<string>;
+  /** Returns a node's tunnel address if its kernel answers there. Absent in a static cluster. */
+  probeTunnel?(id: string): Promise<string | undefined>;
   /** Returns the status of each task source. */
   taskSources(): readonly SourceReport[];
   /** Undefined for a static cluster. */

@@ -29,6 +29,7 @@ export interface CertificateOptions extends Pick<Services, "files" | "log" | "cl
   readonly clientAuthorities: string;
   /** The load balancers' state directory, such as `/var/lib/dcos-net/l7`. */
   readonly stateDir: string;
+  readonly spareDirectory?: string;
   readonly ignored: IgnoredInputs;
   readonly haproxy: string;
   /** Called when the load balancers must update their certificates. */
@@ -72,6 +73,7 @@ export class RunningCertificates {
     this.#sources = sources.map((source) => ({ ...source, reader: new CertificateReader(source.directory) }));
     this.certificateStore = new CertificateStore({
       directory: `${stateDir}/certificates`,
+      spareDirectory: options.spareDirectory,
       files,
       clock,
       check: (file) => checkConfigFile(haproxy, file),
@@ -86,7 +88,7 @@ export class RunningCertificates {
       random: Math.random,
       minGapMs: DEBOUNCE_MS,
       maxGapMs: RECHECK_INTERVAL_MS,
-      backoff: { first: 1000, max: 30_000 },
+      backoff: { first: 1000, max: 10_000 },
       onFailure: (error) => {
         // Do not log the same error on every retry.
         if (messageOf(error) !== this.#failure?.problem) {
@@ -126,7 +128,8 @@ export class RunningCertificates {
   /** Polls for changes that inotify misses, such as a modified symlink target or a newly created directory. */
   #poll(): void {
     const startedAt = this.#options.clock.monotonic();
-    const { signature } = this.#scan();
+    // The loop repeats a failed scan, and reports its error.
+    const signature = tryOr(() => this.#scan().signature, undefined);
     const now = this.#options.clock.now();
     const isDue = now >= this.certificateStore.nextChange || Math.abs(now - this.#checkedAt) > RECHECK_INTERVAL_MS;
     if (signature !== this.#signature || isDue) this.#loop.request();
@@ -162,8 +165,10 @@ export class RunningCertificates {
     this.#signature = signature;
     this.#checkedAt = clock.now();
     this.#isReady = true;
-    this.#failure = undefined;
+    if (this.certificateStore.saveError === undefined) this.#failure = undefined;
     onChange();
+    // The loop reports the error and retries.
+    if (this.certificateStore.saveError !== undefined) throw this.certificateStore.saveError;
   }
 
   #watch(directories: readonly string[]): void {

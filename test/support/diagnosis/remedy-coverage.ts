@@ -55,6 +55,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["agent-hung", "kill -KILL"],
     ["dns-address", "systemctl disable"],
     ["dns-problem", "journalctl"],
+    ["dns-process", "journalctl"],
     ["l7-failing", "journalctl"],
     ["leave-unfinished", "dcos-net leave"],
     ["network-file-not-applied", "systemctl reload"],
@@ -85,6 +86,7 @@ export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
     ["subnet-conflict", "dcos-net node forget"],
     ["subnet-conflict", "dcos-net node renumber"],
   ],
+  "test/cluster/degraded-agent.test.ts": [["internal-error", "dcos-net report"]],
   "test/qemu/remedies.test.ts": [
     ["conntrack-full", "sysctl -w"],
     ["disk", "dmesg"],
