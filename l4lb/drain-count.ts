@@ -12,7 +12,7 @@ export function uncountableError(said: string): NetError {
 }
 
 /** Returns the tasks to which the drain of a node applies. Throws if the snapshot lacks the drain. */
-export function listDrainedTasks({ drains, nodes, tasks, lostTasks }: Snapshot, node: string): TaskFact[] {
+export function listDrainedTasks({ drains, nodes, tasks }: Snapshot, node: string): TaskFact[] {
   const requests = [...drains].filter(([, { body }]) => body.target === "node" && body.id === node);
   if (requests.length === 0) throw uncountableError("the drain has not arrived");
   const asAdded = <T>(entries: Iterable<readonly [string, T]>) => ({
@@ -22,7 +22,7 @@ export function listDrainedTasks({ drains, nodes, tasks, lostTasks }: Snapshot, 
   });
   const index = new DrainIndex();
   index.change(asAdded(requests), asAdded(nodes));
-  return [...tasks.values(), ...lostTasks.values()].filter((fact) => index.since(fact.key, fact) !== undefined);
+  return [...tasks.values()].filter((fact) => index.since(fact.key, fact) !== undefined);
 }
 
 /** Counts this node's TCP connections to the tasks through virtual IPs. A drain moves UDP flows at once. */
