@@ -31,7 +31,7 @@ describeLab("the tasks of another host", function () {
 
   before(async () => {
     await lab.up("--nodes", "2", "--l7");
-    [local, remote] = [await startShop(lab, 1), await startShop(lab, 2)];
+    [local, remote] = await Promise.all([startShop(lab, 1), startShop(lab, 2)]);
     for (const [index, address] of HOSTS.entries()) {
       const peer = await startPeer(lab.host(index + 1));
       lab.onClose(() => peer.stop());
@@ -69,9 +69,13 @@ describeLab("the tasks of another host", function () {
     await Promise.all([reached, watched]);
   }
 
-  async function stopAgent(signal: "SIGKILL" | "SIGTERM" = "SIGKILL"): Promise<void> {
+  async function endAgent(signal: "SIGKILL" | "SIGTERM" = "SIGKILL"): Promise<void> {
     await lab.signal(2, signal);
     lab.defer(() => lab.start(2).then(() => lab.agree()));
+  }
+
+  async function expectServingWithoutAgent(signal?: "SIGTERM"): Promise<void> {
+    await endAgent(signal);
     await hold("unreachable serving");
   }
 
@@ -80,13 +84,14 @@ describeLab("the tasks of another host", function () {
     lab.defer(() => dropOnUnderlay(lab));
   }
 
-  it("are avoided while the tunnel is broken, stay in use without their agent, and leave with their host", async () => {
+  it("are avoided while the tunnel is broken, are used without their agent, and leave with their host", async () => {
     await drop(`oifname n2 ${VXLAN}`);
     await retry(() => expectUsed([local], HOSTS));
     await awaitState("alive host-only");
+    await endAgent();
     await drop();
+    await awaitState("unreachable serving");
     await retry(expectBoth);
-    await stopAgent();
     await drop("iifname n2");
     await retry(expectLocal);
     await awaitState("unreachable silent");
@@ -105,7 +110,7 @@ describeLab("the tasks of another host", function () {
     expect(await lab.run(1, "task ls")).not.to.include(remote);
     await drop();
     await retry(expectBoth);
-    await stopAgent("SIGTERM");
+    await expectServingWithoutAgent("SIGTERM");
     await expectOutput("node ls", /unreachable \d+ \w+, host serving/);
     await expectOutput("status", /the host is up, but its agent is not running.*its \d tasks stay in service/);
     await lab.run(1, `trace vip ${SHOP_VIP}`);
@@ -125,7 +130,7 @@ describeLab("the tasks of another host", function () {
   });
 
   it("keep their state while the local agent freezes or restarts", async () => {
-    await stopAgent();
+    await expectServingWithoutAgent();
     await lab.signal(1, "SIGSTOP");
     await Bun.sleep(HOLD_MS);
     await lab.signal(1, "SIGCONT");
@@ -153,7 +158,7 @@ describeLab("the tasks of another host", function () {
     await retry(() => expectUsed([local], HOSTS));
     await drop();
     await retry(expectBoth);
-    await stopAgent();
+    await expectServingWithoutAgent();
     await drop("iifname n2");
     await retry(expectLocal);
   });
@@ -161,8 +166,7 @@ describeLab("the tasks of another host", function () {
   it("are avoided if they exit while their agent is absent", async () => {
     const doomed = await startShop(lab, 2, "doomed");
     await retry(() => expectUsed([local, remote, doomed], HOSTS));
-    await lab.signal(2, "SIGKILL");
-    lab.defer(() => lab.start(2).then(() => lab.agree()));
+    await endAgent();
     await lab.labs.ok("lab", "stop", "--name", "doomed");
     await retry(expectBoth);
     await hold("unreachable serving");
@@ -185,7 +189,7 @@ describeLab("the tasks of another host", function () {
     for (const host of lab.hosts) await setDirectRouting(lab, host, "on");
     lab.defer(() => Promise.all(lab.hosts.map((host) => setDirectRouting(lab, host, "off"))));
     await expectDirect(lab, 1, 2);
-    await stopAgent();
+    await expectServingWithoutAgent();
     await retry(() => lab.inContainer("shop1", "dcos-net", "lab", "fetch", `http://${remote}/`));
     await drop("iifname n2");
     await retry(expectLocal);
@@ -203,7 +207,7 @@ describeLab("the tasks of another host", function () {
     await retry(() => expectUsed([local], HOSTS));
     await drop();
     await retry(expectBoth);
-    await stopAgent("SIGTERM");
+    await expectServingWithoutAgent("SIGTERM");
   });
 
   it("follow the fallback to VXLAN if encryption is preferred", async () => {
@@ -223,7 +227,7 @@ describeLab("the tasks of another host", function () {
     await retry(expectLocal);
     await drop();
     await retry(expectBoth);
-    await stopAgent();
+    await expectServingWithoutAgent();
     await drop("iifname n2");
     await retry(expectLocal);
   });

@@ -190,7 +190,6 @@ export const FAULTS: readonly Fault[] = [
     on: 2,
     breaks: "ip link set eth0 down",
     cause: /^link eth0: the interface is administratively down/,
-    isQuick: true,
   },
   {
     name: "the agent is suspended",
