@@ -16,14 +16,14 @@ export function listTasks(state: ApiState, verdicts: Verdicts): readonly Indexed
   const { sorted } = getTaskIndex(state);
   if (!verdicts.mayAffectTasks) return sorted;
   const assessed = sorted.map((task) => {
-    if (verdicts.assessTask(task.fact) === OK) return task;
+    if (isReachable(task.fact) && verdicts.assessTask(task.fact) === OK) return task;
     return { ...task, condition: assessIndexedTask(task, verdicts).condition };
   });
   return assessed.sort((a, b) => SORT_RANK[a.condition] - SORT_RANK[b.condition]);
 }
 
 export function assessIndexedTask({ fact }: IndexedTask, verdicts: Verdicts): Assessment {
-  if (!isReachable(fact)) return { ...verdicts.assessUnreachableTask(fact), condition: "unknown" };
+  if (!isReachable(fact)) return verdicts.assessUnreachableTask(fact, "unknown");
   return combine(assessReportedState(fact.body), verdicts.assessTask(fact));
 }
 

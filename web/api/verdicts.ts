@@ -129,13 +129,15 @@ export class Verdicts {
     return own === OK ? path : combine(path, own);
   }
 
-  assessUnreachableTask(fact: TaskFact): Assessment {
+  /** `withoutAgent` is the condition of a task whose node cannot confirm that it still runs. */
+  assessUnreachableTask(fact: TaskFact, withoutAgent: "failing" | "unknown" = "failing"): Assessment {
     const id = findTaskNode(fact, this.#nodes);
     const node = this.#nodes.get(id);
-    const path = node?.liveness === "alive" ? this.assessPath(id) : OK;
+    const hasAgent = node?.liveness === "alive";
+    const path = hasAgent ? this.assessPath(id) : OK;
     if (path.condition === "failing") return path;
     const state = node?.host === "serving" ? "no answer" : "node unreachable";
-    return { condition: "failing", state, findings: this.about("node", id) };
+    return { condition: hasAgent ? "failing" : withoutAgent, state, findings: this.about("node", id) };
   }
 
   #assessTaskFindings(fact: TaskFact): Assessment {
