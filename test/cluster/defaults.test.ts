@@ -3,9 +3,11 @@ import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** Prints the executable of every process in the caller's network namespace, except for the shell and its children. */
+/** Prints the ID and executable of every process in the caller's network namespace, except for the shell and its children. */
 const LIST_PROGRAMS = `for process in /proc/[0-9]*; do
-  if [ $process != /proc/$$ ] && [ $process/ns/net -ef /proc/$$/ns/net ]; then readlink $process/exe || true; fi
+  if [ $process != /proc/$$ ] && [ $process/ns/net -ef /proc/$$/ns/net ]; then
+    program=$(readlink $process/exe) && echo "\${process##*/} \${program##*/}" || true
+  fi
 done`;
 
 describeLab("a cluster without isolation, encryption or policy", function () {
@@ -44,9 +46,12 @@ describeLab("a cluster without isolation, encryption or policy", function () {
     expect(await lab.inContainer("web", "ip", "rule")).not.to.include("32171");
   });
 
-  it("runs no other program", async () => {
-    const programs = (await listLines(LIST_PROGRAMS)).map((path) => path.replace(/.*\//, ""));
-    expect([...new Set(programs)]).to.deep.equal(["dcos-net"]);
+  it("runs no other program than the shell that restarts the DNS process", async () => {
+    const { dns } = JSON.parse(await lab.command(1, "status", "--json"));
+    const supervisor = (await shell(`cut -d ' ' -f 4 /proc/${dns.pid}/stat`)).trim();
+    const processes = (await listLines(LIST_PROGRAMS)).map((line) => line.split(" "));
+    const others = processes.filter(([, program]) => program !== "dcos-net");
+    expect(others.map(([pid]) => pid)).to.deep.equal([supervisor]);
   });
 
   it("replicates no tunnel key and no policy facts", async () => {

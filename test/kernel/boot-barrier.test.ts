@@ -37,7 +37,8 @@ describe("the barrier at the agent's start", () => {
   }
 
   it("follows directly after the features that load the cluster and the mode", () => {
-    expect(FEATURES.slice(1, 4).map(({ name }) => name)).to.deep.equal(["cluster", "encryption", "boot-barrier"]);
+    const first = ["errors", "docker", "cluster", "encryption", "boot-barrier"];
+    expect(FEATURES.slice(0, first.length).map(({ name }) => name)).to.deep.equal(first);
   });
 
   it("keeps host processes off the default route after a reboot, and lets no container start", async () => {
