@@ -25,6 +25,8 @@ for (const port of [ALLOWED_PORT, FORBIDDEN_PORT]) {
 while (!existsSync(`${SHARED_DIRECTORY}/plan.json`)) await Bun.sleep(PAUSE_MS);
 const plan: Plan = JSON.parse(readFileSync(`${SHARED_DIRECTORY}/plan.json`, "utf8"));
 const others = Object.entries(plan.peers).filter(([name]) => name !== self);
+/** With equal pauses, round-robin would send each peer's requests to the same backend. */
+const pauseMs = PAUSE_MS + 23 * Object.keys(plan.peers).indexOf(self);
 const isDocker = plan.dockerPeers.includes(self);
 
 async function resolve(name: string, expected?: readonly string[]): Promise<string> {
@@ -79,7 +81,7 @@ function repeat(kind: string, probe: (round: number) => Promise<unknown>, hasBac
       failures.splice(0, failures.length - MAX_LISTED_FAILURES);
       failureCount++;
     }
-  }, PAUSE_MS);
+  }, pauseMs);
 }
 
 const pick = <T>(items: readonly T[], round: number): T => items[round % items.length] as T;
