@@ -8,12 +8,17 @@ import type { NftDigest, NftOutline } from "./nftables.ts";
 export class ChainLedger {
   /** The digests of the rules, by label. */
   #known = new Map<string, string | undefined>();
+  #previous: NftDigest | undefined;
 
   /** Marks the chains that have a known label, but other rules. */
   review(outline: NftOutline | undefined, digest: NftDigest | undefined): NftOutline | undefined {
-    const before = this.#known;
+    const [before, previous] = [this.#known, this.#previous];
     this.clear();
     if (outline === undefined || digest === undefined) return outline;
+    this.#previous = digest;
+    // A shared chain is deleted with its last user. The next user may encode the same rules differently (batch.ts).
+    const isRecreated = (name: string): boolean =>
+      previous?.tableHandle === digest.tableHandle && previous.chainHandles.get(name) !== digest.chainHandles.get(name);
     const markers = Map.groupBy(
       outline.chains.flatMap(({ name, rules }) => (rules.length === 0 ? name : [])),
       (name) => name.replace(/\.[^.]*$/, ""),
@@ -21,7 +26,7 @@ export class ChainLedger {
     const chains = outline.chains.map((chain) => {
       const label = JSON.stringify([chain.name, chain.rules, markers.get(chain.name)]);
       const found = digest.rules.get(chain.name);
-      const expected = before.get(label) ?? found;
+      const expected = isRecreated(chain.name) ? found : (before.get(label) ?? found);
       this.#known.set(label, expected);
       return found === expected ? chain : { ...chain, isAltered: true };
     });
@@ -30,5 +35,6 @@ export class ChainLedger {
 
   clear(): void {
     this.#known = new Map();
+    this.#previous = undefined;
   }
 }

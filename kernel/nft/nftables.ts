@@ -115,6 +115,9 @@ export interface NftDigest {
   readonly frame: string;
   /** Covers the rules of each chain that has any. */
   readonly rules: ReadonlyMap<string, string>;
+  /** Distinguish the table and each chain from earlier ones of the same name. */
+  readonly tableHandle: string;
+  readonly chainHandles: ReadonlyMap<string, string>;
   /** The named sets whose elements neither expire nor come from packets. */
   readonly staticSets: readonly string[];
 }

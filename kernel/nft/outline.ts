@@ -25,6 +25,7 @@ const TABLE = 1;
 const TABLE_FLAGS = 2;
 const TABLE_DORMANT = 1;
 const TABLE_HANDLE = 4;
+const CHAIN_HANDLE = 2;
 const CHAIN_NAME = 3;
 const CHAIN_HOOK = 4;
 const CHAIN_POLICY = 5;
@@ -99,8 +100,12 @@ export function readDigest(socket: Netlink, family: number, table: string): NftD
   const { get, dump } = createReader(socket, family, table);
   const pick = (attributes: Attributes, ...types: number[]) =>
     types.map((type) => attributes.get(type)?.toHex()).join();
-  const head = get((attributes) => pick(attributes, TABLE_HANDLE, TABLE_FLAGS));
-  const chains = dump(GETCHAIN, (chain) => pick(chain, CHAIN_NAME, CHAIN_HOOK, CHAIN_POLICY));
+  const [tableHandle, flags] = get((head) => [pick(head, TABLE_HANDLE), pick(head, TABLE_FLAGS)] as const);
+  const chainHandles = new Map<string, string>();
+  const chains = dump(GETCHAIN, (chain) => {
+    chainHandles.set(textAt(chain, CHAIN_NAME), pick(chain, CHAIN_HANDLE));
+    return pick(chain, CHAIN_NAME, CHAIN_HOOK, CHAIN_POLICY);
+  });
   const sets = dump(GETSET, (set) => ({
     name: textAt(set, SET_NAME),
     handle: pick(set, SET_HANDLE),
@@ -110,7 +115,8 @@ export function readDigest(socket: Netlink, family: number, table: string): NftD
   for (const [chain, hash] of dump(GETRULE, (rule) => [textAt(rule, RULE_CHAIN), hashExpressions(rule)] as const))
     rules.set(chain, `${rules.get(chain) ?? ""}${hash.toString(16)} `);
   const staticSets = sets.flatMap(({ name, isStatic }) => (isStatic ? name : []));
-  return { frame: JSON.stringify([head, chains, sets]), rules, staticSets };
+  const frame = JSON.stringify([`${tableHandle},${flags}`, chains, sets]);
+  return { frame, rules, tableHandle, chainHandles, staticSets };
 }
 
 /** A rule's handle cannot stand for its contents, because `nft replace rule` keeps the handle. */

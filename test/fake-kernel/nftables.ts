@@ -128,6 +128,8 @@ export class FakeNftables {
     return {
       frame: JSON.stringify([chains.map(([chain, { base, policy }]) => [chain, base, policy]), [...table.sets.keys()]]),
       rules: new Map(chains.map(([chain, { rules }]) => [chain, rules.map(({ text }) => text).join("\n")])),
+      tableHandle: "",
+      chainHandles: new Map(),
       staticSets: [...table.sets].flatMap(([set, { definition }]) => (/dynamic|timeout/.test(definition) ? [] : set)),
     };
   }

@@ -43,6 +43,23 @@ describe("a managed table", () => {
     }
   });
 
+  it("marks a replaced rule, but not a chain that was created again in another encoding", () => {
+    const chain = ["add chain ip t shared", "add rule ip t shared ip daddr 9.0.0.0/8 return"];
+    const table = new ManagedTable(kernel.nftables, "t", { family: "ip" });
+    const isAltered = () => table.inspect()?.chains.some((each) => each.isAltered);
+    const readRules = () => kernel.nftables.digest("ip", "t")?.rules.get("shared");
+    ruleset.load(["add table ip t", ...chain].join("\n"));
+    const compiled = readRules();
+    expect(isAltered()).to.equal(false);
+    kernel.nftables.run(["delete chain ip t shared", ...chain]);
+    expect(readRules()).not.to.equal(compiled);
+    expect(isAltered()).to.equal(false);
+    ruleset.load("flush chain ip t shared\nadd rule ip t shared ip daddr 10.0.0.0/8 return");
+    expect(isAltered()).to.equal(true);
+    ruleset.load(`delete table ip t\nadd table ip t\n${chain.join("\n").replace("9.0", "11.0")}`);
+    expect(isAltered()).to.equal(true);
+  });
+
   for (const isLarge of [false, true])
     describe(isLarge ? "that is large" : "that is small", () => {
       let table: ManagedTable;
