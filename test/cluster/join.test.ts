@@ -1,10 +1,10 @@
 import { expect } from "chai";
 import { type BareHost, type BareHosts, bareHosts } from "../support/bare-hosts.ts";
+import { FAKETIME } from "../support/faketime.ts";
 import { describeLab, eventually } from "../support/lab.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { HANG_MS, REPLY_SECONDS } from "../support/wait.ts";
 
-const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 /** Mirrors Debian's nftables.conf. */
 const FIREWALL = "nft 'add table inet filter; add chain inet filter input { type filter hook input priority filter; }'";
 const GARBAGE = "dcosnet-00000000000000000000000000000000";

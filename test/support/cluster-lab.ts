@@ -8,13 +8,11 @@ import { openLinux } from "../../kernel/linux.ts";
 import type { LabNodeStatus, LabStatus } from "../../lab/status.ts";
 import { type Agreement, agreementOf } from "./agreement.ts";
 import { printsLogsOfFailures } from "./failure-logs.ts";
+import { listClockVariables } from "./faketime.ts";
 import { eventually, type Finished, Labs, sweepLabs } from "./lab.ts";
 import { type Namespace, Namespaces } from "./namespaces.ts";
 import { isProcessAlive } from "./process-state.ts";
 import { HANG_MS, REPLY_SECONDS, until } from "./wait.ts";
-
-/** Debian's libfaketime, which offsets a process's clock. */
-const FAKETIME = "/usr/lib/x86_64-linux-gnu/faketime/libfaketime.so.1";
 
 interface Explained {
   readonly node: string;
@@ -289,13 +287,7 @@ export class ClusterLab {
   /** Starts a host's agent with a wall clock that {@link moveClock} controls. */
   startWithClock(number: number): Promise<void> {
     this.moveClock(number, "+0");
-    return this.start(
-      number,
-      `LD_PRELOAD=${FAKETIME}`,
-      `FAKETIME_TIMESTAMP_FILE=${this.path(number, "clock")}`,
-      "FAKETIME_NO_CACHE=1",
-      "FAKETIME_DONT_FAKE_MONOTONIC=1",
-    );
+    return this.start(number, ...listClockVariables(this.path(number, "clock")));
   }
 
   /** Sets the offset of an agent's wall clock, for example `+1d`. */

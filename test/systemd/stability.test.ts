@@ -1,7 +1,9 @@
+import { basename, dirname } from "node:path";
 import { expect } from "chai";
 import { changeSettings, readStatus } from "../hosts/agent.ts";
 import { MAX_UPTIME_MS } from "../hosts/host.ts";
 import type { SystemdHost } from "../hosts/systemd-host.ts";
+import { FAKETIME, listClockVariables } from "../support/faketime.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { AGENT_UNIT, expectHealthy, formCluster, usePair } from "./cluster.ts";
@@ -28,6 +30,13 @@ const drop = (hooks: readonly string[], match: string) =>
     .join("\n");
 const END_DROP = "nft delete table inet fault";
 const GOSSIP = `meta l4proto { tcp, udp } th dport ${GOSSIP_PORT}`;
+const CLOCK = "/root/clock";
+const CLOCK_DROP_IN = `/run/systemd/system/${AGENT_UNIT}.service.d/clock.conf`;
+/** The hosts share the machine's clock, so only the agent's can change. */
+const USE_OWN_CLOCK = `
+  echo +0 >${CLOCK}; mkdir -p ${dirname(CLOCK_DROP_IN)}
+  printf '[Service]\\nEnvironment=${listClockVariables(CLOCK, `/root/${basename(FAKETIME)}`).join(" ")}\\n' >${CLOCK_DROP_IN}
+  systemctl daemon-reload; ${RESTART}; grep -q faketime /proc/$(cat /run/dcos-net/agent.pid)/maps`;
 
 interface Fault {
   readonly begin: string;
@@ -71,6 +80,11 @@ const FAULTS: Readonly<Record<string, Fault>> = {
   "blocked gossip datagrams": { begin: drop(["input"], `udp dport ${GOSSIP_PORT}`), seconds: 25, end: END_DROP },
   "blocked inbound gossip": { begin: drop(["input"], GOSSIP), seconds: 20, end: END_DROP },
   "30 % gossip loss": { begin: drop(["input"], `${GOSSIP} numgen inc mod 10 < 3`), seconds: 20, end: END_DROP },
+  "clock steps": {
+    begin: `${USE_OWN_CLOCK}; sleep 5; echo +4d >${CLOCK}; sleep 15; echo -1d >${CLOCK}`,
+    seconds: 15,
+    end: `rm ${CLOCK_DROP_IN}; systemctl daemon-reload; ${RESTART}`,
+  },
   [`an absence of ${ABSENCE_SECONDS} s`]: {
     begin: `${signal("KILL")}; systemctl stop ${AGENT_UNIT}`,
     seconds: ABSENCE_SECONDS,
@@ -90,6 +104,7 @@ describePeer("applications with required encryption, a policy and both load bala
     await addHost();
     hosts = lan.hosts;
     for (const host of hosts) {
+      await host.upload(FAKETIME);
       const program = await host.upload(Bun.which("wireguard-go") ?? "");
       await host.must(`install ${program} /usr/bin; mkdir -p ${STATE}; mount -t tmpfs -o size=32m state ${STATE}`);
       await host.must(`dpkg --install ${deb}`);
