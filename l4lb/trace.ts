@@ -137,7 +137,9 @@ function traceKernel({ service }: VipRow, { kernel }: VipTraceInput): TraceHop {
   if (have === undefined) return fail("kernel", `service ${name} is not in the kernel${formatCause(kernel)}`);
   if (!equalServices(have, service))
     return fail("kernel", `service ${name} is out of sync in the kernel${formatCause(kernel)}`);
-  return pass("kernel", `service ${name} with ${formatCount(have.backends.length, "backend")} is in the kernel`);
+  const unused = have.backends.filter(({ weight }) => weight === 0).length;
+  const note = unused === 0 ? "" : `; new connections avoid ${unused} of them`;
+  return pass("kernel", `service ${name} with ${formatCount(have.backends.length, "backend")} is in the kernel${note}`);
 }
 
 function formatCause({ problem }: KernelView): string {

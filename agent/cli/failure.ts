@@ -1,5 +1,6 @@
 import { CommanderError } from "commander";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { isStorageError } from "../../lib/storage.ts";
 import { withSuggestion } from "./usage.ts";
 
 /** Formats an expected failure as one message, and a bug as a stack trace for the bug report. */
@@ -29,10 +30,19 @@ export function toErrorJson(error: unknown, args: readonly string[]): object {
 /** Returns undefined for unexpected errors, which indicate a bug. */
 function asNetError(error: unknown): NetError | undefined {
   const netError = error instanceof NetError ? error : convertSystemError(error);
-  if (netError === undefined || netError.remedy !== undefined || !isDenied(netError)) return netError;
+  if (netError === undefined || netError.remedy !== undefined) return netError;
+  const remedy = suggestRemedy(netError);
+  if (remedy === undefined) return netError;
   const { code, tried, said: reason = "permission denied", errno } = netError;
-  const remedy = process.getuid?.() === 0 ? "check whether a container or a security module restricts root" : SUDO;
   return new NetError(code, { tried, said: reason, remedy, ...(errno !== undefined && { errno }) });
+}
+
+function suggestRemedy(error: NetError): string | undefined {
+  if (isDenied(error))
+    return process.getuid?.() === 0 ? "check whether a container or a security module restricts root" : SUDO;
+  return error.said !== undefined && isStorageError(error)
+    ? "free some space, or make the file system writable"
+    : undefined;
 }
 
 const SUDO = "run it with sudo";

@@ -8,6 +8,8 @@ export interface UnreachableNode {
   readonly successor?: string;
   /** Whether the host answers probes through the tunnel or the underlay. Omitted until the probes have a result. */
   readonly answersPings?: boolean;
+  /** True if the host answers only at its own address. */
+  readonly lacksTunnel?: boolean;
   /** Result of connecting to the gossip port: `connected`, `no answer` or an errno name. */
   readonly port?: string;
   readonly gossipPort: number;

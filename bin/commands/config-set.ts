@@ -42,7 +42,10 @@ function formatChange({ key, before, value, dryRun, overriddenOn, restartOn, pen
       : `${dryRun ? "would change" : "changed"} ${key} from ${from} to ${to}`,
     ...listNodes("These nodes keep the value from their own configuration", overriddenOn),
     ...listNodes("These nodes need an agent restart to apply the value", restartOn),
-    ...listNodes("These nodes did not respond, and receive changes when they reconnect", pendingOn),
+    ...listNodes("These nodes have not stored the change yet, and will do so automatically", pendingOn),
+    ...(["vxlan_port", "vxlan_vni"].includes(key) && before !== value && pendingOn.length > 0
+      ? ["The containers on those nodes are disconnected for as long as their agent is unreachable."]
+      : []),
     ...(key === "vxlan_port" && before !== value ? [`Firewalls between the hosts must allow UDP port ${value}.`] : []),
   ];
 }

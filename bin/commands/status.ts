@@ -13,6 +13,7 @@ import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/
 import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
 import { foreignNetworkOf } from "../../diagnosis/foreign-networks.ts";
 import { withAgentUnit } from "../../diagnosis/migrated-remedies.ts";
+import { findDnsProcess } from "../../dns/agent/process/registration.ts";
 import { type DnsProcessStatus, formatDnsProcess, readDnsProcessStatus } from "../../dns/agent/process/status.ts";
 import { FEATURES } from "../features.ts";
 
@@ -50,7 +51,9 @@ export function addStatus(program: Command, app: App): void {
       };
       const dns = readDnsProcessStatus(app.files, directory, Date.now());
       const isDnsEnabled = (agent?.settings?.values["dns"]?.value ?? settings?.config.dns) === "on";
-      const dnsNeedsAgent = isDnsEnabled && dns === undefined;
+      // On a full disk, a restarted DNS process cannot update its registration.
+      const isUnregistered = host.unwritableDirectories.length > 0 && findDnsProcess(app.files, directory);
+      const dnsNeedsAgent = isDnsEnabled && dns === undefined && !isUnregistered;
       // Only root can read the state directory.
       const isLeaving =
         settings !== undefined && process.getuid?.() === 0 && hasUnfinishedLeave(app.files, settings.config.state_dir);
@@ -78,7 +81,7 @@ export function formatStatus(
   const lines = [
     healthy || network.some(isNetworkFailure) || !applications.some(isApplicationFailure)
       ? formatVerdict(healthy, network)
-      : "NOT HEALTHY: the network works, but an application is failing",
+      : formatApplicationFailure(network),
     ...network.flatMap((finding) => formatFindingWithFix(finding, now)),
     ...(applications.length === 0 ? [] : [formatApplicationVerdict(applications)]),
     ...applications.flatMap((finding) => formatFindingWithFix(finding, now)),
@@ -109,6 +112,12 @@ function formatVerdict(healthy: boolean, findings: readonly Finding[]): string {
   if (!healthy) return impact === undefined ? "NOT HEALTHY" : `NOT HEALTHY: ${impact}`;
   const degraded = findings.filter(({ severity }) => severity === "degraded").length;
   return degraded === 0 ? "healthy" : `healthy, but DEGRADED: ${formatCount(degraded, "problem")} to fix`;
+}
+
+function formatApplicationFailure(network: readonly Finding[]): string {
+  return network.some(({ severity }) => severity === "degraded")
+    ? "NOT HEALTHY: the network is degraded, and an application is failing"
+    : "NOT HEALTHY: the network works, but an application is failing";
 }
 
 function formatApplicationVerdict(findings: readonly Finding[]): string {

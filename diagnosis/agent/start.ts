@@ -347,7 +347,7 @@ export class RunningDiagnosis {
         since,
         gossipPort,
         tasks: tasks.length - servedTasks,
-        ...(host !== undefined && { answersPings: host !== "silent", servedTasks }),
+        ...(host !== undefined && { answersPings: host !== "silent", lacksTunnel: host === "host-only", servedTasks }),
         ...(successor !== undefined && { successor: nameOf(successor) }),
         ...(port !== undefined && { port }),
       };

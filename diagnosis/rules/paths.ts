@@ -9,7 +9,7 @@ import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
 const MIN_PROBES = 20;
-/** The inbound direction counts as working if a probe from the peer arrived within this period. */
+/** The inbound direction counts as working if a probe from the peer arrived within this period, and during the outage. */
 const RECENT_PROBE_MS = 15_000;
 
 const UNCONFIRMED = " (measured only with pings, because TCP probes get no reply)";
@@ -55,10 +55,11 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
     suppresses: ["tunnel-silent"],
     *find({ missing = [] }) {
       for (const observation of missing) {
-        const { node, name, since } = observation;
+        const { node, name, since, lacksTunnel, successor } = observation;
+        const tunnel = lacksTunnel && successor === undefined ? "; no probe passes through the tunnel to it" : "";
         yield {
           object: `node ${name}`,
-          ...diagnoseUnreachable(observation, describeTasks(observation)),
+          ...diagnoseUnreachable(observation, `${tunnel}${describeTasks(observation)}`),
           since,
           owner: node,
           scope: node,
@@ -92,7 +93,8 @@ export const PATH_RULES: readonly DiagnosisRule<Observations & EncryptionObserva
       const explanation = cluster?.isStatic === true ? "the remote host may be down" : "gossip with the node works";
       for (const path of paths) {
         if (path.silentMs === undefined) continue;
-        const inboundWorks = path.lastProbeAgeMs !== undefined && path.lastProbeAgeMs < RECENT_PROBE_MS;
+        const inboundWorks =
+          (path.lastProbeAgeMs ?? Number.POSITIVE_INFINITY) < Math.min(path.silentMs, RECENT_PROBE_MS);
         yield {
           object: `tunnel to ${path.name}`,
           cause: inboundWorks

@@ -11,6 +11,7 @@ import type { TaskEntry, TaskPage } from "../../agent/http/tasks.ts";
 import { type TaskRef, taskKey } from "../../facts/task.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { formatList } from "../../lib/log.ts";
 import type { DrainProgress } from "../api/drain-progress.ts";
 import { describeProgress, waitForDrain } from "./drain-wait.ts";
 
@@ -92,8 +93,16 @@ async function setDrain(
   options: Options,
 ): Promise<void> {
   const entry = (await queryAgent(app, options, "/v1/drains", body)) as DrainEntry;
-  show(app.out, options.json === true, entry, ({ target, id }) => [
-    body.drain ? `${target} ${id} is drained` : `${target} ${id} is no longer drained`,
+  const { target, id, owner } = entry;
+  if (body.drain) return show(app.out, options.json === true, entry, () => [`${target} ${id} is drained`]);
+  const drains = (await queryAgent(app, options, "/v1/drains")) as readonly DrainEntry[];
+  const others = drains.flatMap((each) =>
+    each.target === target && each.id === id && each.owner !== owner ? each.owner : [],
+  );
+  show(app.out, options.json === true, entry, () => [
+    others.length === 0
+      ? `${target} ${id} is no longer drained`
+      : `canceled this node's request; ${target} ${id} stays drained until you also cancel the drain on ${formatList(others)}`,
   ]);
 }
 

@@ -292,6 +292,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   "node-missing": [
     { missing: [{ ...UNREACHABLE_NODE, answersPings: false }] },
     { missing: [{ ...UNREACHABLE_NODE, port: "ECONNREFUSED" }] },
+    { missing: [{ ...UNREACHABLE_NODE, port: "ECONNREFUSED", lacksTunnel: true }] },
     { missing: [{ ...UNREACHABLE_NODE, port: "connected" }] },
     { missing: [UNREACHABLE_NODE] },
     { missing: [{ ...UNREACHABLE_NODE, port: "connected", successor: "n5" }] },
@@ -327,7 +328,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   "tunnel-silent": [
     { paths: [{ ...PATH, silentMs: 9000 }] },
-    { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 60_000 }] },
+    { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 10_000 }] },
     { paths: [{ ...PATH, silentMs: 9000, lastProbeAgeMs: 60_000 }], cluster: { ...CLUSTER, isStatic: true } },
   ],
   "tunnel-lossy": [{ paths: [{ ...PATH, lost: 8 }] }],

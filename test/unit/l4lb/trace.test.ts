@@ -68,6 +68,13 @@ function broken(scenario: Scenario, query: Partial<VipTraceQuery> = {}): string 
 }
 
 describe("traceVip", () => {
+  it("counts the backends that receive no new connections", () => {
+    const idle = task(2, { ports: [port({ balance: { weight: "0" } })] });
+    expect(trace({ facts: [task(1), idle] }).at(-1)?.text).to.equal(
+      "service tcp 11.0.0.189:80 with 2 backends is in the kernel; new connections avoid 1 of them",
+    );
+  });
+
   it("passes every hop for a healthy virtual IP", () => {
     expect(trace({ facts: [task(1), vipFact("n2", "app.marathon", "11.0.0.7")] })).to.deep.equal([
       { hop: "label", ok: true, text: "tcp app.marathon:80: VIP label of 1 task: app.1" },

@@ -109,6 +109,10 @@ describe("a finding", () => {
     expect(formatStatus({ healthy: false, findings, agent: undefined }, SEEN_AT)[0]).to.equal(
       "NOT HEALTHY: the network works, but an application is failing",
     );
+    const degraded = [...findings, ...find(example("node-missing"))];
+    expect(formatStatus({ healthy: false, findings: degraded, agent: undefined }, SEEN_AT)[0]).to.equal(
+      "NOT HEALTHY: the network is degraded, and an application is failing",
+    );
     expect(formatStatus({ healthy: true, findings, agent: undefined }, SEEN_AT).slice(0, 3)).to.deep.equal([
       "healthy",
       "applications: 1 problem, FAILING: connections to web.marathon:80 are refused or time out",

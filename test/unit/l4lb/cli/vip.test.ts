@@ -95,6 +95,14 @@ describe("virtual IP commands", () => {
     expect((await run("drain", "task", "app.9")).notes).to.match(/cannot find task "app\.9": no task has this ID/);
   });
 
+  it("report a drain that another node has also requested", async () => {
+    sample.learn(drainFact("n2", "node", "m1"));
+    await run("drain", "node", "m1");
+    expect((await run("drain", "node", "m1", "--off")).output).to.equal(
+      "canceled this node's request; node m1 stays drained until you also cancel the drain on n2",
+    );
+  });
+
   it("identify the node on which a drain must be canceled", async () => {
     sample.learn(drainFact("n2", "node", "m1"));
     expect((await run("drain", "node", "m1", "--off")).notes).to.match(
