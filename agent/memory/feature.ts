@@ -1,3 +1,4 @@
+import { releaseMemory } from "../../lib/memory-release.ts";
 import { clusterFeature } from "../cluster/feature.ts";
 import type { Feature } from "../feature.ts";
 import { releaseAfterLoads } from "./release.ts";
@@ -9,7 +10,6 @@ export const memoryFeature: Feature = {
   needs: [clusterFeature],
   async start(context) {
     const { view } = context.get(clusterFeature).source.facts;
-    // Despite its deprecation, only this function also discards compiled code. `Bun.gc` frees a tenth as much.
-    return { stop: releaseAfterLoads(view, context.clock, () => Bun.shrink()) };
+    return { stop: releaseAfterLoads(view, context.clock, releaseMemory) };
   },
 };

@@ -6,6 +6,7 @@ import { openLinux } from "../../../kernel/linux.ts";
 import { systemClock as clock } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { createLog } from "../../../lib/log.ts";
+import { releaseMemory, scheduleRelease } from "../../../lib/memory-release.ts";
 import { listenAt } from "../../../lib/socket-file.ts";
 import { CHANNEL_SOCKET, Channel, type LogEntry, type Methods } from "../../process/channel.ts";
 import { DnsProcess } from "./dns-process.ts";
@@ -71,8 +72,12 @@ async function run(runDir: string, supervised: Supervision): Promise<void> {
   if (failure !== undefined) log.error("the DNS process failed and was restarted", { problem: failure.trim() });
   if (await dns.restore()) await dns.serve();
 
+  const memory = scheduleRelease(clock, releaseMemory);
   const methods: Methods = {
-    update: (updates) => dns.update(updates),
+    update(updates) {
+      memory.record(updates.length);
+      return dns.update(updates);
+    },
     serve: () => dns.serve(),
     complete: () => dns.complete(),
     explain: (question) => dns.service.explain(question),
