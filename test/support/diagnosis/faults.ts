@@ -1,5 +1,7 @@
 import { expect } from "chai";
+import { terminateDnsProcess } from "../../../dns/agent/process/registration.ts";
 import type { ClusterLab } from "../cluster-lab.ts";
+import { waitForDnsProcess } from "../dns/lab-dns-process.ts";
 import { eventually } from "../lab.ts";
 import { Remedies } from "../remedies.ts";
 import { HANG_MS } from "../wait.ts";
@@ -302,6 +304,7 @@ export const FAULTS: readonly Fault[] = [
     on: 3,
     breaks: async (lab) => {
       await lab.signal(3, "SIGKILL");
+      await terminateDnsProcess(await waitForDnsProcess(lab, 3, false));
       const listen = 'import socket,time; s=socket.socket(2,2); s.bind(("198.51.100.1",53)); time.sleep(1e6)';
       await lab.onHost(3, "sh", "-c", `setsid python3 -c '${listen}' >/dev/null 2>&1 </dev/null &`);
       await lab.start(3);
