@@ -9,7 +9,7 @@ import { MAX_CLOCK_SKEW_MS } from "../paths/path.ts";
 /** Loss ratios at which clients start to notice (`degraded`) and at which transfers stall (`failing`). */
 const LOSS = { degraded: 0.05, failing: 0.1 } as const;
 const MIN_PROBES = 20;
-/** The inbound direction counts as working if a probe from the peer arrived within this period, and during the outage. */
+/** The inbound direction works if a probe from the peer arrived during the outage, and within this period. */
 const RECENT_PROBE_MS = 15_000;
 
 const UNCONFIRMED = " (measured only with pings, because TCP probes get no reply)";

@@ -3,7 +3,7 @@ import { useClusterLab } from "../support/cluster-lab.ts";
 import { describeLab } from "../support/lab.ts";
 import { retry, TEST_LIMIT_MS } from "../support/wait.ts";
 
-/** Prints the ID and executable of every process in the caller's network namespace, except for the shell and its children. */
+/** Prints the ID and program of each process in the caller's network namespace, except the shell and its children. */
 const LIST_PROGRAMS = `for process in /proc/[0-9]*; do
   if [ $process != /proc/$$ ] && [ $process/ns/net -ef /proc/$$/ns/net ]; then
     program=$(readlink $process/exe) && echo "\${process##*/} \${program##*/}" || true
