@@ -1,12 +1,13 @@
 import { isOwnTable } from "../../kernel/trace/events.ts";
 import { toNeighborSubject } from "../../kernel/trace/neighbor-decoder.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import { type Case, type Found, listConditions, type Verdict } from "./case.ts";
 import { explainFault } from "./faults.ts";
 import type { ConditionEvent } from "./model.ts";
 import { findOtherRoute, findPortRoute } from "./other-routes.ts";
 import type { Located } from "./route.ts";
 import { explainNeighborDrop } from "./rules.ts";
-import { describePlace, quoteWord, suggest } from "./wording.ts";
+import { describePlace, suggest } from "./wording.ts";
 
 // Combines a symptom with state that healthy flows meet too, such as a policy route or a static neighbor entry.
 

@@ -1,7 +1,8 @@
 import type { DropEvent, TracedProtocol } from "../../kernel/trace/events.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import type { ConditionEvent } from "./model.ts";
 import { findLastSighting, type Located } from "./route.ts";
-import { buildCommand, type Conclusion, describePacket, describePlace, quoteWord, suggest } from "./wording.ts";
+import { buildCommand, type Conclusion, describePacket, describePlace, suggest } from "./wording.ts";
 
 // Explains drop reasons (include/net/dropreason-core.h).
 

@@ -1,8 +1,9 @@
+import { quoteWord } from "../../lib/shell.ts";
 import type { Case } from "./case.ts";
 import { CLUSTER_LINK, type ConditionEvent, type FAULTS } from "./model.ts";
 import { type Located, ofType } from "./route.ts";
 import { describeRule } from "./rules.ts";
-import { buildCommand, type Conclusion, describePacket, describePlace, quoteWord, suggest } from "./wording.ts";
+import { buildCommand, type Conclusion, describePacket, describePlace, suggest } from "./wording.ts";
 
 // Describes each kernel state that stops a packet, and the command that repairs it.
 

@@ -1,8 +1,9 @@
+import { quoteWord } from "../../lib/shell.ts";
 import { type Case, type Found, listConditions, type Verdict } from "./case.ts";
 import { describeRoute, explainFault } from "./faults.ts";
 import { type CaptureResult, CLUSTER_LINK, type ConditionEvent, type Explanation } from "./model.ts";
 import { type Located, locateEvents } from "./route.ts";
-import { describePacket, describePlace, quoteWord, suggest } from "./wording.ts";
+import { describePacket, describePlace, suggest } from "./wording.ts";
 
 // Healthy hosts have routes that hide other routes. These functions decide whether such a route explains a failure.
 

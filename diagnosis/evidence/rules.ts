@@ -6,9 +6,10 @@ import {
   type SeenEvent,
   type TracedProtocol,
 } from "../../kernel/trace/events.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import { CLUSTER_LINK } from "./model.ts";
 import type { Located } from "./route.ts";
-import { type Conclusion, describePacket, describePlace, formatEndpoint, quoteWord, suggest } from "./wording.ts";
+import { type Conclusion, describePacket, describePlace, formatEndpoint, suggest } from "./wording.ts";
 
 // Explains the verdicts of firewall rules.
 

@@ -1,5 +1,6 @@
 import type { Packet, SeenEvent, TracedProtocol } from "../../kernel/trace/events.ts";
 import { formatHostPort } from "../../lib/endpoint.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import type { Explanation } from "./model.ts";
 import type { Located } from "./route.ts";
 
@@ -34,11 +35,6 @@ export function describeSighting({ family, hook, position, incoming, outgoing }:
   const links = [incoming && `from ${incoming}`, outgoing && `to ${outgoing}`].filter(Boolean).join(" ");
   const name = `${family === "bridge" ? "bridge " : ""}${hook} hook`;
   return `${isEnd ? "after" : "in"} the ${name}${links === "" ? "" : `, ${links}`}`;
-}
-
-/** Quotes a word for the shell. Containers choose the names of their own interfaces. */
-export function quoteWord(word: string): string {
-  return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 }
 
 /** Joins commands into one line that runs them in the event's namespace. */

@@ -1,6 +1,6 @@
 import type { DiagnosisRule } from "../../agent/health/rule.ts";
 import { isCutOff } from "../../agent/health/unreachable.ts";
-import { quoteWord } from "../evidence/wording.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import type { Observations } from "../observations.ts";
 
 /** The symptoms of a host that receives nothing. Their fixes point to other nodes and resolvers. */

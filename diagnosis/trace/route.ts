@@ -1,7 +1,7 @@
 import { lookUpRoutes, type RouteLookupResult } from "../../kernel/route-lookup.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import { isConclusive } from "../canary/report.ts";
-import { quoteWord } from "../evidence/wording.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
 import { findGateway, type TraceOrigin } from "./origin.ts";

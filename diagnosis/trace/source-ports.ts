@@ -1,8 +1,8 @@
 import { randomInt } from "node:crypto";
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { hasErrno } from "../../lib/error.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import { findPortExhaustion, readPortRange } from "../agent/source-ports.ts";
-import { quoteWord } from "../evidence/wording.ts";
 import { buildRangeCommand, explainExhaustion, type PortRange } from "../source-ports.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
