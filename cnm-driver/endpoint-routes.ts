@@ -1,17 +1,40 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { openRuntimeNetns } from "../kernel/runtime-netns.ts";
-import { contains, formatIp, formatPrefix, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import {
+  contains,
+  formatIp,
+  formatPrefix,
+  halves,
+  type Ip,
+  type Prefix,
+  parseIp,
+  parsePrefix,
+} from "../lib/address.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import type { EndpointRecord, NetworkRecord } from "./record.ts";
 
 /** A route in a container's namespace. */
 export interface EndpointRoute {
   readonly destination: string;
-  readonly gateway: Ip;
+  /** Absent if the destination is on the endpoint's link. */
+  readonly gateway?: Ip;
 }
 
-/** Docker's route type for a next hop. The hop must be in the container's subnet, as the bridge address is. */
-const NEXT_HOP = 0;
+/** Docker's route types. A next hop must be in the container's subnet, as the bridge address is. */
+const ROUTE_TYPE = { nextHop: 0, connected: 1 } as const;
+
+/** Returns the addresses that Docker assigns to the container's interface. */
+export function listInterfaceAddresses(
+  { isOneSubnet }: NetworkRecord,
+  { addresses }: EndpointRecord,
+  { pools }: DockerOverlay,
+): readonly string[] {
+  if (isOneSubnet !== true) return addresses;
+  return addresses.map(parsePrefix).map(({ ip, length }) => {
+    const range = pools.find((pool) => contains(pool.range, ip))?.range;
+    return formatPrefix({ ip, length: range?.length ?? length });
+  });
+}
 
 /**
  * Returns the routes that an endpoint needs in addition to a default route. A container has one default route, so it
@@ -30,16 +53,23 @@ export function listEndpointRoutes(
   if (overlay === undefined || network.isLocal === true) return [];
   const hasRestrictions = overlays.some(({ closed, guard }) => closed === true || guard?.bindAddresses === true);
   if (!network.internal && network.isBound !== true && !hasRestrictions) return [];
-  // A flat network's range is the container's own subnet.
-  const ranges = [
-    ...overlay.pools.flatMap(({ range, flat }) => (flat === undefined ? range : [])),
-    ...(network.internal ? serviceRanges(overlay) : []),
-  ];
   const gateways = listGateways(network, endpoint);
-  return ranges.flatMap((range) => {
+  const viaGateway = (range: Prefix): EndpointRoute[] => {
     const gateway = gateways.find(({ family }) => family === range.ip.family);
-    return gateway === undefined ? [] : { destination: formatPrefix(range), gateway };
+    return gateway === undefined ? [] : [{ destination: formatPrefix(range), gateway }];
+  };
+  const ownRoutes = overlay.pools.flatMap(({ pool, range, flat }) => {
+    if (flat === undefined && network.isOneSubnet !== true) return viaGateway(range);
+    // The range is the container's own subnet, and the bridge answers ARP requests for it.
+    if (range.ip.family === 4) return [];
+    // IPv6 has no such proxy for a whole range, so more specific routes take the other nodes' addresses off the link.
+    const remote = halves(range).flatMap(viaGateway);
+    const local = formatPrefix(pool);
+    return remote.length === 0
+      ? []
+      : [{ destination: local }, ...remote.filter(({ destination }) => destination !== local)];
   });
+  return [...ownRoutes, ...(network.internal ? serviceRanges(overlay).flatMap(viaGateway) : [])];
 }
 
 /** Returns the routing fields of the response to Join. */
@@ -51,8 +81,9 @@ export function buildRoutingFields(
   const gateways = network.internal ? [] : listGateways(network, endpoint);
   const staticRoutes = routes.map(({ destination, gateway }) => ({
     Destination: destination,
-    RouteType: NEXT_HOP,
-    NextHop: formatIp(gateway),
+    ...(gateway === undefined
+      ? { RouteType: ROUTE_TYPE.connected }
+      : { RouteType: ROUTE_TYPE.nextHop, NextHop: formatIp(gateway) }),
   }));
   return {
     ...Object.fromEntries(gateways.map((ip) => [ip.family === 4 ? "Gateway" : "GatewayIPv6", formatIp(ip)])),
@@ -73,13 +104,15 @@ export function addSandboxRoutes(
   using netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
   if (netns === undefined) return [];
   using container = kernel.within(netns);
+  // A route without a gateway belongs to one endpoint, and lasts as long as its interface.
+  const shared = routes.flatMap(({ destination, gateway }) => (gateway === undefined ? [] : { destination, gateway }));
   const errors = container.attempt(
-    routes.map(({ destination, gateway }) => ({
+    shared.map(({ destination, gateway }) => ({
       do: "route.replace",
       route: { dst: parsePrefix(destination), gateway },
     })),
   );
-  return routes.filter((_route, index) => errors[index] === undefined).map(({ destination }) => destination);
+  return shared.filter((_route, index) => errors[index] === undefined).map(({ destination }) => destination);
 }
 
 /** Returns the gateways of the pools in which the endpoint has an address. */

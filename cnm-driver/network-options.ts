@@ -58,7 +58,11 @@ const INTERNAL = "com.docker.network.internal";
  */
 export function readNetworkOptions(options: ConfigObject): NetworkOptions {
   const generic = options.fields[GENERIC];
-  const userOptions = generic === undefined || generic === null ? {} : asObject(generic, GENERIC).fields;
+  const given = generic === undefined || generic === null ? {} : asObject(generic, GENERIC).fields;
+  // A Compose override file can replace the value of an option, but cannot reliably remove the option.
+  const isCleared = (key: string): boolean =>
+    PROJECT in given && given[key] === "" && key !== NETWORK && key !== PROJECT;
+  const userOptions = Object.fromEntries(Object.entries(given).filter(([key]) => !isCleared(key)));
   const unknown = Object.keys(userOptions).find((key) => ![...SUPPORTED_OPTIONS, ...IGNORED_OPTIONS].includes(key));
   if (unknown !== undefined)
     throw optionError(unknown, "this driver has no such option", `use one of ${SUPPORTED_OPTIONS.join(", ")}`);

@@ -43,7 +43,8 @@ export function buildNetworkRecord(
     checkBinding(overlay, common.internal, parsed.project);
     checkClosedBridge(overlay, bridge);
     const boundFields = { overlay: overlay.name, isBound: true, bridge: bridge ?? overlay.bridge } as const;
-    return { ...common, ...boundFields, ...toFlatField(overlay), foreignIpam: true, pools: toBoundPools(overlay) };
+    const layout = { ...toFlatField(overlay), ...(overlay.project !== undefined && { isOneSubnet: true as const }) };
+    return { ...common, ...boundFields, ...layout, foreignIpam: true, pools: toBoundPools(overlay) };
   }
   if (overlayName === undefined && isHostLocal(overlays, pools)) {
     const shortId = id.slice(0, 12);

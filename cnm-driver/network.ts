@@ -15,7 +15,7 @@ import {
 import { ensureBridge, removeBridge, removeGateways } from "./bridge.ts";
 import { addEndpointFirewall, buildFirewallSpec, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
-import { buildRoutingFields } from "./endpoint-routes.ts";
+import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
 import { awaitGuard } from "./guard.ts";
 import { chooseHostPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
@@ -192,7 +192,7 @@ export class NetworkDriver {
     }
     // Return only fields that Docker left unset. Docker rejects a response that repeats a field of the request, even
     // with the same value.
-    const assigned = isBound === true ? record.addresses : [];
+    const assigned = isBound === true ? listInterfaceAddresses(network, record, overlay) : [];
     const fields = {
       ...Object.fromEntries(assigned.map((address) => [address.includes(":") ? "AddressIPv6" : "Address", address])),
       ...(request.mac === undefined && { MacAddress: record.mac }),
@@ -389,7 +389,7 @@ export function buildBridgeSpec(network: NetworkRecord, overlayMtu: number): Par
     name: network.bridge,
     overlay: network.overlay,
     mtu: network.mtu ?? overlayMtu,
-    proxyArp: network.isFlat === true,
+    proxyArp: network.isFlat === true || network.isOneSubnet === true,
     gateways: network.pools.map(({ pool, gateway }) => ({ ip: parseIp(gateway), length: parsePrefix(pool).length })),
   };
 }

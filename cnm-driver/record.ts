@@ -18,6 +18,8 @@ export interface NetworkRecord {
   readonly isBound?: true;
   /** Marks a flat network, whose bridge answers ARP requests for the containers of other nodes. */
   readonly isFlat?: true;
+  /** Marks a bound network of a project. Containers get the prefix length of the whole range, as on a flat network. */
+  readonly isOneSubnet?: true;
   readonly bridge: string;
   /** Defaults to the overlay's MTU. */
   readonly mtu?: number;

@@ -99,6 +99,7 @@ export class FakeSysctl {
         this.values.set(`net/${family}/conf/${name}/${key}`, value);
       }
     }
+    this.values.set(`net/ipv4/neigh/${name}/proxy_delay`, "80");
   }
 
   removeLink(name: string): void {
@@ -109,10 +110,7 @@ export class FakeSysctl {
     for (const path of this.pathsOf(from)) {
       const value = this.values.get(path) ?? "0";
       this.values.delete(path);
-      this.values.set(
-        path.replace(`/conf/${from}/`, () => `/conf/${to}/`),
-        value,
-      );
+      this.values.set(path.split("/").with(3, to).join("/"), value);
     }
   }
 
@@ -137,8 +135,7 @@ export class FakeSysctl {
   }
 
   private pathsOf(name: string): string[] {
-    return [...this.values.keys()].filter(
-      (path) => path.startsWith(`net/ipv4/conf/${name}/`) || path.startsWith(`net/ipv6/conf/${name}/`),
-    );
+    const directories = ["ipv4/conf", "ipv4/neigh", "ipv6/conf"].map((each) => `net/${each}/${name}/`);
+    return [...this.values.keys()].filter((path) => directories.some((directory) => path.startsWith(directory)));
   }
 }

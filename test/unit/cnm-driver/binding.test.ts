@@ -81,7 +81,7 @@ describe("Docker networks that are bound to a cluster network", () => {
       plugin.driver.overlays.set([...ALL, buildClosed("db", 4, { internal: true, project: "blog" })]);
     };
     await create("db", { network: "db", project: "blog" }, true);
-    expect(await start("a", {}, "db")).to.equal("10.4.1.134/29");
+    expect(await start("a", {}, "db")).to.equal("10.4.1.134/20");
     await create("again", { network: "db" }, true);
     expect(await readError(create("managed", { overlay: "gone" }))).to.include('find overlay "gone"');
     expect(await readError(create("late", { network: "late" }))).to.include("no leader");
@@ -212,9 +212,29 @@ describe("Docker networks that are bound to a cluster network", () => {
     await create("shared", {}, false, SHARED_POOL);
     expect(await attach("shared", { Interface: { Address: "9.0.1.140/25" } })).to.deep.equal(["9.0.0.0/8"]);
     expect(await attach("front")).to.deep.equal(["10.1.0.0/20"]);
-    expect(await attach("back")).to.deep.equal(["10.2.0.0/20", "198.51.100.1/32", "11.0.0.0/8"]);
+    expect(await attach("back")).to.deep.equal(["198.51.100.1/32", "11.0.0.0/8"]);
     await restart();
     expect(await attach("vault")).to.deep.equal(["10.3.0.0/20"]);
+  });
+
+  it("make a project's whole range the containers' subnet", async () => {
+    const v6 = {
+      pool: parsePrefix("fd00:6::1:8000:0:0/81"),
+      gateway: parseIp("fd00:6::1:8000:0:1"),
+      range: parsePrefix("fd00:6::/64"),
+    };
+    const site = buildClosed("site", 6, { project: "site" });
+    plugin.driver.overlays.set([{ ...site, pools: [...site.pools, v6] }]);
+    await create("site", { network: "site", project: "site", "com.docker.network.bridge.name": "" });
+    const { Interface } = await call("NetworkDriver.CreateEndpoint", ids("site", "web"));
+    expect(Interface).to.include({ Address: "10.6.1.134/20", AddressIPv6: "fd00:6::1:ffff:ffff:ffff/64" });
+    expect((await call("NetworkDriver.Join", ids("site", "web")))["StaticRoutes"]).to.deep.equal([
+      { Destination: "fd00:6::1:8000:0:0/81", RouteType: 1 },
+      { Destination: "fd00:6::/65", RouteType: 0, NextHop: "fd00:6::1:8000:0:1" },
+      { Destination: "fd00:6:0:0:8000::/65", RouteType: 0, NextHop: "fd00:6::1:8000:0:1" },
+    ]);
+    const proxies = ["d-site", "d-front"].map((bridge) => plugin.kernel.sysctl(`net/ipv4/conf/${bridge}/proxy_arp`));
+    expect(proxies).to.deep.equal(["1", "0"]);
   });
 
   it("move the service routes to another internal network after a disconnect", async () => {
@@ -233,7 +253,7 @@ describe("Docker networks that are bound to a cluster network", () => {
       .routes()
       .flatMap(({ dst, gateway }) => (gateway === undefined ? [] : `${formatPrefix(dst)} ${formatIp(gateway)}`));
     expect(routes).to.have.members(["198.51.100.1/32 10.3.1.129", "11.0.0.0/8 10.3.1.129"]);
-    expect(await attach("back")).to.deep.equal(["10.2.0.0/20"]);
+    expect(await attach("back")).to.deep.equal([]);
   });
 
   it("explain why a container cannot join one subnet twice", async () => {
