@@ -1,5 +1,6 @@
 import type { Snapshot } from "../facts/view.ts";
-import { NetError } from "../lib/error.ts";
+import { compareText } from "../lib/compare-text.ts";
+import { messageOf, NetError } from "../lib/error.ts";
 import { formatList } from "../lib/log.ts";
 import { requireSupport, supportsDefinition } from "./definition/support.ts";
 import type { RpcMethod } from "./rpc/rpc.ts";
@@ -96,4 +97,45 @@ export async function queryLiveNodes<Request, Response>(
     .map(async ([id]) => [id, await rpc.call(id, method, request)] as const);
   const results = await Promise.allSettled(calls);
   return new Map(results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : [])));
+}
+
+interface NodeRef {
+  readonly id: string;
+  readonly name: string;
+}
+
+/** Calls a method on every node, or only on this one. Both lists are sorted by node name. */
+export async function callEveryNode<Request, Response>(
+  source: ChangeSource,
+  method: RpcMethod<Request, Response>,
+  request: Request,
+  isLocalOnly: boolean,
+): Promise<{
+  answers: (NodeRef & { readonly response: Response })[];
+  unknown: (NodeRef & { readonly cause: string })[];
+}> {
+  const refer = (id: string): NodeRef => ({ id, name: nodeName(source, id) });
+  const answers: (NodeRef & { readonly response: Response })[] = [];
+  const unknown = (isLocalOnly ? [] : listAbsentNodes(source)).map((id) => ({
+    ...refer(id),
+    cause: "no agent is reachable",
+  }));
+  const live = isLocalOnly ? [source.self] : [...source.members()].filter(({ status }) => status === "alive");
+  await Promise.all(
+    live.map(async ({ id }) => {
+      try {
+        const response = await source.rpc.call(id, method, request);
+        answers.push({ ...refer(id), response });
+      } catch (error) {
+        unknown.push({ ...refer(id), cause: describeFailure(error) });
+      }
+    }),
+  );
+  const byName = (a: NodeRef, b: NodeRef): number => compareText(a.name, b.name);
+  return { answers: answers.sort(byName), unknown: unknown.sort(byName) };
+}
+
+function describeFailure(error: unknown): string {
+  if (!(error instanceof NetError)) return messageOf(error);
+  return error.code === "unsupported" ? "the node runs an older release" : (error.said ?? error.message);
 }

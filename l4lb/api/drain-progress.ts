@@ -1,8 +1,6 @@
 import * as v from "valibot";
-import { type ChangeSource, listAbsentNodes, nodeName } from "../../cluster/change-support.ts";
+import { type ChangeSource, callEveryNode } from "../../cluster/change-support.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
-import { compareText } from "../../lib/compare-text.ts";
-import { messageOf, NetError } from "../../lib/error.ts";
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
 
@@ -38,32 +36,13 @@ export async function gatherDrainProgress(
   node: string,
   isStatic: boolean,
 ): Promise<DrainProgress> {
-  const refer = (id: string): NodeRef => ({ id, name: nodeName(source, id) });
-  const nodes: DrainProgress["nodes"][number][] = [];
   // The nodes of a static cluster share no tasks, so only this node has backends here.
-  const absent = isStatic ? [] : listAbsentNodes(source);
-  const unknown = absent.map((id) => ({ ...refer(id), cause: "no agent is reachable" }));
-  const live = [...source.members()].filter(({ status }) => status === "alive");
-  await Promise.all(
-    live.map(async ({ id }) => {
-      try {
-        const counts = await source.rpc.call(id, COUNT_CONNECTIONS, { node });
-        if (counts.l4 + counts.l7 > 0) nodes.push({ ...refer(id), ...counts });
-      } catch (error) {
-        unknown.push({ ...refer(id), cause: describeFailure(error) });
-      }
-    }),
-  );
-  const byName = (a: NodeRef, b: NodeRef): number => compareText(a.name, b.name);
+  const { answers, unknown } = await callEveryNode(source, COUNT_CONNECTIONS, { node }, isStatic);
+  const nodes = answers.map(({ response, ...each }) => ({ ...each, ...response })).filter(({ l4, l7 }) => l4 + l7 > 0);
   return {
     isComplete: nodes.length === 0 && unknown.length === 0,
     connections: nodes.reduce((sum, { l4, l7 }) => sum + l4 + l7, 0),
-    nodes: nodes.sort(byName),
-    unknown: unknown.sort(byName),
+    nodes,
+    unknown,
   };
-}
-
-function describeFailure(error: unknown): string {
-  if (!(error instanceof NetError)) return messageOf(error);
-  return error.code === "unsupported" ? "the node runs an older release" : (error.said ?? error.message);
 }
