@@ -9,6 +9,7 @@ import { memoryFeature } from "../agent/memory/feature.ts";
 import { settingsFeature } from "../agent/settings/feature.ts";
 import { statusFeature } from "../agent/status/feature.ts";
 import { cniServerFeature } from "../containers/cni-server/feature.ts";
+import { composeFeature } from "../containers/compose/agent/feature.ts";
 import { dockerFeature } from "../containers/docker/feature.ts";
 import { containerFirewallFeature } from "../containers/firewall/feature.ts";
 import { mesosTaskDnsFeature } from "../containers/mesos-task-dns/feature.ts";
@@ -94,6 +95,7 @@ export const FEATURES: readonly Feature[] = [
   flowCacheFeature,
   peerProbeFeature,
   serviceMapFeature,
+  composeFeature,
   memoryFeature,
   // These features report on the features above.
   listenersFeature,

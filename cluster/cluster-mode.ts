@@ -1,5 +1,6 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeKeys } from "../facts/kinds/node.ts";
+import type { ContainerInspection } from "../facts/sources/docker-container.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
@@ -390,6 +391,10 @@ export class ClusterMode implements ClusterSource {
 
   taskSources(): readonly SourceReport[] {
     return this.#sources.reports();
+  }
+
+  containers(): readonly ContainerInspection[] {
+    return this.#sources.containers();
   }
 
   gossip(): GossipReport {

@@ -1,5 +1,6 @@
 import type { NodeProblem } from "../facts/fact.ts";
 import type { NodeBody } from "../facts/kinds/node.ts";
+import type { ContainerInspection } from "../facts/sources/docker-container.ts";
 import type { TransportCounts } from "../gossip/transport.ts";
 import type { Tunnel } from "./allocation/fact-body.ts";
 import type { OverlayNetwork } from "./allocation/network.ts";
@@ -137,6 +138,8 @@ export interface ClusterSource {
   probeTunnel?(id: string): Promise<string | undefined>;
   /** Returns the status of each task source. */
   taskSources(): readonly SourceReport[];
+  /** Returns the running Docker containers on this node, if `docker_tasks` is on. */
+  containers(): readonly ContainerInspection[];
   /** Undefined for a static cluster. */
   gossip(): GossipReport | undefined;
   /** Undefined unless this node is a master in a gossip cluster. */

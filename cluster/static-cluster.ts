@@ -1,4 +1,5 @@
 import type { Fact } from "../facts/fact.ts";
+import type { ContainerInspection } from "../facts/sources/docker-container.ts";
 import type { Cancel } from "../lib/clock.ts";
 import { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
@@ -153,6 +154,10 @@ export class StaticCluster implements ClusterSource {
 
   taskSources(): readonly SourceReport[] {
     return this.#sources.reports();
+  }
+
+  containers(): readonly ContainerInspection[] {
+    return this.#sources.containers();
   }
 
   gossip(): undefined {

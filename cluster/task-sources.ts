@@ -2,6 +2,7 @@ import { KIND_BY_NAME, type NodeAuthority } from "../facts/fact.ts";
 import { createPublishingSink, type PublishingSink } from "../facts/publish-source.ts";
 import type { Publisher } from "../facts/publisher.ts";
 import type { LocalAgent } from "../facts/sources/agent.ts";
+import type { ContainerInspection } from "../facts/sources/docker-container.ts";
 import type { LocalOverlays } from "../facts/sources/overlays.ts";
 import { type EndpointDelta, isPolled, type Source, type SourceSink, type TaskDelta } from "../facts/sources/source.ts";
 import { keyOfTask, type Task, taskKey } from "../facts/task.ts";
@@ -111,6 +112,10 @@ export class TaskSources {
   /** True once every source has published its tasks or reported a problem. */
   get haveReported(): boolean {
     return this.#running.every((running) => running.hasStarted || running.report().problem !== undefined);
+  }
+
+  containers(): readonly ContainerInspection[] {
+    return this.#options.sources.find((source) => source.containers !== undefined)?.containers?.() ?? [];
   }
 
   reports(): SourceReport[] {

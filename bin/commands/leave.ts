@@ -18,6 +18,7 @@ import { historyPath, holdRunDir } from "../../agent/run-dir.ts";
 import { type AgentStatus, readStatus, statusPath } from "../../agent/status/status-file.ts";
 import { stateResources } from "../../containers/cleanup/files.ts";
 import { DEFAULT_PLUGIN_DIR } from "../../containers/cni-install.ts";
+import { formatRemoveCommand, ProjectRecords } from "../../containers/compose/agent/records.ts";
 import { replaceDurably } from "../../lib/durable.ts";
 import { NetError } from "../../lib/error.ts";
 import { isRemoved } from "../membership/existing.ts";
@@ -75,6 +76,9 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
     if (role === "master" && isMember) rejectIfLastMaster(peers, agent, tried);
     rejectIfInUse(await cleanResources(true), tried);
   }
+  const projects = new ProjectRecords(files, config.state_dir)
+    .list()
+    .filter(({ overrideFile }) => files.stat(overrideFile) !== undefined);
   await replaceDurably(files, leaveMarkerPath(config.state_dir), "");
   await stopService(agent?.process);
   const lock = holdRunDir(files, config.run_dir, process.pid, { tried, remedy: "stop the agent first" });
@@ -101,10 +105,18 @@ async function leave(app: App, { force = false, json = false }: Options): Promis
   const wasOnlyNode = (peers?.length ?? countPeers(agent)) === 0;
   const forgetHint = `To release its subnets, run this on another node: dcos-net node forget ${agent?.node ?? "NODE"}`;
   const hint = wasOnlyNode ? "It was the only node." : forgetHint;
-  show(app.out, json, { node: agent?.node, steps }, () => [
-    ...formatCleanupSteps(steps),
-    `This host has left its cluster. ${wasRemoved ? "To rejoin, run `dcos-net join` with a new token." : hint}`,
-  ]);
+  show(
+    app.out,
+    json,
+    { node: agent?.node, steps, composeProjects: projects.map(({ project, directory }) => ({ project, directory })) },
+    () => [
+      ...formatCleanupSteps(steps),
+      ...projects.map(
+        (record) => `To run project ${record.project} on plain Docker, run: ${formatRemoveCommand(record)}`,
+      ),
+      `This host has left its cluster. ${wasRemoved ? "To rejoin, run `dcos-net join` with a new token." : hint}`,
+    ],
+  );
 }
 
 /** Counts the other members in the agent's last status, including any that are down or have left. */

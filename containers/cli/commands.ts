@@ -1,11 +1,9 @@
 import type { Command } from "commander";
 import type { App, Examples } from "../../agent/feature.ts";
-import { addCompose } from "../compose/command.ts";
 import { addCni } from "./cni.ts";
 import { addIpam } from "./ipam.ts";
 
 export function addCommands(program: Command, app: App): void {
-  addCompose(program, app);
   addIpam(program, app);
   addCni(program, app);
 }
@@ -20,10 +18,4 @@ export const EXAMPLES: Examples = {
     "dcos-net cni config podman --name web >/etc/cni/net.d/87-web.conflist",
     "dcos-net cni config mesos --name web --subnet 10.9.0.0/24 --subnet fd00:9::/64",
   ],
-  "compose prepare": [
-    "dcos-net compose prepare",
-    "dcos-net compose prepare /srv/shop --dry-run",
-    "dcos-net compose prepare --file stack.yaml --project-name shop",
-  ],
-  "compose remove": ["dcos-net compose remove", "dcos-net compose remove /srv/shop --keep-networks"],
 };

@@ -2,6 +2,7 @@ import { sortAddresses } from "../../cluster/networks/flat.ts";
 import { formatIp, formatPrefix, networkPrefix, overlaps, tryParsePrefix } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NetworkSpec } from "../../overlay/api/networks.ts";
+import { hasIpv6 } from "./driver-options.ts";
 import type { ComposeModel, ComposeNetwork } from "./model.ts";
 
 /** The options of the flat cluster network that provides a Compose file's subnet. The leader validates them. */
@@ -19,13 +20,16 @@ export function planAddressing(
   autoSubnet: boolean,
   keptAddresses: readonly string[],
 ): { readonly addressing?: Addressing; readonly problems: string[] } {
-  const { ipam, enable_ipv6 } = networks[key] ?? {};
-  const [pool, ...others] = autoSubnet ? [] : (ipam?.config ?? []);
+  const definition = networks[key] ?? {};
+  const usesIpv6 = hasIpv6(definition);
+  // Docker ignores IPv6 subnets and addresses unless IPv6 is enabled.
+  const pools = (definition.ipam?.config ?? []).filter(({ subnet }) => usesIpv6 || !subnet?.includes(":"));
+  const [pool, ...others] = autoSubnet ? [] : pools;
   const reason = autoSubnet ? "--auto-subnet replaces the subnet" : "the network has no subnet in ipam.config";
   const addresses = Object.values(services).flatMap((service) => service.networks?.[key]?.ipv4_address || []);
   const problems = Object.entries(services).flatMap(([name, service]) => {
     const { ipv4_address, ipv6_address } = service.networks?.[key] ?? {};
-    if (ipv6_address)
+    if (ipv6_address && usesIpv6)
       return `service ${name} has the static address ${ipv6_address}, but only IPv4 addresses can be static`;
     return ipv4_address && pool === undefined
       ? `service ${name} has the static address ${ipv4_address}, but ${reason}`
@@ -33,7 +37,7 @@ export function planAddressing(
   });
   if (pool === undefined) return { problems };
   const subnet = tryParsePrefix(pool.subnet ?? "");
-  if (subnet?.ip.family !== 4 || others.length > 0 || enable_ipv6 === true) {
+  if (subnet?.ip.family !== 4 || others.length > 0 || usesIpv6) {
     const hint = addresses.length === 0 ? " (--auto-subnet lets the cluster select the ranges)" : "";
     return {
       problems: [...problems, `ipam.config must have exactly one IPv4 subnet, and IPv6 must be disabled${hint}`],

@@ -1,11 +1,15 @@
 import { existsSync, realpathSync } from "node:fs";
 import { resolve } from "node:path";
-import type { Command } from "commander";
+import { type Command, Option } from "commander";
 import { type ApiOptions, queryAgent, withApi } from "../../agent/cli/api-option.ts";
+import { EXIT } from "../../agent/cli/app.ts";
 import { repeatable } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
-import type { App } from "../../agent/feature.ts";
+import type { App, Examples } from "../../agent/feature.ts";
+import { NetError } from "../../lib/error.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
+import { PROJECTS_PATH, type ProjectsReport } from "./api.ts";
 import {
   type ClusterNetworks,
   type ProjectOptions,
@@ -13,6 +17,7 @@ import {
   prepareProject,
   removeProject,
 } from "./project.ts";
+import { formatComposeStatus, summarizeProjects } from "./status.ts";
 
 const VERBS = {
   create: ["created", "would create"],
@@ -27,24 +32,46 @@ interface ComposeOptions extends ApiOptions {
   readonly envFile?: string;
   readonly compose?: string;
   readonly dryRun?: boolean;
+  readonly here?: readonly string[];
+  readonly anywhere?: boolean;
   readonly local?: readonly string[];
   readonly autoSubnet?: boolean;
   readonly keepNetworks?: boolean;
   readonly force?: boolean;
 }
 
-export function addCompose(program: Command, app: App): void {
+export const EXAMPLES: Examples = {
+  "compose prepare": [
+    "dcos-net compose prepare --here web worker",
+    "dcos-net compose prepare /srv/shop --dry-run",
+    "dcos-net compose prepare --file stack.yaml --project-name shop",
+  ],
+  "compose status": ["dcos-net compose status", "dcos-net compose status --project-name shop --json"],
+  "compose remove": ["dcos-net compose remove", "dcos-net compose remove /srv/shop --keep-networks"],
+};
+
+export function addCommands(program: Command, app: App): void {
   const compose = program.command("compose").description("run a Docker Compose project across hosts");
   withProjectOptions(compose.command("prepare"))
     .description("create a project's cluster networks and write a Compose override file that uses them")
+    .option("--here <service...>", "run only these services on this host (default: the recorded placement)")
+    .addOption(
+      new Option("--anywhere", "remove this host's placement, so that it can run every service").conflicts("here"),
+    )
     .option("--local <network>", "leave this network local to each host (repeatable)", repeatable(String))
     .option("--auto-subnet", "replace the subnets in the Compose file with ranges that the cluster selects")
     .action(async (directory: string | undefined, options: ComposeOptions) => {
-      const { local = [], autoSubnet = false } = options;
-      const project = { ...toProjectOptions(app, directory, options), local, autoSubnet };
+      const { here, anywhere = false, local = [], autoSubnet = false } = options;
+      const project = { ...toProjectOptions(app, directory, options), here, anywhere, local, autoSubnet };
       const result = await prepareProject(project, connect(app, options));
       print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
     });
+  withApi(compose.command("status"))
+    .description("show where each service is placed and running, and whether the hosts' files differ")
+    .argument("[directory]", "project directory (default: the current directory's project, or else all projects)")
+    .option("-p, --project-name <name>", "show only this project")
+    .addHelpText("after", "\nThe command exits with status 1 if the hosts' Compose files differ.")
+    .action((directory: string | undefined, options: ComposeOptions) => showStatus(app, directory, options));
   withProjectOptions(compose.command("remove"))
     .description("undo `compose prepare`; fails if a host still uses the project's networks")
     .option("--keep-networks", "undo only the file changes, because other hosts still run the project")
@@ -54,6 +81,27 @@ export function addCompose(program: Command, app: App): void {
       const project = { ...toProjectOptions(app, directory, options), keepNetworks, force };
       print(app, options, await removeProject(project, connect(app, options)));
     });
+}
+
+async function showStatus(app: App, directory: string | undefined, options: ComposeOptions): Promise<void> {
+  const { projectName, json = false } = options;
+  const report = await connect(app, options).listProjects("all");
+  const toReal = (path: string): string => (existsSync(path) ? realpathSync(path) : path);
+  const path = toReal(resolve(directory ?? "."));
+  const own = report.nodes.find(({ self }) => self)?.projects ?? [];
+  const inDirectory = own.flatMap((each) => (each.directory && toReal(each.directory) === path ? each.project : []));
+  const isSelected = directory !== undefined || inDirectory.length > 0;
+  const only = projectName === undefined ? (isSelected ? inDirectory : undefined) : [projectName];
+  const status = summarizeProjects(report, only);
+  if (only !== undefined && status.projects.length === 0) {
+    throw new NetError("not-found", {
+      tried: `show the project ${projectName ?? `in ${path}`}`,
+      said: `${projectName === undefined ? "this node has no" : "no node has a"} record of it`,
+      remedy: "run `dcos-net compose prepare` for the project, or list all projects with `dcos-net compose status`",
+    });
+  }
+  show(app.out, json, status, formatComposeStatus);
+  if (status.projects.some(({ filesDiffer }) => filesDiffer)) app.exitCode = EXIT.bad;
 }
 
 /** A host that was upgraded from 0.1.0 has short names off without an entry in its configuration file. */
@@ -98,6 +146,9 @@ function connect(app: App, options: ApiOptions): ClusterNetworks {
   return {
     list: async () => (await queryAgent(app, options, "/v1/networks")) as NetworkEntry[],
     change: async (request) => (await queryAgent(app, options, "/v1/networks", request)) as NetworkResult,
+    listProjects: async (scope) =>
+      (await queryAgent(app, options, `${PROJECTS_PATH}${scope === "self" ? "?node=self" : ""}`)) as ProjectsReport,
+    changeProject: async (change) => void (await queryAgent(app, options, PROJECTS_PATH, change)),
   };
 }
 
@@ -106,16 +157,18 @@ function print(app: App, { json = false }: ComposeOptions, result: ProjectResult
   show(app.out, json, result, formatResult);
 }
 
-function formatResult({ project, dryRun, networks, files, command }: ProjectResult): string[] {
+function formatResult({ project, dryRun, networks, files, here, command }: ProjectResult): string[] {
   const changes = [
     ...networks.map(({ name, action }) => `${VERBS[action][dryRun ? 1 : 0]} network ${name}`),
     ...files.map(({ path, action }) => `${VERBS[action][dryRun ? 1 : 0]} ${path}`),
   ];
   if (changes.length === 0) return [`project ${project} has no cluster networks and no override file`];
   if (command === undefined || dryRun || networks.length === 0) return changes;
-  const words = command.map((word) => (/^[\w./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`));
+  const up = `${command.map(quoteWord).join(" ")} up --detach`;
   return [
     ...changes,
-    `Prepare project ${project} on each host. Then start a service with: ${words.join(" ")} up --detach --no-deps SERVICE`,
+    here === undefined
+      ? `Prepare project ${project} on each host. Then start a service with: ${up} --no-deps SERVICE`
+      : `This host runs ${here.join(", ")}. Prepare the other hosts of project ${project}, and start the services with: ${up}`,
   ];
 }

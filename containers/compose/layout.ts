@@ -4,7 +4,7 @@ import { parseEnv } from "node:util";
 import { NetError } from "../../lib/error.ts";
 import { type FileEdit, readLatin1 } from "./edits.ts";
 import { addFileList, removeFileList } from "./env-file.ts";
-import { readOverrideHeader } from "./override.ts";
+import { type OverrideHeader, readOverrideHeader } from "./override.ts";
 
 // Compose does not report which files it loads, so this module follows its rules. Names are in order of precedence.
 const FILE_NAMES = ["compose.yaml", "compose.yml", "docker-compose.yml", "docker-compose.yaml"];
@@ -38,7 +38,7 @@ export interface Layout {
   readonly activation: "automatic" | "env-file" | "manual";
   readonly envFile: string;
   /** Existing files that an earlier run generated for this project. */
-  readonly generated: readonly { readonly path: string; readonly project: string }[];
+  readonly generated: readonly (OverrideHeader & { readonly path: string })[];
   /** Returns a variable from the environment or `envFile`. */
   variable(name: string): string | undefined;
 }
@@ -143,7 +143,7 @@ function isGenerated(path: string): boolean {
 function inspectGenerated(path: string): Layout["generated"] {
   const header = readOverrideHeader(Buffer.from(readLatin1(path) ?? "", "latin1").toString());
   if (header === undefined) return [];
-  if (!header.isEdited) return [{ path, project: header.project }];
+  if (!header.isEdited) return [{ ...header, path }];
   throw new NetError("conflict", {
     tried: `change ${path}`,
     said: "the file was edited after dcos-net generated it",

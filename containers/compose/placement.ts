@@ -1,68 +1,86 @@
-import type { ComposeModel, ComposeService } from "./model.ts";
+import { NetError } from "../../lib/error.ts";
+import type { ProjectsReport } from "./api.ts";
+import { listCompanions } from "./limits.ts";
+import type { ComposeModel } from "./model.ts";
 
-/** Bind mounts under these directories expose the host itself instead of sharing data between services. */
-const HOST_PATHS = /^\/(?:$|(?:dev|etc|proc|run|sys|var\/run)(?:\/|$))/;
-
-interface Mount {
-  readonly source: string;
-  readonly isWritable: boolean;
+export interface PlacementRequest {
+  /** The services to run on this host. By default, the recorded placement stays. */
+  readonly here: readonly string[] | undefined;
+  /** Removes the recorded placement. */
+  readonly anywhere: boolean;
 }
 
-/** Returns a warning for each service setting that works only within one host. */
-export function findPlacementLimits(model: ComposeModel): string[] {
-  const services = Object.entries(model.services);
-  return [...services.flatMap(([name, service]) => findServiceLimits(name, service)), ...findSharedStorage(model)];
+export interface Placement {
+  /** Undefined if this host can run every service. */
+  readonly here: readonly string[] | undefined;
+  readonly warnings: readonly string[];
 }
 
-function findServiceLimits(name: string, service: ComposeService): string[] {
-  const warnings: string[] = [];
-  const requireSameHost = (other: string, setting: string): void => {
-    warnings.push(`service ${name} must run on the same host as ${other}, because it uses ${setting}`);
-  };
-  for (const setting of ["network_mode", "pid", "ipc"] as const) {
-    const [, kind, target] = /^(service|container):(.+)$/.exec(service[setting] ?? "") ?? [];
-    if (target !== undefined) requireSameHost(`${kind} ${target}`, setting);
+/**
+ * Selects this host's services. `recorded` is the previous selection, and `isFilePlaced` tells whether the existing
+ * override file has one. Throws a NetError if the selection cannot work.
+ */
+export function planPlacement(
+  model: ComposeModel,
+  request: PlacementRequest,
+  recorded: readonly string[] | undefined,
+  isFilePlaced: boolean,
+): Placement {
+  const names = Object.keys(model.services).sort();
+  const wanted = request.anywhere ? undefined : (request.here ?? recorded);
+  const tried = "select the services of this host";
+  if (wanted === undefined) {
+    if (request.anywhere || !isFilePlaced) return { here: undefined, warnings: [] };
+    throw new NetError("conflict", {
+      tried,
+      said: "the override file has a placement that this node did not record, so it may be a copy from another host",
+      remedy: "list this host's services with --here, or pass --anywhere",
+    });
   }
-  for (const entry of service.volumes_from ?? []) {
-    const [, kind = "service", target] = /^(?:(service|container):)?([^:]+)/.exec(entry) ?? [];
-    requireSameHost(`${kind} ${target}`, "volumes_from");
+  const unknown = wanted.filter((name) => !names.includes(name));
+  // A renamed service must not silently lose its place.
+  if (unknown.length > 0) {
+    throw new NetError("not-found", {
+      tried,
+      said: `the project has no service ${unknown.join(", ")}${request.here === undefined ? ", which was placed here" : ""}`,
+      remedy: `after --here, list some of: ${names.join(", ")}`,
+    });
   }
-  const mode = service.network_mode;
-  if (mode !== undefined && mode !== "none" && !/^(?:service|container):/.test(mode)) {
-    warnings.push(
-      `service ${name} joins no project network and has no short name, because it uses network_mode ${mode}`,
+  const here = names.filter((name) => wanted.includes(name));
+  requireCompanions(model, here, tried);
+  const others = names.filter((name) => !here.includes(name));
+  const isKept = request.here === undefined && others.length > 0;
+  return { here, warnings: isKept ? [`this host keeps its placement, and does not run ${others.join(", ")}`] : [] };
+}
+
+/** A service that is placed on two nodes causes no finding, so this is the only warning about a mistake. */
+export function listSharedPlacements(
+  { services }: ComposeModel,
+  project: string,
+  here: readonly string[],
+  report: ProjectsReport | undefined,
+): string[] {
+  return here.flatMap((name) => {
+    const others = (report?.nodes ?? []).flatMap((node) => {
+      const isPlaced = node.projects.some((each) => each.project === project && each.here?.includes(name));
+      return isPlaced && !node.self ? node.name : [];
+    });
+    if (others.length === 0) return [];
+    const copies = services[name]?.volumes?.length ? ", each with its own copy of the volumes" : "";
+    return `service ${name} is also placed on ${others.join(", ")}, so its name resolves to all replicas${copies}`;
+  });
+}
+
+function requireCompanions({ services }: ComposeModel, here: readonly string[], tried: string): void {
+  for (const name of here) {
+    const missing = listCompanions(services[name] ?? {}).find(
+      ({ kind, target }) => kind === "service" && !here.includes(target),
     );
+    if (missing === undefined) continue;
+    throw new NetError("invalid", {
+      tried,
+      said: `service ${name} must run on the same host as ${missing.target}, because it uses ${missing.setting}`,
+      remedy: `list both services after --here, or neither`,
+    });
   }
-  if (Object.values(service.networks ?? {}).some((endpoint) => endpoint?.link_local_ips?.length)) {
-    warnings.push(`the link_local_ips of service ${name} are reachable only on the service's host`);
-  }
-  if (listMounts(service).some(({ source }) => source.endsWith("/docker.sock"))) {
-    warnings.push(`service ${name} mounts the Docker socket, which shows only the containers on the service's host`);
-  }
-  return warnings;
-}
-
-function findSharedStorage({ services, volumes }: ComposeModel): string[] {
-  const mounts = Object.entries(services).flatMap(([name, service]) =>
-    listMounts(service).map((mount) => ({ ...mount, name })),
-  );
-  return [...Map.groupBy(mounts, ({ source }) => source)].flatMap(([source, users]) => {
-    const names = [...new Set(users.map(({ name }) => name))];
-    if (names.length < 2 || !users.some(({ isWritable }) => isWritable) || HOST_PATHS.test(source)) return [];
-    const { driver = "local", driver_opts: options } = volumes[source] ?? {};
-    // A volume plugin or a server address, as for NFS, can provide the same data on every host.
-    if (driver !== "local" || /\baddr=/.test(String(options?.["o"]))) return [];
-    const storage = source.startsWith("/") ? source : `volume ${source}`;
-    return [`services ${names.join(", ")} share ${storage} only if they run on the same host`];
-  });
-}
-
-function listMounts({ volumes = [] }: ComposeService): Mount[] {
-  return volumes.flatMap((mount) => {
-    if (typeof mount !== "string") {
-      return mount.source === undefined ? [] : [{ source: mount.source, isWritable: mount.read_only !== true }];
-    }
-    const [source = "", target, mode = ""] = mount.split(":");
-    return target === undefined ? [] : [{ source, isWritable: !mode.split(",").includes("ro") }];
-  });
 }

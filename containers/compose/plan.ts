@@ -2,20 +2,12 @@ import { overlayNameProblem } from "../../cluster/networks/subnet.ts";
 import { NetError } from "../../lib/error.ts";
 import type { NetworkSpec } from "../../overlay/api/networks.ts";
 import { type Addressing, planAddressing, requireFreeSubnets } from "./addressing.ts";
+import { hasIpv6, reviewOptions } from "./driver-options.ts";
 import { type ComposeModel, type ComposeNetwork, listServiceNetworks } from "./model.ts";
+import { toClusterName } from "./names.ts";
 
-const MAX_NAME = 63;
-const HASH_LENGTH = 8;
 /** The drivers that a cluster network can replace. */
 const REPLACEABLE_DRIVERS = ["bridge", "overlay"];
-/** The bridge driver's options that have the same effect on a cluster network. */
-const PORTABLE_OPTIONS = [
-  "com.docker.network.driver.mtu",
-  "com.docker.network.bridge.enable_ip_masquerade",
-  "com.docker.network.bridge.host_binding_ipv4",
-  "com.docker.network.container_iface_prefix",
-];
-const ICC = "com.docker.network.bridge.enable_icc";
 
 export interface PlanInput {
   readonly model: ComposeModel;
@@ -39,12 +31,15 @@ export interface PlannedNetwork {
   readonly internal: boolean;
   readonly ipv6: boolean;
   readonly definition: ComposeNetwork;
+  readonly clearedOptions: readonly string[];
   /** Set if the network keeps the file's subnet. */
   readonly addressing?: Addressing | undefined;
 }
 
 export interface Plan {
   readonly networks: readonly PlannedNetwork[];
+  /** Docker's names of the networks that are meant to stay on each host. */
+  readonly localNetworks: readonly string[];
   readonly warnings: readonly string[];
 }
 
@@ -61,6 +56,7 @@ export function planNetworks(input: PlanInput): Plan {
     });
   }
   const networks: PlannedNetwork[] = [];
+  const localNetworks: string[] = [];
   const warnings: string[] = [];
   const rejected = new Map<string, string[]>();
   for (const key of keys) {
@@ -68,51 +64,48 @@ export function planNetworks(input: PlanInput): Plan {
     const dockerName = definition.name ?? `${project}_${key}`;
     if (definition.external === true) {
       warnings.push(...checkExternal(dockerName, existing));
+      if (!existing.some(({ name }) => name === dockerName)) localNetworks.push(dockerName);
       continue;
     }
     const reason = local.includes(key) ? "you specified --local" : findReasonToKeep(definition);
     if (reason !== undefined) {
       warnings.push(`network ${key} is not extended across hosts, because ${reason}`);
+      localNetworks.push(dockerName);
       continue;
     }
-    const name = toClusterName(dockerName);
-    const current = existing.find((each) => each.name === name);
-    const { addressing, problems } = planAddressing(
-      model,
-      key,
-      input.autoSubnet,
-      listSharedAddresses(current, project),
-    );
-    problems.push(...findUnsupportedSettings(definition));
-    if (current !== undefined && current.project === undefined) {
-      problems.push(`cluster network ${name} exists outside any project, so the file must declare it as external`);
-    }
-    if (problems.length > 0) rejected.set(key, problems);
-    const owner = current?.project ?? toClusterName(project);
-    if (owner !== toClusterName(project))
-      warnings.push(`network ${name} is shared with project ${owner}, which owns it`);
-    const internal = definition.internal === true;
-    networks.push({
-      key,
-      name,
-      project: owner,
-      internal,
-      ipv6: definition.enable_ipv6 === true,
-      definition,
-      addressing,
-    });
+    const planned = planNetwork(input, key, toClusterName(dockerName));
+    networks.push(planned.network);
+    warnings.push(...planned.warnings);
+    if (planned.problems.length > 0) rejected.set(key, planned.problems);
   }
   if (rejected.size > 0) throw rejectionError(project, rejected);
   checkSubnets(input, networks);
-  return { networks, warnings: [...warnings, ...findUnusedNetworks(input, networks)] };
+  return { networks, localNetworks, warnings: [...warnings, ...findUnusedNetworks(input, networks)] };
 }
 
-/** Returns `name` if the cluster accepts it. Otherwise derives a valid name, which is the same on every host. */
-export function toClusterName(name: string): string {
-  if (overlayNameProblem(name) === undefined) return name;
-  const hash = new Bun.CryptoHasher("sha256").update(name).digest("hex").slice(0, HASH_LENGTH);
-  const start = name.replace(/[^\w.-]/g, "-").replace(/^[_.-]+/, "");
-  return start === "" ? hash : `${start.slice(0, MAX_NAME - HASH_LENGTH - 1)}-${hash}`;
+function planNetwork(
+  { model, project, existing, autoSubnet }: PlanInput,
+  key: string,
+  name: string,
+): { network: PlannedNetwork; problems: string[]; warnings: string[] } {
+  const definition = model.networks[key] ?? {};
+  const current = existing.find((each) => each.name === name);
+  const { addressing, problems } = planAddressing(model, key, autoSubnet, listSharedAddresses(current, project));
+  const options = reviewOptions(definition);
+  problems.push(...findUnsupportedSettings(definition), ...options.problems);
+  if (current !== undefined && current.project === undefined)
+    problems.push(`cluster network ${name} exists outside any project, so the file must declare it as external`);
+  const owner = current?.project ?? toClusterName(project);
+  const warnings = [
+    ...options.warnings.map((warning) => `network ${key}: ${warning}`),
+    ...(owner === toClusterName(project) ? [] : [`network ${name} is shared with project ${owner}, which owns it`]),
+  ];
+  const properties = {
+    internal: definition.internal === true,
+    ipv6: hasIpv6(definition),
+    clearedOptions: options.cleared,
+  };
+  return { network: { key, name, project: owner, ...properties, definition, addressing }, problems, warnings };
 }
 
 function checkSubnets({ model, local, existing }: PlanInput, planned: readonly PlannedNetwork[]): void {
@@ -145,15 +138,10 @@ function checkExternal(name: string, existing: readonly NetworkSpec[]): string[]
   ];
 }
 
-function findUnsupportedSettings({ ipam, driver_opts, enable_ipv4 }: ComposeNetwork): string[] {
+function findUnsupportedSettings({ ipam, enable_ipv4 }: ComposeNetwork): string[] {
   const problems: string[] = [];
   if ((ipam?.driver ?? "default") !== "default") problems.push(`IPAM driver ${ipam?.driver} is not supported`);
-  if (Object.keys(ipam?.options ?? {}).length > 0) problems.push("IPAM options are not supported");
   if (enable_ipv4 === false) problems.push("a project network cannot disable IPv4");
-  for (const [option, value] of Object.entries(driver_opts ?? {})) {
-    const isPortable = option === ICC ? /^(?:1|t|true)$/i.test(String(value)) : PORTABLE_OPTIONS.includes(option);
-    if (!isPortable) problems.push(`driver option ${option}=${value} does not work across hosts`);
-  }
   return problems;
 }
 

@@ -15,12 +15,10 @@ export interface ComposeProgram {
   readonly command: readonly string[];
   /** Compose 1 reports no project name, and its override files replace a network's definition instead of merging. */
   readonly isLegacy: boolean;
-  /** Compose 2.27.1 added `driver_opts` to a service's networks. */
-  readonly hasEndpointOptions: boolean;
   /** Returns the output of `config`, with all profiles enabled. Throws a NetError with Compose's message. */
   config(directory: string, args: readonly string[]): Promise<string>;
-  /** Returns true if the project has containers on this host, and false if it has none or Docker is not running. */
-  hasContainers(directory: string, args: readonly string[]): Promise<boolean>;
+  /** Returns true if the project, or a given service, has containers on this host. False if Docker is not running. */
+  hasContainers(directory: string, args: readonly string[], services?: readonly string[]): Promise<boolean>;
 }
 
 /** Uses `explicit` if given, and otherwise prefers the Docker CLI plugin. Throws `not-found` if none runs. */
@@ -34,23 +32,28 @@ export async function findCompose(explicit: string | undefined, env: Environment
     if (status !== 0) continue;
     // Some distributions build Compose without a version number. Those builds are recent.
     const version = /\d+\.\d+\.\d+/.exec(stdout)?.[0];
-    const isBefore = (release: string): boolean => version !== undefined && Bun.semver.order(version, release) < 0;
-    const isLegacy = isBefore("2.0.0");
+    const isLegacy = version !== undefined && Bun.semver.order(version, "2.0.0") < 0;
     const profiles = isLegacy ? [] : ["--profile", "*"];
     return {
       command,
       isLegacy,
-      hasEndpointOptions: !isBefore("2.27.1"),
       async config(directory, args) {
-        const result = await run([...start, ...args, ...profiles, "config"], directory, env);
+        const read = (...flags: string[]) => run([...start, ...args, ...profiles, "config", ...flags], directory, env);
+        // The `env_file` of a service in a disabled profile can be missing. Older releases lack this flag.
+        let result = await (isLegacy ? read() : read("--no-env-resolution"));
+        if (result.status !== 0 && result.stderr.includes("unknown flag")) result = await read();
         if (result.status === 0) return result.stdout;
         throw new NetError("invalid", {
           tried: `read the project with \`${command.join(" ")} config\``,
           said: summarizeErrors(result.stderr) || `exit status ${result.status}`,
         });
       },
-      async hasContainers(directory, args) {
-        const result = await run([...start, ...args, "ps", "--all", "--quiet"], directory, env);
+      async hasContainers(directory, args, services = []) {
+        const result = await run(
+          [...start, ...args, ...profiles, "ps", "--all", "--quiet", ...services],
+          directory,
+          env,
+        );
         return result.status === 0 && /^[0-9a-f]{12,64}$/m.test(result.stdout);
       },
     };

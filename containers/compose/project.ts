@@ -1,20 +1,27 @@
 import { realpathSync } from "node:fs";
 import { basename, dirname, relative, resolve } from "node:path";
 import { NetError } from "../../lib/error.ts";
+import { quoteWord } from "../../lib/shell.ts";
 import type { NetworkEntry, NetworkRequest, NetworkResult } from "../../overlay/api/networks.ts";
+import type { ProjectChange, ProjectRecord, ProjectsReport } from "./api.ts";
 import { applyEdits, type FileEdit, readLatin1 } from "./edits.ts";
 import { ensureClusterNetwork, planAction } from "./ensure.ts";
 import { findLayout, type Layout, type ProjectSelection, planEdits } from "./layout.ts";
+import { findPlacementLimits } from "./limits.ts";
 import { type ComposeModel, parseModel } from "./model.ts";
+import { toClusterName } from "./names.ts";
 import { formatOverride } from "./override.ts";
-import { findPlacementLimits } from "./placement.ts";
-import { type PlannedNetwork, planNetworks, toClusterName } from "./plan.ts";
+import { listSharedPlacements, type PlacementRequest, planPlacement } from "./placement.ts";
+import { type PlannedNetwork, planNetworks } from "./plan.ts";
 import { type ComposeProgram, findCompose } from "./program.ts";
 
-/** The agent's network API. */
+/** The agent's API for networks and projects. */
 export interface ClusterNetworks {
   list(): Promise<readonly NetworkEntry[]>;
   change(request: NetworkRequest): Promise<NetworkResult>;
+  /** Returns the projects of this node, or of all nodes. */
+  listProjects(scope: "self" | "all"): Promise<ProjectsReport>;
+  changeProject(change: ProjectChange): Promise<void>;
 }
 
 export interface ProjectOptions extends ProjectSelection {
@@ -32,22 +39,40 @@ export interface ProjectResult {
   readonly networks: readonly { readonly name: string; readonly action: "create" | "update" | "keep" | "remove" }[];
   readonly files: readonly { readonly path: string; readonly action: "create" | "update" | "keep" | "remove" }[];
   readonly warnings: readonly string[];
+  /** The services that this host runs. Absent if the project has no placement on this host. */
+  readonly here?: readonly string[];
   /** The arguments that start Compose with the override file. Absent after `remove`. */
   readonly command?: readonly string[];
 }
 
+export interface PrepareOptions extends ProjectOptions, PlacementRequest {
+  readonly local: readonly string[];
+  readonly autoSubnet: boolean;
+}
+
 /** Writes the override file and creates the cluster networks. A failure leaves the project's files unchanged. */
-export async function prepareProject(
-  options: ProjectOptions & { readonly local: readonly string[]; readonly autoSubnet: boolean },
-  cluster: ClusterNetworks,
-): Promise<ProjectResult> {
+export async function prepareProject(options: PrepareOptions, cluster: ClusterNetworks): Promise<ProjectResult> {
   const { dryRun, local, autoSubnet } = options;
   const compose = await findCompose(options.compose, options.env);
   const layout = findLayout(options, options.env, compose.isLegacy);
   const { model, project, args: originalArgs } = await loadProject(compose, layout, options);
   const existing = await cluster.list();
-  const { networks, warnings } = planNetworks({ model, project, existing, local, autoSubnet });
-  const override = networks.length === 0 ? undefined : formatOverride(project, model, networks, compose);
+  const { networks, localNetworks, warnings } = planNetworks({ model, project, existing, local, autoSubnet });
+  const report = await cluster.listProjects(options.here === undefined ? "self" : "all").catch((error: unknown) => {
+    // The agent of an earlier release keeps no records.
+    if (options.here === undefined && error instanceof NetError && error.code === "unsupported") return undefined;
+    throw error;
+  });
+  const recorded = report?.nodes.find(({ self }) => self)?.projects.find((each) => each.project === project)?.here;
+  const placement = planPlacement(
+    model,
+    options,
+    recorded,
+    layout.generated.some(({ isPlaced }) => isPlaced),
+  );
+  const { here } = placement;
+  const isNeeded = networks.length > 0 || here !== undefined;
+  const override = isNeeded ? formatOverride(project, model, networks, compose, here) : undefined;
   const edits = planEdits(layout, override);
   const listed = layout.activation === "manual" ? [...layout.files, ...(override ? [layout.overrideFile] : [])] : [];
   const args = [...commonArguments(options), ...listed.flatMap((path) => ["--file", path])];
@@ -61,11 +86,18 @@ export async function prepareProject(
   // Compose cannot replace a network that has containers. Its attempt stops the service and leaves it stopped.
   const isFirstUse = override !== undefined && layout.generated.length === 0;
   const needsDown = isFirstUse && (await compose.hasContainers(layout.directory, originalArgs));
+  const moved = Object.keys(model.services).filter((name) => here?.includes(name) === false);
+  const needsUp =
+    !needsDown && moved.length > 0 && (await compose.hasContainers(layout.directory, originalArgs, moved));
+  const { directory, files, overrideFile } = layout;
+  const record = { project, directory, files, overrideFile, ...listOptions(options), here, localNetworks };
   await ensureAll(true);
   if (!dryRun) {
     await applyEdits(edits, async () => {
       if (override !== undefined) checkOverride(parseModel(await compose.config(layout.directory, args)), networks);
       await ensureAll(false);
+      if (report !== undefined)
+        await cluster.changeProject(isNeeded ? { action: "record", ...record } : { action: "forget", project });
     });
   }
   const isKept = override !== undefined && !edits.some(({ path }) => path === layout.overrideFile);
@@ -76,10 +108,14 @@ export async function prepareProject(
     files: [...(isKept ? [{ path: layout.overrideFile, action: "keep" as const }] : []), ...edits.map(describeEdit)],
     warnings: [
       ...(needsDown ? [describeRequiredDown(compose)] : []),
+      ...(needsUp ? [describeRequiredUp([...compose.command, ...args])] : []),
       ...warnings,
-      ...findPlacementLimits(model),
+      ...placement.warnings,
+      ...listSharedPlacements(model, project, options.here ?? [], report),
+      ...findPlacementLimits(model, here),
       ...findFileWarnings(layout, project, override !== undefined),
     ],
+    ...(here !== undefined && { here }),
     command: [...compose.command, ...args],
   };
 }
@@ -101,12 +137,39 @@ export async function removeProject(
   const edits = recorded === undefined || recorded === project ? planEdits(layout, undefined) : [];
   const owned = keepNetworks ? [] : await listOwnedNetworks(cluster, project);
   const deleteAll = async (isTrial: boolean): Promise<void> => {
-    for (const { name } of owned) await cluster.change({ action: "delete", name, force, dryRun: isTrial });
+    // Another host may be removing the project at the same time.
+    for (const { name } of owned)
+      await cluster.change({ action: "delete", name, force, dryRun: isTrial }).catch(ignoreCodes("not-found"));
   };
   await deleteAll(true);
-  if (!dryRun) await applyEdits(edits, () => deleteAll(false));
+  if (!dryRun) {
+    await applyEdits(edits, async () => {
+      await deleteAll(false);
+      // The host may have left the cluster, which deletes the records.
+      await cluster.changeProject({ action: "forget", project }).catch(ignoreCodes("unavailable", "unsupported"));
+    });
+  }
   const networks = owned.map(({ name }) => ({ name, action: "remove" as const }));
   return { project, dryRun, networks, files: edits.map(describeEdit), warnings: [] };
+}
+
+function ignoreCodes(...codes: readonly NetError["code"][]): (error: unknown) => void {
+  return (error) => {
+    if (!(error instanceof NetError && codes.includes(error.code))) throw error;
+  };
+}
+
+/** Returns the options that a later `prepare` needs for the same result. */
+function listOptions(options: PrepareOptions): Pick<ProjectRecord, "selection" | "options"> {
+  const { files, compose, local, autoSubnet } = options;
+  return {
+    selection: [
+      ...commonArguments(options),
+      ...files.flatMap((file) => ["--file", resolve(file)]),
+      ...(compose === undefined ? [] : ["--compose", compose.includes("/") ? resolve(compose) : compose]),
+    ],
+    options: [...local.flatMap((key) => ["--local", key]), ...(autoSubnet ? ["--auto-subnet"] : [])],
+  };
 }
 
 async function listOwnedNetworks(cluster: ClusterNetworks, project: string): Promise<NetworkEntry[]> {
@@ -185,6 +248,10 @@ function checkOverride(model: ComposeModel, networks: readonly PlannedNetwork[])
 
 function describeRequiredDown({ command }: ComposeProgram): string {
   return `the project has containers on its previous networks; run \`${command.join(" ")} down\` on this host before you start a service`;
+}
+
+function describeRequiredUp(command: readonly string[]): string {
+  return `this host has containers of services that now run elsewhere; \`${command.map(quoteWord).join(" ")} up --detach\` removes them, and keeps their volumes on this host`;
 }
 
 function findFileWarnings(layout: Layout, project: string, hasOverride: boolean): string[] {

@@ -178,6 +178,11 @@ export class DockerService implements RunningFeature, ContainerEngine {
     return overlay && this.#reconciler.findDelay(overlay);
   }
 
+  /** Returns true if this driver provides the Docker network. */
+  hasNetwork(id: string): boolean {
+    return this.#driver.store.network(id) !== undefined;
+  }
+
   countNetworks(overlay: string): number {
     return this.#driver.store.networks().filter((network) => network.overlay === overlay).length;
   }

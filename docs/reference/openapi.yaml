@@ -50,10 +50,7 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node], properties: { node: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/backup:
-    get:
-      operationId: backup
-      summary: Export a backup
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: backup, summary: Export a backup, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/restore:
     post:
       operationId: restore
@@ -61,10 +58,7 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [id], properties: { id: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/store:
-    get:
-      operationId: store
-      summary: Get the allocation store and its masters
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: store, summary: Get the allocation store and its masters, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
     post:
       operationId: moveStore
       summary: Move the allocation store
@@ -83,10 +77,7 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [node, publicKey], properties: { node: { type: string }, publicKey: { type: string } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/secrets:
-    get:
-      operationId: secrets
-      summary: List identities and secret fingerprints
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: secrets, summary: List identities and secret fingerprints, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/secrets/rotate:
     post:
       operationId: rotateSecret
@@ -94,10 +85,7 @@ paths:
       requestBody: { required: true, content: { application/json: { schema: { type: object } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/encryption:
-    get:
-      operationId: encryption
-      summary: Get the encryption mode and the state of each tunnel
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: encryption, summary: Get the encryption mode and the state of each tunnel, responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
     post:
       operationId: setEncryption
       summary: Set the encryption mode
@@ -196,10 +184,7 @@ paths:
       summary: Get the agent version (Edge-LB)
       responses: { "200": { description: Plain text, content: { text/plain: { schema: { type: string } } } }, default: { $ref: "#/components/responses/Error" } }
   /config:
-    get:
-      operationId: edgeLbConfig
-      summary: List pools with their API versions (Edge-LB)
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: edgeLbConfig, summary: List pools with their API versions (Edge-LB), responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /pools/{name}:
     get:
       operationId: edgeLbPoolContainer
@@ -207,15 +192,9 @@ paths:
       parameters: [{ name: name, in: path, required: true, schema: { type: string }, example: web }]
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v2/config:
-    get:
-      operationId: edgeLbV2Config
-      summary: List pools in one object (Edge-LB)
-      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: edgeLbV2Config, summary: List pools in one object (Edge-LB), responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v2/pools:
-    get:
-      operationId: edgeLbPools
-      summary: List pools (Edge-LB)
-      responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } }
+    get: { operationId: edgeLbPools, summary: List pools (Edge-LB), responses: { "200": { $ref: "#/components/responses/List" }, default: { $ref: "#/components/responses/Error" } } }
     post:
       operationId: edgeLbCreatePool
       summary: Create a pool (Edge-LB)
@@ -293,6 +272,13 @@ paths:
       summary: Create or cancel a drain
       requestBody: { required: true, content: { application/json: { schema: { type: object, required: [target, id, drain], properties: { target: { enum: [node, task] }, id: { type: string }, drain: { type: boolean } } } } } }
       responses: { "200": { description: The created or canceled drain, content: { application/json: { schema: { $ref: "#/components/schemas/Drain" } } } }, default: { $ref: "#/components/responses/Error" } }
+  /v1/compose/projects:
+    get: { operationId: composeProjects, summary: List the Compose projects of all nodes, parameters: [{ name: node, in: query, schema: { type: string, enum: [self] } }], responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
+    post:
+      operationId: changeComposeProject
+      summary: Record or forget a Compose project on this node
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [action, project], properties: { action: { type: string, enum: [record, forget] }, project: { type: string }, directory: { type: string }, overrideFile: { type: string }, files: { type: array, items: { type: string } }, selection: { type: array, items: { type: string } }, options: { type: array, items: { type: string } }, here: { type: array, items: { type: string } }, localNetworks: { type: array, items: { type: string } } } } } } }
+      responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/drains/connections:
     get: { operationId: drainConnections, summary: Count the connections to a drained node, parameters: [{ name: node, in: query, required: true, schema: { type: string }, example: n2-92aff8eb199b }], responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } } }
   /v1/tasks:

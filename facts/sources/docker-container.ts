@@ -30,11 +30,14 @@ export interface ContainerInspection {
   };
   /** Set if `HostConfig` and `NetworkSettings` come from another container, whose network this container shares. */
   readonly sharesNetwork?: true;
+  /** Set if the container can write to a volume or directory that exists only on this host. */
+  readonly hasLocalData?: true;
   /** Set if the container has the environment that Mesos gives to an executor. */
   readonly isMesosExecutor?: true;
 }
 
 interface NetworkInspection {
+  readonly NetworkID?: string;
   readonly IPAddress?: string;
   readonly GlobalIPv6Address?: string;
   readonly Aliases?: readonly string[] | null;

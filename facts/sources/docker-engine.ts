@@ -1,6 +1,7 @@
 import type Docker from "dockerode";
 import { openDockerClient } from "../../lib/docker-client.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
+import { isHostPath } from "../../lib/host-path.ts";
 import { readMember, readString } from "../../lib/lenient-json.ts";
 import type { ContainerInspection } from "./docker-container.ts";
 
@@ -101,7 +102,7 @@ class SocketEngine implements DockerEngine {
   async #inspectOne(id: string): Promise<ContainerInspection | undefined> {
     try {
       return await this.#request(`inspect container ${id.slice(0, 12)}`, async (docker, abortSignal) => {
-        const { Id, Name, State, Config, HostConfig, NetworkSettings } = await docker
+        const { Id, Name, State, Config, HostConfig, NetworkSettings, Mounts } = await docker
           .getContainer(id)
           .inspect({ abortSignal });
         const { NetworkMode, PortBindings, PublishAllPorts } = HostConfig;
@@ -112,6 +113,7 @@ class SocketEngine implements DockerEngine {
           Id,
           Name,
           ...(Config.Env?.some((entry) => entry.startsWith("MESOS_SLAVE_PID=")) && { isMesosExecutor: true as const }),
+          ...(Mounts?.some(holdsLocalData) && { hasLocalData: true as const }),
           State: {
             Status: State.Status,
             Pid: State.Pid,
@@ -157,6 +159,16 @@ class SocketEngine implements DockerEngine {
     const remedy = "start Docker or correct the socket path; tasks keep their last known state";
     return new NetError("unavailable", { tried: operation, said: messageOf(error), remedy, cause: error });
   }
+}
+
+/** A volume plugin can provide the same data on every host. */
+function holdsLocalData({
+  Type,
+  Source,
+  Driver = "local",
+  RW,
+}: Docker.ContainerInspectInfo["Mounts"][number]): boolean {
+  return RW && (Type === "volume" ? Driver === "local" : Type === "bind" && !isHostPath(Source));
 }
 
 /** Parses the newline-delimited JSON event stream. */

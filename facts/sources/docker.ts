@@ -68,6 +68,7 @@ export class DockerSource implements Source {
   readonly #signaledStarts = new Map<string, string | undefined>();
   /** Running and restarting containers by ID. */
   readonly #containers = new Map<string, KnownContainer>();
+  #listed: readonly ContainerInspection[] | undefined;
   #hasReported = false;
   #sink: SourceSink | undefined;
   #loop: Loop | undefined;
@@ -103,6 +104,11 @@ export class DockerSource implements Source {
     await this.#loop?.stop();
     this.#cancelPoll?.();
     this.#disconnect();
+  }
+
+  containers(): readonly ContainerInspection[] {
+    this.#listed ??= [...this.#containers.values()].map(({ container }) => container);
+    return this.#listed;
   }
 
   #handleFailure(error: unknown): void {
@@ -198,6 +204,7 @@ export class DockerSource implements Source {
     if (container !== undefined && (isRunning(container) || container.State.Status === "restarting"))
       this.#containers.set(id, { container, task, endpoint });
     else this.#containers.delete(id);
+    this.#listed = undefined;
 
     if (!Bun.deepEquals(before?.endpoint, endpoint)) {
       const removed = endpoint === undefined && before?.endpoint !== undefined ? [before.endpoint.id] : [];

@@ -1,6 +1,7 @@
 import type { NetError } from "../../lib/error.ts";
 import type { Endpoint, LeadingMaster } from "../fact.ts";
 import { type Task, type TaskRef, taskRef } from "../task.ts";
+import type { ContainerInspection } from "./docker-container.ts";
 
 /** Changes to a set of tasks. */
 export interface TaskDelta {
@@ -65,6 +66,8 @@ export interface Source {
   readonly endpointPrefix?: string;
   /** Returns the task sets that were reported completely. A source without this method claims no authority. */
   authority?(): SourceAuthority;
+  /** Returns the running Docker containers, even those that are not tasks. The array changes only with them. */
+  containers?(): readonly ContainerInspection[];
   /** Returns true while the source receives immediate updates for all tasks of this agent. */
   hasAgent?(agent: string): boolean;
   /** Requests an immediate poll, because another source has reported a newer state. */

@@ -12,7 +12,7 @@ import { zooKeeperProblem } from "../support/zookeeper-server.ts";
 
 /** Queries are retried while the cluster converges. All other commands must succeed on the first attempt. */
 const QUERY = /^(?:curl|dig|\w+ run --rm|dcos-net (?:status|trace|\w+ (?:ls|show|query|peers|explain|endpoints)))\b/;
-const COMPOSE_QUERY = / compose exec /;
+const COMPOSE_QUERY = / compose (?:exec|status) /;
 const JOIN_TOKEN = /dcosnet-[0-9a-f]+/;
 const PROGRAMS = ["podman", "haproxy", "openssl", "jq", "docker-compose", "redis-server", "redis-cli"];
 const STRICT = "set -e -o pipefail";
@@ -29,7 +29,8 @@ describeDocker("the manual's commands on two hosts", PROGRAMS, function () {
     if (reason !== undefined) skipBecause(this, reason);
     hosts = await bareHosts();
     await Promise.all([hosts.a, hosts.b].map(prepareHost));
-    await importRedis(hosts.a);
+    // Compose 1 also pulls the images of the other host's services.
+    await Promise.all([hosts.a, hosts.b].map(importRedis));
   });
   after(async () => {
     await hosts?.stop();

@@ -239,7 +239,7 @@ describe("stored state of earlier releases", () => {
   });
 
   itReads("the Compose override", "compose/store/*.override.yml", (path) => {
-    expect(readOverrideHeader(readText(path))).to.deep.equal({ project: "store", isEdited: false });
+    expect(readOverrideHeader(readText(path))).to.deep.equal({ project: "store", isEdited: false, isPlaced: false });
   });
 
   itReads("the migration journals", "*/migration.json", async (path) => {

@@ -9,6 +9,7 @@ import type { KnownMember } from "../../cluster/member.ts";
 import type { MasterReport } from "../../cluster/source.ts";
 import type { SourceReport } from "../../cluster/task-sources.ts";
 import { CNI_SERVER_STATE } from "../../containers/cni-server/feature.ts";
+import { PROJECTS } from "../../containers/compose/agent/feature.ts";
 import { DCOS_CLUSTER_STATE, MIGRATION_STATE, PUBLISHER_STATE } from "../../dcos/agent/state.ts";
 import { CAPTURE_STATE, PATH_STATE } from "../../diagnosis/agent/state.ts";
 import { PEER_PROBE_STATE } from "../../diagnosis/paths/agent/peer-probe.ts";
@@ -100,6 +101,10 @@ export function sampleState(): SampleState {
       })),
       ...POLICY_STATE.provide(() => SAMPLE_POLICY_STATE),
       ...SERVICE_MAP_STATE.provide(() => ({ report: async () => NO_TRAFFIC, recordDenial: () => {} })),
+      ...PROJECTS.provide(() => ({
+        gather: async () => ({ nodes: [], unknown: [] }),
+        records: { change: async () => {} },
+      })),
       ...DRAIN_STATE.provide(() => async () => ({ isComplete: true, connections: 0, nodes: [], unknown: [] })),
       ...BINDINGS_STATE.provide(() => ({
         list: () => [{ target: "shop.example.com", frameworks: ["sales"] }],

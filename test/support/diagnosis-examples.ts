@@ -5,6 +5,7 @@ import type { SettingsObservations } from "../../agent/health/rules/settings.ts"
 import type { UnreachableNode } from "../../agent/health/unreachable.ts";
 import { REMOVAL_NOTICE } from "../../cluster/trust/commands.ts";
 import type { CniServerObservations } from "../../containers/cni-server/rules.ts";
+import type { ComposeObservations } from "../../containers/compose/agent/rules.ts";
 import type { MesosTaskDnsObservations } from "../../containers/mesos-task-dns/rules.ts";
 import type { MigrationObservations } from "../../dcos/agent/findings.ts";
 import type { BlockingRule, DnsBlockingRule, Observations, PathObservation } from "../../diagnosis/observations.ts";
@@ -25,6 +26,7 @@ import type { TunnelFilterObservations } from "../../overlay/guard/agent/rules.t
 import type { PolicyObservations } from "../../policy/agent/rules/policy.ts";
 import type { PolicyLabelObservations } from "../../policy/agent/rules/policy-labels.ts";
 import { CANARY_EXAMPLES } from "./canary-examples.ts";
+import { COMPOSE_EXAMPLES } from "./compose-examples.ts";
 import { ISOLATION_EXAMPLES } from "./diagnosis-isolation-examples.ts";
 import { ENCRYPTION_EXAMPLES } from "./encryption-examples.ts";
 import { ERROR_RATE_EXAMPLES } from "./error-rate-examples.ts";
@@ -40,6 +42,7 @@ type Example = SettingsObservations &
   DefinitionObservations &
   ErrorObservations &
   CniServerObservations &
+  ComposeObservations &
   TunnelFilterObservations &
   ListenerObservations &
   CanaryObservations &
@@ -566,6 +569,7 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
   ],
   ...ENCRYPTION_EXAMPLES,
   ...ERROR_RATE_EXAMPLES,
+  ...COMPOSE_EXAMPLES,
   ...CANARY_EXAMPLES,
   "l7-refused": [
     {

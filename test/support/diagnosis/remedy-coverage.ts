@@ -45,6 +45,10 @@ export const RUN_BY_FAULT: readonly (readonly [...Printed, fault: string])[] = [
 
 /** Commands that another test takes from the finding with `Remedies`, by test file. */
 export const RUN_BY_FILE: Readonly<Record<string, readonly Printed[]>> = {
+  "test/docker/compose-placement.test.ts": [
+    ["compose-divided", "dcos-net compose prepare"],
+    ["compose-local-bridge", "dcos-net compose prepare"],
+  ],
   "test/systemd/remedies.test.ts": [
     ["agent-absent", "dcos-net init"],
     ["agent-absent", "dcos-net join"],

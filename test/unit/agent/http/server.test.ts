@@ -146,6 +146,7 @@ describe("the HTTP API on a loopback port", () => {
         "/v1/probes": '{"node": "m1", "address": "9.0.0.2", "port": 80}',
         "/v1/udp-flows": '{"node": "m1", "address": "9.0.0.2", "port": 53}',
         "/v1/drains": drain,
+        "/v1/compose/projects": '{"action": "forget", "project": "shop"}',
         "/v1/migration": '{"publishers": "off"}',
         "/v1/pools": web,
         "/v1/policies": '{"remove": ["db"]}',

@@ -7,7 +7,7 @@ import { findLayout, type Layout, planEdits } from "../../../../containers/compo
 import { parseModel } from "../../../../containers/compose/model.ts";
 import { formatOverride } from "../../../../containers/compose/override.ts";
 
-const OVERRIDE = formatOverride("shop", parseModel("{}"), [], { isLegacy: false, hasEndpointOptions: true });
+const OVERRIDE = formatOverride("shop", parseModel("{}"), [], { isLegacy: false });
 
 describe("the files of a Compose project", () => {
   let directory: string;

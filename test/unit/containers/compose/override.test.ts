@@ -13,8 +13,7 @@ const model = parseModel(`
     back: {internal: true, enable_ipv6: true, labels: {a: "no"}, driver_opts: {${MTU}: "1400"}, ipam: {config: [{}]}}
     lan: {driver: macvlan}`);
 const { networks } = planNetworks({ model, project: "shop", existing: [], local: [], autoSubnet: true });
-const format = (isLegacy: boolean): string =>
-  formatOverride("shop", model, networks, { isLegacy, hasEndpointOptions: !isLegacy });
+const format = (isLegacy: boolean): string => formatOverride("shop", model, networks, { isLegacy });
 
 describe("formatOverride", () => {
   it("repeats the whole network definition for Compose 1, which does not merge definitions", () => {
@@ -33,7 +32,7 @@ describe("formatOverride", () => {
     });
   });
 
-  it("follows the project name, resets the subnet and identifies each service for later releases", () => {
+  it("follows the project name, resets the subnet and repeats no networks of a service for later releases", () => {
     const project = `\${COMPOSE_PROJECT_NAME:-shop}`;
     expect(parse(format(false), { customTags: [{ tag: "!reset", resolve: () => "reset" }] })).to.deep.equal({
       networks: {
@@ -44,17 +43,40 @@ describe("formatOverride", () => {
           enable_ipv6: false,
         },
       },
-      services: {
-        web: { external_links: ["db:database"], networks: { back: { driver_opts: { identity: "web" } } } },
-        db: { networks: { back: { driver_opts: { identity: "db" } } } },
-      },
+      services: { web: { external_links: ["db:database"] } },
     });
+  });
+
+  it("disables the services of other hosts with entries that are valid alone", () => {
+    const project = parseModel(
+      "services: {web: {image: nginx}, db: {image: redis, volumes: [/data]}, job: {build: .}}",
+    );
+    const text = formatOverride("shop", project, [], { isLegacy: false }, ["web"]);
+    const disabled = {
+      scale: 0,
+      deploy: { replicas: 0 },
+      runtime: "this-service-runs-on-another-host",
+      pull_policy: "never",
+    };
+    expect(parse(text, { customTags: [{ tag: "!reset", resolve: () => "reset" }] }).services).to.deep.equal({
+      db: { ...disabled, image: "redis", volumes: "reset" },
+      job: { ...disabled, image: "nginx", build: "reset" },
+    });
+    expect(readOverrideHeader(text)).to.include({ isEdited: false, isPlaced: true });
   });
 
   it("detects edits, but accepts converted line endings", () => {
     const text = format(true);
-    expect(readOverrideHeader(text.replaceAll("\n", "\r\n"))).to.deep.equal({ project: "shop", isEdited: false });
-    expect(readOverrideHeader(`${text}volumes: {}\n`)).to.deep.equal({ project: "shop", isEdited: true });
+    expect(readOverrideHeader(text.replaceAll("\n", "\r\n"))).to.deep.equal({
+      project: "shop",
+      isEdited: false,
+      isPlaced: false,
+    });
+    expect(readOverrideHeader(`${text}volumes: {}\n`)).to.deep.equal({
+      project: "shop",
+      isEdited: true,
+      isPlaced: false,
+    });
     expect(readOverrideHeader("services: {}\n")).to.equal(undefined);
   });
 });

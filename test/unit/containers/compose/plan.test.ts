@@ -1,8 +1,8 @@
 import { expect } from "chai";
 import { overlayNameProblem } from "../../../../cluster/networks/subnet.ts";
 import { parseModel } from "../../../../containers/compose/model.ts";
-import { findPlacementLimits } from "../../../../containers/compose/placement.ts";
-import { type Plan, type PlanInput, planNetworks, toClusterName } from "../../../../containers/compose/plan.ts";
+import { toClusterName } from "../../../../containers/compose/names.ts";
+import { type Plan, type PlanInput, planNetworks } from "../../../../containers/compose/plan.ts";
 
 /** Plans a project whose only service is on the network `net`. */
 function plan(net: object, more: Partial<PlanInput> = {}, endpoint: object | null = null): Plan {
@@ -29,10 +29,9 @@ describe("planNetworks", () => {
     [{ ...SUBNET, enable_ipv6: true }, "IPv6 must be disabled"],
     [{ ipam: { config: [{ subnet: "10.1.0.0/24" }, { subnet: "10.2.0.0/24" }] } }, "exactly one IPv4 subnet"],
     [{ ipam: { driver: "infoblox" } }, "IPAM driver infoblox"],
-    [{ ipam: { options: { a: "b" } } }, "IPAM options"],
     [{ enable_ipv4: false }, "IPv4"],
-    [{ driver_opts: { encrypted: "" } }, "option encrypted"],
-    [{ driver_opts: { "com.docker.network.bridge.name": "br0" } }, "name=br0"],
+    [{ driver: "overlay", driver_opts: { encrypted: "" } }, "option encrypted"],
+    [{ driver_opts: { "com.docker.network.bridge.gateway_mode_ipv4": "routed" } }, "ipv4=routed"],
     [{ driver_opts: { "com.docker.network.bridge.enable_icc": "false" } }, "enable_icc=false"],
   ] as const) {
     it(`rejects ${JSON.stringify(net)} unless the network stays local`, () => {
@@ -40,6 +39,25 @@ describe("planNetworks", () => {
       expect(plan(net, { local: ["net"] }).networks).to.deep.equal([]);
     });
   }
+
+  it("accepts the settings that have no effect on plain Docker", () => {
+    const driver_opts = {
+      "com.docker.network.enable_ipv6": "false",
+      "com.docker.network.bridge.enable_icc": "true",
+      "com.docker.network.bridge.gateway_mode_ipv6": "routed",
+      parent: "eth0",
+    };
+    const ipam = { options: { a: "b" }, config: [{ subnet: "fd00:5::/64" }, { subnet: "172.20.0.0/24" }] };
+    const { networks, warnings } = plan({ driver_opts, ipam }, {}, { ipv6_address: "fd00:5::2" });
+    expect(networks[0]).to.deep.include({ ipv6: false, clearedOptions: Object.keys(driver_opts).slice(1) });
+    expect([networks[0]?.addressing?.subnet, warnings]).to.deep.equal(["172.20.0.0/24", []]);
+  });
+
+  it("warns about a bridge name", () => {
+    expect(plan({ driver_opts: { "com.docker.network.bridge.name": "br0" } }).warnings).to.deep.equal([
+      "network net: its bridge is not named br0, so firewall rules with that name do not apply",
+    ]);
+  });
 
   it("keeps the file's subnet, and reserves its static and auxiliary addresses", () => {
     const config = [{ subnet: "172.20.0.0/24", ip_range: "172.20.0.128/25", aux_addresses: { nas: "172.20.0.10" } }];
@@ -50,7 +68,9 @@ describe("planNetworks", () => {
       static: ["172.20.0.2", "172.20.0.10"],
     });
     expect(() => plan({}, {}, { ipv4_address: "172.20.0.2" })).to.throw("the network has no subnet");
-    expect(() => plan(SUBNET, {}, { ipv6_address: "fd00::2" })).to.throw("only IPv4 addresses can be static");
+    expect(() => plan({ enable_ipv6: true }, {}, { ipv6_address: "fd00::2" })).to.throw(
+      "only IPv4 addresses can be static",
+    );
   });
 
   it("drops a static address only from a network that the project owns", () => {
@@ -114,32 +134,5 @@ describe("planNetworks", () => {
     );
     expect(names.filter((name) => overlayNameProblem(name) !== undefined)).to.deep.equal([]);
     expect(new Set(names).size).to.equal(names.length);
-  });
-});
-
-describe("findPlacementLimits", () => {
-  it("reports the settings that tie services to one host", () => {
-    const model = parseModel(`
-      services:
-        vpn: {network_mode: host, volumes: ["data:/d:rw", "/etc/localtime:/l:rw", "/srv/a:/a:ro", "nfs:/n"]}
-        app: {network_mode: "service:vpn", volumes_from: ["service:vpn:rw", "container:old"]}
-        job:
-          pid: "container:other"
-          volumes:
-            - {type: volume, source: data, read_only: true}
-            - {type: bind, source: /etc/localtime}
-            - {type: bind, source: /srv/a, read_only: true}
-            - {type: volume, source: nfs}
-            - {type: bind, source: /var/run/docker.sock}
-      volumes: {data: {}, nfs: {driver_opts: {o: "addr=192.0.2.1"}}}`);
-    expect(findPlacementLimits(model)).to.deep.equal([
-      "service vpn joins no project network and has no short name, because it uses network_mode host",
-      "service app must run on the same host as service vpn, because it uses network_mode",
-      "service app must run on the same host as service vpn, because it uses volumes_from",
-      "service app must run on the same host as container old, because it uses volumes_from",
-      "service job must run on the same host as container other, because it uses pid",
-      "service job mounts the Docker socket, which shows only the containers on the service's host",
-      "services vpn, job share volume data only if they run on the same host",
-    ]);
   });
 });

@@ -1,0 +1,67 @@
+import type { Overlay } from "../../../cluster/networks/cluster.ts";
+import type { EndpointFact } from "../../../facts/fact.ts";
+import { COMPOSE_PROJECT, COMPOSE_SERVICE } from "../../../facts/identity.ts";
+import { isReachable } from "../../../facts/reachable.ts";
+import type { ProjectRecord } from "../api.ts";
+import { toClusterName } from "../names.ts";
+import type { LocalBridge } from "./rules.ts";
+import type { LocalService } from "./services.ts";
+
+/** Returns the other nodes on which a service's name resolves in the same cluster network, for each such service. */
+export function findCopies(
+  services: readonly LocalService[],
+  endpoints: Iterable<EndpointFact>,
+  self: string,
+): Map<LocalService, string[]> {
+  const byKey = new Map(services.map((service) => [`${service.project} ${service.name}`, service]));
+  const members = [...endpoints].flatMap((fact) => {
+    const { [COMPOSE_PROJECT]: project, [COMPOSE_SERVICE]: name = "" } = fact.body.identity?.labels ?? {};
+    const service = isReachable(fact) ? byKey.get(`${project} ${name}`) : undefined;
+    const named = fact.body.networks.filter(({ aliases }) => fact.body.name === name || aliases.includes(name));
+    return service === undefined ? [] : named.map(({ overlay }) => ({ service, overlay, node: fact.owner }));
+  });
+  const copies = [...Map.groupBy(members, ({ service }) => service)].map(([service, group]) => {
+    const own = new Set(group.flatMap(({ node, overlay }) => (node === self ? overlay : [])));
+    const nodes = group.flatMap(({ node, overlay }) => (node !== self && own.has(overlay) ? node : []));
+    return [service, [...new Set(nodes)].sort()] as const;
+  });
+  return new Map(copies.filter(([, nodes]) => nodes.length > 0));
+}
+
+export interface BridgeInput {
+  readonly services: readonly LocalService[];
+  readonly records: readonly ProjectRecord[];
+  readonly overlays: readonly Pick<Overlay, "name" | "project">[];
+  /** Returns true if the dcos driver provides the Docker network with this ID. */
+  readonly isOwnNetwork: (id: string) => boolean;
+}
+
+/** Finds the networks that should span hosts, but that Compose has created without the override file's settings. */
+export function findLocalBridges({ services, records, overlays, isOwnNetwork }: BridgeInput): LocalBridge[] {
+  const planned = new Set(overlays.flatMap(({ name, project }) => (project === undefined ? [] : name)));
+  const uses = services.flatMap((service) =>
+    [...service.networks].flatMap(([network, id]) => (isOwnNetwork(id) ? [] : { service, network })),
+  );
+  return [...Map.groupBy(uses, ({ service, network }) => `${service.project} ${network}`).values()].flatMap((group) => {
+    const [first] = group;
+    if (first === undefined) return [];
+    const { network, service } = first;
+    const record = records.find(({ project }) => project === service.project);
+    const isPlanned = planned.has(toClusterName(network));
+    const isAdded = record !== undefined && network.startsWith(`${service.project}_`);
+    if (record?.localNetworks.includes(network) === true || !(isPlanned || isAdded)) return [];
+    return { ...describeProject(service, record), network, services: group.map((use) => use.service.name), isPlanned };
+  });
+}
+
+/** Returns the arguments that select a project in `compose prepare`. */
+export function describeProject(
+  { project, directory = "DIRECTORY" }: LocalService,
+  record: ProjectRecord | undefined,
+): { readonly project: string; readonly selection: readonly string[]; readonly isRecorded: boolean } {
+  const selection =
+    record === undefined
+      ? [directory, "--project-name", project]
+      : [record.directory, ...record.selection, ...record.options];
+  return { project, selection, isRecorded: record !== undefined };
+}

@@ -1,0 +1,53 @@
+import * as v from "valibot";
+import { NetError } from "../../../lib/error.ts";
+import type { Files } from "../../../lib/files.ts";
+import { quoteWord } from "../../../lib/shell.ts";
+import { StateFile } from "../../../lib/state-file.ts";
+import { MAX_PROJECTS, PROJECT_RECORD, type ProjectChange, type ProjectRecord } from "../api.ts";
+
+const SCHEMA = v.object({ version: v.literal(1), projects: v.array(PROJECT_RECORD) });
+
+/** The projects that were prepared on this node. */
+export class ProjectRecords {
+  readonly #file: StateFile<v.InferOutput<typeof SCHEMA>>;
+  #current: readonly ProjectRecord[];
+  #writing: Promise<unknown> = Promise.resolve();
+
+  /** A damaged file counts as empty. `prepare` then asks for the placement again, instead of dropping it. */
+  constructor(files: Files, stateDir: string, onDamage: (problem: string) => void = () => {}) {
+    this.#file = new StateFile(files, `${stateDir}/compose-projects.json`, { schema: SCHEMA });
+    this.#current = this.#file.tryRead((problem) => void onDamage(problem))?.projects ?? [];
+  }
+
+  /** Returns the same array until the records change. */
+  list(): readonly ProjectRecord[] {
+    return this.#current;
+  }
+
+  /** Resolves once the change is on disk. A failed change has no effect. */
+  change(request: ProjectChange): Promise<void> {
+    const done = this.#writing.then(() => this.#apply(request));
+    this.#writing = done.catch(() => {});
+    return done;
+  }
+
+  async #apply(request: ProjectChange): Promise<void> {
+    const projects = this.#current.filter(({ project }) => project !== request.project);
+    if (request.action === "record") projects.push(v.parse(PROJECT_RECORD, request));
+    if (projects.length > MAX_PROJECTS) {
+      throw new NetError("exhausted", {
+        tried: `record project ${request.project}`,
+        said: `this node already has ${MAX_PROJECTS} projects`,
+        remedy: "remove unused projects with `dcos-net compose remove`",
+      });
+    }
+    if (Bun.deepEquals(projects, this.#current)) return;
+    await this.#file.writeDurably({ version: 1, projects });
+    this.#current = projects;
+  }
+}
+
+/** Returns the command that undoes a project's file changes without an agent. */
+export function formatRemoveCommand({ directory, selection }: ProjectRecord): string {
+  return `dcos-net compose remove ${[directory, ...selection].map(quoteWord).join(" ")} --keep-networks`;
+}

@@ -1,0 +1,97 @@
+import { subjectsOf } from "../../../agent/health/finding.ts";
+import type { DiagnosisRule } from "../../../agent/health/rule.ts";
+import { StateSlot } from "../../../agent/http/state-slot.ts";
+import { formatList } from "../../../lib/log.ts";
+import { quoteWord } from "../../../lib/shell.ts";
+
+interface ProjectRef {
+  readonly project: string;
+  /** The arguments that select the project in `compose prepare`. */
+  readonly selection: readonly string[];
+  /** False if an earlier release has prepared the project, or if it was not prepared on this node. */
+  readonly isRecorded: boolean;
+}
+
+/** A service that writes to local storage on this node, and also runs on other nodes. */
+export interface DividedService extends ProjectRef {
+  readonly service: string;
+  readonly containers: readonly string[];
+  /** The names of the other nodes. If `isPlaced` is set, only those on which the service is not placed. */
+  readonly nodes: readonly string[];
+  /** True if the service is meant to run on this node. */
+  readonly isPlaced: boolean;
+  /** The services that stay on this node if it gives up its copies. */
+  readonly remaining: readonly string[];
+}
+
+export interface LocalBridge extends ProjectRef {
+  readonly network: string;
+  readonly services: readonly string[];
+  /** True if a cluster network has this name. */
+  readonly isPlanned: boolean;
+}
+
+export interface ComposeObservations {
+  readonly compose?:
+    | { readonly divided?: readonly DividedService[]; readonly localBridges?: readonly LocalBridge[] }
+    | undefined;
+}
+
+export const COMPOSE_PROBLEMS = new StateSlot<ComposeObservations["compose"]>("compose");
+
+export const COMPOSE_RULES: readonly DiagnosisRule<ComposeObservations>[] = [
+  {
+    kind: "compose-divided",
+    severity: "failing",
+    area: "application",
+    *find({ compose }) {
+      for (const divided of compose?.divided ?? []) {
+        const { project, service, nodes, isRecorded } = divided;
+        yield {
+          object: `service ${service} of project ${project}`,
+          cause: `the service also runs on ${formatList(nodes)}, and each host has its own copy of the service's volumes`,
+          remedy: suggestPlacement(divided),
+          impact: `the clients of ${service} read and write different copies of its data`,
+          // Earlier releases had no way to declare replicas, and scripts rely on the exit status of `status`.
+          ...(!isRecorded && { severity: "degraded" }),
+        };
+      }
+    },
+  },
+  {
+    kind: "compose-local-bridge",
+    severity: "degraded",
+    area: "application",
+    *find({ compose }) {
+      for (const { project, selection, network, services, isPlanned, isRecorded } of compose?.localBridges ?? []) {
+        const reason = isPlanned
+          ? "Compose created it without the override file"
+          : "it is newer than the override file";
+        yield {
+          object: `network ${network} of project ${project}`,
+          ...(isPlanned && { subjects: subjectsOf("network", network) }),
+          cause: `the network is local to this host, because ${reason}; ${formatList(services)} cannot reach the services on other hosts`,
+          remedy: `stop the project with Compose's down command, run \`${formatPrepare(selection)}\`, and start the project with the command that it prints`,
+          ...(isRecorded && { severity: "failing", impact: `project ${project} does not span hosts` }),
+        };
+      }
+    },
+  },
+];
+
+function suggestPlacement({ selection, service, containers, nodes, isPlaced, remaining }: DividedService): string {
+  const deliberate = `if the copies are deliberate, list ${service} after --here on each host`;
+  const elsewhere = `run \`dcos-net status\` on ${formatList(nodes)}`;
+  if (isPlaced) return `${elsewhere}, which prints the command that removes that copy; ${deliberate}`;
+  const names = containers.map(quoteWord).join(" ");
+  const commands = [
+    ...(remaining.length === 0 ? [] : [formatPrepare([...selection, "--here", ...remaining])]),
+    `docker stop ${names}`,
+    `docker rm ${names}`,
+  ];
+  return `if another host has the right data, run \`${commands.join(" && ")}\`, which keeps the volumes; otherwise ${elsewhere}; ${deliberate}`;
+}
+
+function formatPrepare(words: readonly string[]): string {
+  return `dcos-net compose prepare ${words.map(quoteWord).join(" ")}`;
+}

@@ -1,0 +1,156 @@
+import { createReadStream } from "node:fs";
+import { stat } from "node:fs/promises";
+import * as v from "valibot";
+import type { FeatureContext } from "../../../agent/feature.ts";
+import { callEveryNode, nodeName } from "../../../cluster/change-support.ts";
+import { defineMethod } from "../../../cluster/rpc/rpc.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
+import type { Snapshot } from "../../../facts/view.ts";
+import { NetError } from "../../../lib/error.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import { withTimeLimit } from "../../../lib/time-limit.ts";
+import { PROJECT_STATE, type ProjectState, type ProjectsReport } from "../api.ts";
+import { toClusterName } from "../names.ts";
+import { describeProject, findCopies, findLocalBridges } from "./problems.ts";
+import { ProjectRecords } from "./records.ts";
+import type { ComposeObservations, DividedService } from "./rules.ts";
+import { type LocalService, listLocalServices } from "./services.ts";
+
+const DESCRIBE_PROJECTS = defineMethod({
+  name: "compose.describe",
+  request: v.object({ withFiles: v.boolean() }),
+  response: v.array(PROJECT_STATE),
+});
+
+/** How often a node with a placed service asks for the placement of the service's other copies. */
+const PLACEMENT_POLL_MS = 10_000;
+const MAX_FILE_BYTES = 4 << 20;
+/** A project can be on a network file system that does not respond. */
+const READ_TIMEOUT_MS = 2000;
+const DIGEST_LENGTH = 12;
+
+export interface ComposeDependencies
+  extends Pick<FeatureContext, "config" | "files" | "log" | "clock" | "own" | "isStatic"> {
+  readonly source: ClusterSource;
+  readonly isOwnNetwork: (id: string) => boolean;
+}
+
+/** This node's Compose projects: their records, their running services and their problems. */
+export class ComposeProjects {
+  readonly records: ProjectRecords;
+  readonly #dependencies: ComposeDependencies;
+  readonly #listServices = memoLast(listLocalServices);
+  readonly #findCopies = memoLast((services: readonly LocalService[], endpoints: Snapshot["endpoints"]) => {
+    const stateful = services.filter(({ hasLocalData }) => hasLocalData);
+    return findCopies(stateful, stateful.length === 0 ? [] : endpoints.values(), this.#dependencies.source.self.id);
+  });
+  /** The projects of the nodes that run a copy of a placed service, by node ID. */
+  readonly #peers = new Map<string, { readonly askedAt: number; projects: readonly ProjectState[] | undefined }>();
+
+  constructor(dependencies: ComposeDependencies) {
+    const { config, files, log, source, own } = dependencies;
+    this.#dependencies = dependencies;
+    this.records = new ProjectRecords(files, config.state_dir, (problem) =>
+      log.warn("cannot read the records of Compose projects", { problem }),
+    );
+    own(source.rpc.handle(DESCRIBE_PROJECTS, ({ withFiles }) => this.#describe(withFiles)));
+  }
+
+  /** Collects the projects of one node, or of all nodes. */
+  async gather(node: string | undefined): Promise<ProjectsReport> {
+    const { source, isStatic } = this.#dependencies;
+    if (node !== undefined && node !== source.self.id)
+      throw new NetError("invalid", { tried: "list Compose projects", said: "the parameter node must be self" });
+    const isLocal = isStatic || node !== undefined;
+    const { answers, unknown } = await callEveryNode(source, DESCRIBE_PROJECTS, { withFiles: true }, isLocal);
+    const nodes = answers.map(({ response, ...each }) => ({
+      ...each,
+      self: each.id === source.self.id,
+      projects: response,
+    }));
+    return { nodes, unknown };
+  }
+
+  findProblems(): ComposeObservations["compose"] {
+    const { source, isOwnNetwork } = this.#dependencies;
+    const services = this.#listServices(source.containers());
+    if (services.length === 0) return undefined;
+    const copies = this.#findCopies(services, source.facts.view.snapshot().endpoints);
+    const peers = new Set([...copies.values()].flat());
+    for (const node of this.#peers.keys()) if (!peers.has(node)) this.#peers.delete(node);
+    const overlays = source.current()?.cluster.overlays ?? [];
+    return {
+      divided: [...copies].flatMap(([service, nodes]) => this.#assess(service, nodes, services, copies) ?? []),
+      localBridges: findLocalBridges({ services, records: this.records.list(), overlays, isOwnNetwork }),
+    };
+  }
+
+  /** Copies are deliberate if the service is placed on every node that runs it. */
+  #assess(
+    local: LocalService,
+    nodes: readonly string[],
+    services: readonly LocalService[],
+    copies: ReadonlyMap<LocalService, unknown>,
+  ): DividedService | undefined {
+    const { project, name: service, containers } = local;
+    const record = this.records.list().find((each) => each.project === project);
+    const isPlaced = record?.here?.includes(service) === true;
+    const others = isPlaced ? nodes.filter((node) => this.#isPlacedOn(node, local) === false) : nodes;
+    if (others.length === 0) return undefined;
+    const undivided = services.flatMap((each) => (each.project === project && !copies.has(each) ? each.name : []));
+    const names = others.map((id) => nodeName(this.#dependencies.source, id));
+    const remaining = record?.here ?? undivided;
+    return { ...describeProject(local, record), service, containers, nodes: names, isPlaced, remaining };
+  }
+
+  /** Returns the node's last answer, and asks again if that answer is old. Undefined until the node has answered. */
+  #isPlacedOn(node: string, { project, name }: LocalService): boolean | undefined {
+    const { source, clock } = this.#dependencies;
+    const known = this.#peers.get(node);
+    if (known === undefined || clock.monotonic() - known.askedAt >= PLACEMENT_POLL_MS) {
+      const peer = { askedAt: clock.monotonic(), projects: known?.projects };
+      this.#peers.set(node, peer);
+      source.rpc.call(node, DESCRIBE_PROJECTS, { withFiles: false }).then(
+        (projects) => Object.assign(peer, { projects }),
+        // A node of an older release has no placement to report, and an absent node has its own finding.
+        () => {},
+      );
+    }
+    return known?.projects?.some((each) => each.project === project && each.here?.includes(name));
+  }
+
+  /** Omits the projects that use no cluster network. */
+  #describe(withFiles: boolean): Promise<ProjectState[]> {
+    const { source } = this.#dependencies;
+    const running = Map.groupBy(this.#listServices(source.containers()), ({ project }) => project);
+    const owners = new Set(source.current()?.cluster.overlays.map(({ project }) => project));
+    const records = new Map(this.records.list().map((record) => [record.project, record]));
+    const names = new Set([...records.keys(), ...running.keys().filter((name) => owners.has(toClusterName(name)))]);
+    return Promise.all(
+      [...names].sort().map(async (project) => {
+        const { directory, here, files = [] } = records.get(project) ?? {};
+        return {
+          project,
+          directory,
+          here,
+          services: (running.get(project) ?? []).map(({ name, containers }) => ({ name, running: containers.length })),
+          files: withFiles
+            ? await Promise.all(files.map(async (path) => ({ path, digest: await this.#digest(path) })))
+            : [],
+        };
+      }),
+    );
+  }
+
+  #digest(path: string): Promise<string | undefined> {
+    const read = async (): Promise<string | undefined> => {
+      const file = await stat(path);
+      if (!file.isFile() || file.size > MAX_FILE_BYTES) return undefined;
+      const hasher = new Bun.CryptoHasher("sha256");
+      for await (const chunk of createReadStream(path, { end: MAX_FILE_BYTES })) hasher.update(chunk);
+      return hasher.digest("hex").slice(0, DIGEST_LENGTH);
+    };
+    const none = async (): Promise<undefined> => undefined;
+    return withTimeLimit(READ_TIMEOUT_MS, read().catch(none), this.#dependencies.clock, none);
+  }
+}

@@ -1,0 +1,62 @@
+import * as v from "valibot";
+import { strictObject } from "../../lib/schema.ts";
+
+export const PROJECTS_PATH = "/v1/compose/projects";
+export const MAX_PROJECTS = 256;
+const MAX_ITEMS = 1024;
+
+const name = v.pipe(v.string(), v.regex(/^[\w.-]{1,255}$/, "must consist of letters, digits, '.', '_' and '-'"));
+const text = v.pipe(v.string(), v.maxLength(4096));
+const path = v.pipe(text, v.startsWith("/", "must be an absolute path"));
+const listOf = <Item extends v.GenericSchema>(item: Item, max = MAX_ITEMS) =>
+  v.pipe(v.array(item), v.maxLength(max), v.readonly());
+
+const RECORD_FIELDS = {
+  project: name,
+  directory: path,
+  /** The user's Compose files, in loading order. */
+  files: listOf(path, 64),
+  overrideFile: path,
+  /** The options that select the project, and the other options of `prepare` except for the placement. */
+  selection: listOf(text),
+  options: listOf(text),
+  /** The services that this node runs. Absent if the project has no placement on this node. */
+  here: v.optional(listOf(name)),
+  /** Docker's names of the networks that are meant to stay on each host. */
+  localNetworks: listOf(text),
+};
+
+/** What `compose prepare` has done on one node. */
+export const PROJECT_RECORD = v.object(RECORD_FIELDS);
+export type ProjectRecord = v.InferOutput<typeof PROJECT_RECORD>;
+
+export const PROJECT_CHANGE = v.variant("action", [
+  strictObject({ action: v.literal("record"), ...RECORD_FIELDS }),
+  strictObject({ action: v.literal("forget"), project: name }),
+]);
+export type ProjectChange = v.InferOutput<typeof PROJECT_CHANGE>;
+
+/** One project as one node has it. */
+export const PROJECT_STATE = v.object({
+  project: text,
+  /** Absent if the node runs containers of the project, but has no record of `prepare`. */
+  directory: v.optional(text),
+  here: v.optional(listOf(text)),
+  /** The numbers of running containers. */
+  services: listOf(v.object({ name: text, running: v.number() })),
+  /** `digest` is absent if the file cannot be read. */
+  files: listOf(v.object({ path: text, digest: v.optional(text) })),
+});
+export type ProjectState = v.InferOutput<typeof PROJECT_STATE>;
+
+interface NodeRef {
+  readonly id: string;
+  readonly name: string;
+}
+
+/** The response of `GET /v1/compose/projects`. */
+export interface ProjectsReport {
+  readonly nodes: readonly (NodeRef & { readonly self: boolean; readonly projects: readonly ProjectState[] })[];
+  /** The nodes that did not report their projects. */
+  readonly unknown: readonly (NodeRef & { readonly cause: string })[];
+}

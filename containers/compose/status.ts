@@ -1,0 +1,71 @@
+import { basename } from "node:path";
+import { table } from "../../agent/cli/output.ts";
+import { formatList } from "../../lib/log.ts";
+import type { ProjectState, ProjectsReport } from "./api.ts";
+
+/** The result of `compose status`, as printed with `--json`. */
+export interface ComposeStatus {
+  readonly projects: readonly ProjectStatus[];
+  readonly unknown: ProjectsReport["unknown"];
+}
+
+interface ProjectStatus {
+  readonly project: string;
+  /** True if two nodes have different Compose files, or if a node cannot read one of its files. */
+  readonly filesDiffer: boolean;
+  readonly nodes: readonly (Omit<ProjectState, "project"> & { readonly id: string; readonly name: string })[];
+}
+
+/** Regroups the nodes' reports by project. If `only` is given, omits the other projects. */
+export function summarizeProjects({ nodes, unknown }: ProjectsReport, only?: readonly string[]): ComposeStatus {
+  const states = nodes.flatMap(({ id, name, projects }) => projects.map((state) => ({ id, name, ...state })));
+  const groups = [...Map.groupBy(states, ({ project }) => project)].filter(([name]) => only?.includes(name) ?? true);
+  const projects = groups.map(([project, group]) => {
+    const digests = group.flatMap(({ files }) => (files.length === 0 ? [] : [files.map(({ digest }) => digest)]));
+    const filesDiffer = new Set(digests.map(String)).size > 1 || digests.flat().includes(undefined);
+    return { project, filesDiffer, nodes: group.map(({ project: _, ...node }) => node) };
+  });
+  return { projects: projects.sort((a, b) => (a.project < b.project ? -1 : 1)), unknown };
+}
+
+export function formatComposeStatus({ projects, unknown }: ComposeStatus): string[] {
+  const gaps = [...Map.groupBy(unknown, ({ cause }) => cause)].map(
+    ([cause, group]) => `no report from ${formatList(group.map(({ name }) => name))}: ${cause}`,
+  );
+  const sections = projects.flatMap((project, index) => [...(index === 0 ? [] : [""]), ...formatProject(project)]);
+  return [...(projects.length === 0 ? ["no Compose project uses the cluster's networks"] : sections), ...gaps];
+}
+
+function formatProject({ project, filesDiffer, nodes }: ProjectStatus): string[] {
+  const rows = nodes.flatMap(({ name: node, here, services }) => {
+    const running = new Map(services.map(({ name, running }) => [name, running]));
+    return [...new Set([...(here ?? []), ...running.keys()])].map((service) => {
+      const placed = here === undefined ? "-" : here.includes(service) ? "yes" : "no";
+      return [service, node, placed, String(running.get(service) ?? 0)];
+    });
+  });
+  rows.sort((a, b) => (a.join(" ") < b.join(" ") ? -1 : 1));
+  return [
+    `project ${project}`,
+    ...(rows.length === 0
+      ? ["no service is placed or running"]
+      : table(["SERVICE", "NODE", "PLACED", "RUNNING"], rows)),
+    ...formatFiles(nodes, filesDiffer),
+  ];
+}
+
+function formatFiles(nodes: ProjectStatus["nodes"], filesDiffer: boolean): string[] {
+  const listNames = (hasFiles: boolean) =>
+    nodes.flatMap(({ name, files }) => (files.length > 0 === hasFiles ? name : []));
+  const [compared, others] = [listNames(true), listNames(false)];
+  const rows = nodes.flatMap(({ name, files }) =>
+    files.map(({ path, digest }) => [name, basename(path), digest ?? "unreadable"]),
+  );
+  return [
+    ...(filesDiffer ? ["The Compose files differ:", ...table(["NODE", "FILE", "SHA-256"], rows)] : []),
+    ...(!filesDiffer && compared.length > 1 ? [`The Compose files are the same on ${formatList(compared)}.`] : []),
+    ...(others.length === 0
+      ? []
+      : [`To compare the files of ${formatList(others)}, run \`dcos-net compose prepare\` there.`]),
+  ];
+}
