@@ -14,7 +14,6 @@ const NAMES = 1000;
 const ZONE = "bench.containerip.dcos.thisdcos.directory";
 const ADDRESS = "198.51.100.1";
 const LOAD: Load = { seconds: 2, sockets: 8, inFlight: 160 };
-/** The records have moved out of the agent, so they do not count as added memory. */
 const MAX_ADDED_MB = 15;
 /** Both processes release their start-up memory after 30 s. */
 const SETTLE_MS = 45_000;
@@ -80,7 +79,7 @@ async function measure(
       dcosNet: summarize(measureMemory(empty).slice(1)),
       budget,
     },
-    { name: "Anonymous RSS of the DNS process", unit: "MB", dcosNet: summarize([dns]) },
+    { name: "Anonymous RSS of the DNS process", unit: "MB", dcosNet: summarize([dns]), budget },
     {
       name: "Anonymous RSS with the agent",
       unit: "MB",
