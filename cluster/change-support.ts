@@ -99,7 +99,7 @@ export async function queryLiveNodes<Request, Response>(
   return new Map(results.flatMap((result) => (result.status === "fulfilled" ? [result.value] : [])));
 }
 
-interface NodeRef {
+export interface NodeRef {
   readonly id: string;
   readonly name: string;
 }

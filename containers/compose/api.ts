@@ -1,4 +1,5 @@
 import * as v from "valibot";
+import type { NodeRef } from "../../cluster/change-support.ts";
 import { strictObject } from "../../lib/schema.ts";
 
 export const PROJECTS_PATH = "/v1/compose/projects";
@@ -48,11 +49,6 @@ export const PROJECT_STATE = v.object({
   files: listOf(v.object({ path: text, digest: v.optional(text) })),
 });
 export type ProjectState = v.InferOutput<typeof PROJECT_STATE>;
-
-interface NodeRef {
-  readonly id: string;
-  readonly name: string;
-}
 
 /** The response of `GET /v1/compose/projects`. */
 export interface ProjectsReport {

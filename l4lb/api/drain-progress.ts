@@ -1,5 +1,5 @@
 import * as v from "valibot";
-import { type ChangeSource, callEveryNode } from "../../cluster/change-support.ts";
+import { type ChangeSource, callEveryNode, type NodeRef } from "../../cluster/change-support.ts";
 import { defineMethod } from "../../cluster/rpc/rpc.ts";
 
 const count = v.pipe(v.number(), v.safeInteger(), v.minValue(0));
@@ -12,11 +12,6 @@ export const COUNT_CONNECTIONS = defineMethod({
 });
 
 export type ConnectionCounts = v.InferOutput<typeof COUNT_CONNECTIONS.response>;
-
-interface NodeRef {
-  readonly id: string;
-  readonly name: string;
-}
 
 /** The response of `GET /v1/drains/connections`. */
 export interface DrainProgress {
