@@ -9,7 +9,11 @@ export interface Agent {
 }
 
 /** Starts the agent. Throws a NetError if a setting is invalid or another agent uses the run directory. */
-export async function startAgent(environment: AgentEnvironment, features: readonly Feature[]): Promise<Agent> {
+export async function startAgent(
+  environment: AgentEnvironment,
+  features: readonly Feature[],
+  beforeReady?: () => void,
+): Promise<Agent> {
   const { config, files, log, retries } = environment;
   // Take the lock first, so that a second agent cannot touch the sockets and resources of a running agent.
   const lock = holdRunDir(files, config.run_dir, process.pid, {
@@ -24,7 +28,7 @@ export async function startAgent(environment: AgentEnvironment, features: readon
     await retries.attempt("record the release of the defaults", () =>
       recordDefaults(files, config.state_dir, defaults),
     );
-    await lifecycle.start();
+    await lifecycle.start(beforeReady);
   } catch (error) {
     lock.release();
     throw error;
@@ -45,15 +49,15 @@ export async function startAgent(environment: AgentEnvironment, features: readon
 /** Runs the agent until it receives SIGTERM, SIGINT or SIGUSR1. */
 export async function runAgent(environment: AgentEnvironment, features: readonly Feature[]): Promise<void> {
   const started = Promise.withResolvers<Agent>();
-  // Without a handler, SIGHUP would kill the process during startup. The handlers for the stop signals are installed
-  // only after startup, so that those signals can still kill an agent that is waiting for the network.
+  const stopRequested = Promise.withResolvers<StopReason>();
+  // Without a handler, SIGHUP would kill the process during startup.
   process.on("SIGHUP", () => void started.promise.then((agent) => agent.reload()));
-  const agent = await startAgent(environment, features);
-  started.resolve(agent);
-  const reason = await new Promise<StopReason>((resolve) => {
-    process.once("SIGTERM", () => resolve("restart"));
-    process.once("SIGINT", () => resolve("restart"));
-    process.once("SIGUSR1", () => resolve("leave"));
+  // The stop signals kill an agent that is still waiting for the network. Once its status is visible, it stops cleanly.
+  const agent = await startAgent(environment, features, () => {
+    process.once("SIGTERM", () => stopRequested.resolve("restart"));
+    process.once("SIGINT", () => stopRequested.resolve("restart"));
+    process.once("SIGUSR1", () => stopRequested.resolve("leave"));
   });
-  await agent.stop(reason);
+  started.resolve(agent);
+  await agent.stop(await stopRequested.promise);
 }

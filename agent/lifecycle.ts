@@ -54,11 +54,15 @@ export class Lifecycle {
     });
   }
 
-  /** Starts the enabled features. If a feature fails to start, stops the running features and rethrows the error. */
-  async start(): Promise<void> {
+  /**
+   * Starts the enabled features, and calls `beforeReady` before any of them reports that the agent runs. If a feature
+   * fails to start, stops the running features and rethrows the error.
+   */
+  async start(beforeReady?: () => void): Promise<void> {
     const { config } = this.#context;
     try {
       for (const runner of this.#runners.values()) await runner.start();
+      beforeReady?.();
       this.#isReady = true;
       for (const running of this.#listRunning()) running.ready?.();
     } catch (error) {

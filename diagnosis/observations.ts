@@ -20,6 +20,8 @@ export interface Observations {
   readonly invalidSettings?: readonly string[];
   /** True if DNS is enabled and no DNS process answers, so that only a running agent can restore DNS. */
   readonly dnsNeedsAgent?: boolean;
+  /** True if the agent is starting the DNS process, and no other process answers meanwhile. */
+  readonly isDnsStarting?: boolean;
   /** True if `dcos-net leave` has started on this host and has not finished. */
   readonly isLeaving?: boolean;
   /** True if an agent holds the run directory, but cannot write its status file there. */

@@ -35,9 +35,10 @@ export interface DnsState {
   readonly listeners: () => readonly ListenerReport[];
 }
 
-/** The state of the DNS process. While it does not serve and has no problem, it is starting. */
 export interface ProcessState {
   readonly isServing: boolean;
+  /** True until the first process answers or fails. False while its predecessor answers. */
+  readonly isStarting?: boolean;
   readonly problem?: string | undefined;
 }
 

@@ -23,14 +23,22 @@ export const NODE_RULES: readonly DiagnosisRule<Observations>[] = [
     kind: "starting",
     severity: "failing",
     suppresses: ["overlay-missing", "unassigned", "cluster-problem"],
-    *find({ cluster }) {
-      if (cluster?.isSettled !== false) return;
-      yield {
-        object: "this node",
-        cause: "the agent has just started and is still discovering other nodes",
-        remedy: "wait 30 seconds; `dcos-net node ls` lists the nodes discovered so far",
-        impact: "DNS records and virtual IPs from other nodes may be missing",
-      };
+    *find({ cluster, isDnsStarting }) {
+      if (cluster?.isSettled === false)
+        yield {
+          object: "this node",
+          cause: "the agent has just started and is still discovering other nodes",
+          remedy: "wait 30 seconds; `dcos-net node ls` lists the nodes discovered so far",
+          impact: "DNS records and virtual IPs from other nodes may be missing",
+        };
+      else if (isDnsStarting === true)
+        yield {
+          object: "this node",
+          cause: "the DNS process is starting",
+          remedy: "wait a few seconds",
+          impact: "names do not resolve on this node",
+          suppresses: [],
+        };
     },
   },
   {

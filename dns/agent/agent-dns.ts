@@ -54,7 +54,10 @@ const NO_TRAFFIC: Omit<DnsReport, "listening" | "waiting" | "problems" | "worker
 };
 
 /** The parts of {@link DnsProcessClient} that do not concern its lifecycle. */
-export type DnsProcessLink = Pick<DnsProcessClient, "feed" | "isServing" | "problem" | "report" | "refresh" | "query">;
+export type DnsProcessLink = Pick<
+  DnsProcessClient,
+  "feed" | "isServing" | "isStarting" | "problem" | "report" | "refresh" | "query"
+>;
 
 export interface AgentDnsOptions<Link> extends Pick<Services, "log" | "clock"> {
   readonly settings: DnsSettings;
@@ -200,7 +203,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
       repairs: () => this.#repairs,
       upstreams: () =>
         [...new Set(this.#forwardZones.flatMap(({ upstreams }) => upstreams.map(({ ip }) => formatIp(ip))))].sort(),
-      process: () => ({ isServing: process.isServing, problem: process.problem }),
+      process: () => ({ isServing: process.isServing, isStarting: process.isStarting, problem: process.problem }),
       zoneCounts: () => zones.counts(),
       times: () => process.report?.times ?? [],
       listeners: () => process.report?.listeners ?? [],

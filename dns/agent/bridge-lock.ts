@@ -12,8 +12,12 @@ export function dnsBridgeLockPath(runDir: string): string {
   return `${runDir}/dns-bridge.lock`;
 }
 
+export function isDnsBridged(files: Files, runDir: string): boolean {
+  return isLocked(files, dnsBridgeLockPath(runDir));
+}
+
 /** Waits while `dcos-net migrate` answers DNS queries. That command decides when the agent has enough names. */
 export async function waitForDnsBridge(files: Files, runDir: string, isStopped: () => boolean): Promise<void> {
-  const isOver = () => !isLocked(files, dnsBridgeLockPath(runDir)) || isStopped();
+  const isOver = () => !isDnsBridged(files, runDir) || isStopped();
   await pollUntil(systemClock, MAX_BRIDGE_WAIT_MS, isOver, { fixedMs: BRIDGE_POLL_MS });
 }

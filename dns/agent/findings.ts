@@ -8,10 +8,13 @@ export const DNS_FINDINGS: FeatureFindings<DnsObservations> = {
   observe(state, host) {
     const dns = DNS_STATE.read(state);
     if (dns === undefined) return {};
-    const { isServing, problem } = dns.process();
+    const { isServing, isStarting = false, problem } = dns.process();
     // Until the process has taken over, its predecessor or `migrate` answers on the addresses.
     const report = { ...dns.report(), ...(!isServing && { waiting: [] }) };
-    return { dns: { ...observeDns(report, host), ...(problem !== undefined && { processProblem: problem }) } };
+    return {
+      dns: { ...observeDns(report, host), ...(problem !== undefined && { processProblem: problem }) },
+      isDnsStarting: isStarting,
+    };
   },
 };
 

@@ -5,6 +5,7 @@ import type { BoundProcess } from "../../agent/host/port-holder.ts";
 
 export interface DnsObservations extends ReachObservations {
   readonly dns?: ObservedDns;
+  readonly isDnsStarting?: boolean;
   /** The faults of this host that stop queries, by upstream. The canary captures them. */
   readonly upstreamCauses?: Readonly<Record<string, { readonly cause: string; readonly remedy?: string }>>;
 }

@@ -16,7 +16,7 @@ import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
 import { parseDnsSettings } from "../settings.ts";
 import { AgentDns } from "./agent-dns.ts";
 import { loadEmbeddedMesosDnsConfig } from "./agent-mesos-dns.ts";
-import { waitForDnsBridge } from "./bridge-lock.ts";
+import { isDnsBridged, waitForDnsBridge } from "./bridge-lock.ts";
 import { failOver, selectFailoverSettings } from "./failover.ts";
 import { HostResolver } from "./host-resolver.ts";
 import { watchRecordLoading } from "./loading.ts";
@@ -88,6 +88,7 @@ export class RunningDns implements RunningFeature {
           runDir: config.run_dir,
           fixedSettings,
           prepare: (isAnswered) => (this.#published ??= this.#publish(isAnswered)),
+          isAnswered: () => findDnsProcess(files, config.run_dir) !== undefined || isDnsBridged(files, config.run_dir),
           isLoading: this.#watchLoading(),
           onChange: () => this.#handleProcessChange(),
         }),

@@ -112,6 +112,26 @@ describeLab("the DNS process", function () {
     await publish("recovered", "9.0.77.5");
   });
 
+  it("keeps the node from being healthy until it answers", async () => {
+    const dns = await waitForDnsProcess(lab, 1);
+    await lab.signal(1, "SIGTERM");
+    await signal(dns, "SIGTERM");
+    await expectEnded(dns);
+    rmSync(lab.path(1, "run/status.json"));
+    const slot = linuxFiles.lock(lab.path(1, "run/dns/a.lock"), HANG_MS);
+    try {
+      await lab.start(1);
+      const listCauses = () => lab.findings(1).map(({ cause }) => cause);
+      await until(() => existsSync(lab.path(1, "run/status.json")), "the new agent's status");
+      await until(() => !listCauses().join().includes("discovering"), "the node has settled");
+      expect(listCauses().join()).to.include("DNS process");
+    } finally {
+      slot.release();
+    }
+    await retry(async () => expect((await lab.tryRun(1, "status")).status).to.equal(0));
+    expect(await dig("unknown")).to.equal("");
+  });
+
   it("ends when DNS is disabled", async () => {
     const dns = await waitForDnsProcess(lab, 1);
     await lab.restart(1, { dns: "off" });

@@ -49,9 +49,14 @@ describePeer("the agent's CNI server", { programs: ["pgrep", "flock"], files: [R
       () => via("DEL"),
       (handler) => handler === "server",
     );
-  const startAgent = () =>
-    machine.script(`DCOS_NET_DNS=off DCOS_NET_L4LB=off DCOS_NET_CANARY=off setsid -f \
+
+  /** Waits for the new agent's status, because a killed agent leaves its PID file and its status behind. */
+  async function startAgent() {
+    await machine.script(`rm -f /run/dcos-net/status.json
+      DCOS_NET_DNS=off DCOS_NET_L4LB=off DCOS_NET_CANARY=off setsid -f \
       dcos-net agent --nodes /run/test/nodes.json --node only </dev/null >>/run/test/agent.log 2>&1`);
+    await until("[ -e /run/dcos-net/status.json ]");
+  }
 
   /** Runs `script` while an ADD is blocked on the firewall lock, after it has created its address and link. */
   async function addDuring(script: string) {

@@ -193,7 +193,10 @@ export const EXAMPLES: Readonly<Record<string, readonly Example[]>> = {
     },
   ],
   "node-untrusted": [{ cluster: { ...CLUSTER, isSettled: false, rejection: REMOVAL_NOTICE } }],
-  starting: [{ cluster: { ...CLUSTER, isSettled: false }, overlay: { ...OVERLAY, hasSucceeded: false } }],
+  starting: [
+    { cluster: { ...CLUSTER, isSettled: false }, overlay: { ...OVERLAY, hasSucceeded: false } },
+    { isDnsStarting: true },
+  ],
   "cluster-problem": [{ cluster: { ...CLUSTER, problem: "the overlay leader has not responded" } }],
   "overlay-failing": [
     {

@@ -36,6 +36,8 @@ export interface DnsClientOptions extends Pick<FeatureContext, "files" | "clock"
   readonly fixedSettings: unknown;
   /** Resolves once the feed has all tables. `isAnswered` is true if some process answers queries meanwhile. */
   readonly prepare: (isAnswered: boolean) => Promise<void>;
+  /** Returns true if any process answers queries on this node, even one that this agent does not update. */
+  readonly isAnswered: () => boolean;
   /** Returns true while records may still be missing after the agent's start. */
   readonly isLoading: () => boolean;
   /** Called when a process starts serving or fails, or when its endpoints or its problem with containers change. */
@@ -73,6 +75,11 @@ export class DnsProcessClient {
   /** True while a process answers queries with this agent's tables. */
   get isServing(): boolean {
     return this.#isServing;
+  }
+
+  /** True while queries are refused because the first attempt to start a process has not ended. */
+  get isStarting(): boolean {
+    return !this.#isServing && this.#problem === undefined && !this.#options.isAnswered();
   }
 
   /** The latest report, even if its process has failed since. */

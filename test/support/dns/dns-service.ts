@@ -30,6 +30,7 @@ export function linkTo(service: DnsService): DnsProcessLink {
   return {
     feed,
     isServing: true,
+    isStarting: false,
     problem: undefined,
     get report() {
       const report = service.report();

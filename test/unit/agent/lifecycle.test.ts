@@ -80,6 +80,12 @@ describe("the feature lifecycle", () => {
     expect(calls).to.deep.equal(["start a", "start b", "ready a", "ready b", "stop b leave", "stop a leave"]);
   });
 
+  it("lets the caller prepare for a stop before any feature is ready", async () => {
+    const { lifecycle } = setUp(feature("a"), feature("b"));
+    await lifecycle.start(() => calls.push("signals"));
+    expect(calls).to.deep.equal(["start a", "start b", "signals", "ready a", "ready b"]);
+  });
+
   it("rolls back a failed start and disables nothing", async () => {
     const { lifecycle } = setUp(disabled("off"), feature("a"), feature("b", "start"), feature("c"));
     expect(await lifecycle.start().catch(String)).to.include("b is broken");
