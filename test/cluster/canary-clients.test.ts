@@ -227,7 +227,8 @@ describeLab("failures of real clients", () => {
       try {
         await works(request);
         repeatScript(lab, request);
-        for (let round = 0; round < 2; round++) await expectVerified(lab, 1, ["peer"]);
+        // The agent notes the working route when it reads the counters.
+        await retry(async () => expect((await lab.tryRun(1, "traffic --json")).stdout).to.include(address));
         await runScript(
           lab,
           1,

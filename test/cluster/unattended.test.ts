@@ -102,6 +102,8 @@ describeLab("unattended installation", function () {
     await a.must(`${RENEW}; dnsmasq --no-resolv --no-hosts --bind-interfaces --listen-address=${a.address} \
       --local=/#/ --host-record=node-a.example,${a.address}`);
     await b.must(`set -e; echo search example >>/etc/resolv.conf; dcos-net dns resolvconf --apply; ${KILL_AGENT}`);
+    // The process group includes the supervisor, which would restart the DNS process.
+    await b.must("kill -KILL -- -$(jq .supervised.supervisor.pid /run/dcos-net/dns-linger.json)");
     await b.must("mv /etc/hosts /run/hosts; ! getent hosts node-a");
     expect(await b.type(`${JOIN} --dry-run`)).to.include({ code: 0, stderr: "" });
     await b.must(`set -e; ${JOIN}; mv /run/hosts /etc/hosts; dcos-net dns resolvconf --restore`);

@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url";
 import { expect } from "chai";
-import { DockerNode, IMAGE, lines, PLUGIN_SOCKET } from "../support/cnm-driver/docker-node.ts";
+import { DockerNode, IMAGE, PLUGIN_SOCKET } from "../support/cnm-driver/docker-node.ts";
 import { DOCKER, describeDockers } from "../support/docker-engines.ts";
 import { restAtFullLevel } from "../support/level.ts";
 import { expectNoLossTillSignal } from "../support/ping.ts";
@@ -121,16 +121,24 @@ describeDockers("Docker containers that outlive the engine and the agent", PROGR
     let finished = false;
     // An interrupted call fails on retry, because Docker resends it without its body.
     const starts = node.machine
-      .run(["sh", "-c", `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo started'`], { timeoutMs: TEST_LIMIT_MS })
+      .run(["sh", "-c", `seq 10 49 | xargs -P 6 -I N sh -c '${start} && echo >>/run/started'`], {
+        timeoutMs: TEST_LIMIT_MS,
+      })
       .finally(() => {
         finished = true;
       });
-    while (!finished) {
+    const countStarted = async () => (await node.machine.read("/run/started"))?.length ?? 0;
+    for (let kills = 1; !finished; kills++) {
       await node.killAgent();
       await node.startAgent();
       await Bun.sleep(random() * 1500);
+      // On a slow machine, every start would otherwise be interrupted.
+      const before = await countStarted();
+      if (kills % 3 === 1)
+        await node.until("a container has run", async () => finished || (await countStarted()) > before);
     }
-    expect(lines((await starts).stdout).length, `started, seed ${SEED}`).to.be.greaterThan(0);
+    await starts;
+    expect(await countStarted(), `started, seed ${SEED}`).to.be.greaterThan(0);
 
     await node.run("stopped", "--network", "dcos", "-p", "8080:80", "--stop-signal", "KILL");
     await node.run("removed", "--network", "dcos");
