@@ -21,7 +21,7 @@ import { contactKind } from "./definition/kinds/contact.ts";
 import { earlyHostKind } from "./definition/kinds/dcos.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { Drains } from "./drains.ts";
-import { affectsOverlay, clusterFromFacts, hasCompleteAssignments } from "./facts-cluster.ts";
+import { affectsOverlay, clusterFromFacts, hasUsableAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { InitialSync } from "./initial-sync.ts";
 import { createJoinServer } from "./join/response.ts";
@@ -563,7 +563,7 @@ export class ClusterMode implements ClusterSource {
     this.#replicator.update();
     this.dcos?.update();
     const view = this.facts.view.snapshot();
-    if (this.isSettled && this.#isStale && hasCompleteAssignments(view)) {
+    if (this.isSettled && this.#isStale && hasUsableAssignments(view, this.#currentCluster?.cluster)) {
       this.#isStale = false;
       const cluster = this.#computeCluster();
       const isSame = this.#currentCluster?.isComplete === true && Bun.deepEquals(this.#currentCluster.cluster, cluster);

@@ -69,6 +69,21 @@ export function hasCompleteAssignments(view: Snapshot): boolean {
   return findPublishedEpoch(view.assignments) <= claimedEpoch(view);
 }
 
+/**
+ * Also accepts the assignments of a leader that has stopped before it declared them complete, if no known node lacks
+ * one. Waiting for the next leader would freeze this node's routes for as long as the masters are down.
+ */
+export function hasUsableAssignments(view: Snapshot, current: Cluster | undefined): boolean {
+  if (hasCompleteAssignments(view)) return true;
+  const { nodes, assignments } = view;
+  const claimed = claimedEpoch(view);
+  const isBeingPublished = assignments
+    .values()
+    .some(({ owner, body }) => body.epoch > claimed && nodes.get(owner)?.liveness === "alive");
+  if (isBeingPublished) return false;
+  return [...nodes.keys(), ...(current?.nodes ?? []).map(({ name }) => name)].every((id) => assignments.has(id));
+}
+
 const findPublishedEpoch = TrieMap.createReducer(
   ({ owner, body }: AssignmentFact) => (owner === STORED_OWNER ? 0 : body.epoch),
   Math.max,

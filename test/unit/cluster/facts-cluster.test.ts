@@ -8,6 +8,7 @@ import {
   claimedEpoch,
   clusterFromFacts,
   hasCompleteAssignments,
+  hasUsableAssignments,
   underlayAddresses,
 } from "../../../cluster/facts-cluster.ts";
 import type { Fact } from "../../../facts/fact.ts";
@@ -107,6 +108,15 @@ describe("a cluster built from facts", () => {
     view.apply([{ type: "put", fact: claim(4) }]);
     expect(hasCompleteAssignments(view.snapshot())).to.equal(true);
     expect(claimedEpoch(view.snapshot())).to.equal(4);
+  });
+
+  it("uses the assignments of a leader that stopped before its declaration, unless a node has none", () => {
+    const view = viewOf(facts(4));
+    expect(hasUsableAssignments(view.snapshot(), undefined)).to.equal(false);
+    view.apply([{ type: "owner", owner: "n1", liveness: "unreachable" }]);
+    expect(hasUsableAssignments(view.snapshot(), undefined)).to.equal(true);
+    view.apply([{ type: "put", fact: nodeFact("n4") }]);
+    expect(hasUsableAssignments(view.snapshot(), undefined)).to.equal(false);
   });
 
   it("uses the first address of each family and prefers IPv4 for the tunnel", () => {
