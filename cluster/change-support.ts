@@ -66,16 +66,11 @@ export function listAbsentNodes(source: ChangeSource): string[] {
 
 /**
  * Call before a change that breaks the tunnel to every node that has not applied it. Throws a NetError `unavailable` if
- * an affected node cannot receive the change but still carries traffic. A host that is down loses nothing, because its
+ * a node cannot receive the change but still carries traffic. A host that is down loses nothing, because its
  * agent receives the change when it boots.
  */
-export async function requireNoUnattendedHosts(
-  source: ChangeSource,
-  tried: string,
-  remedy: string,
-  isAffected: (id: string) => boolean = () => true,
-): Promise<void> {
-  const absent = listAbsentNodes(source).filter(isAffected);
+export async function requireNoUnattendedHosts(source: ChangeSource, tried: string, remedy: string): Promise<void> {
+  const absent = listAbsentNodes(source);
   const areUp = await Promise.all(
     // A probe that could not be sent is no evidence that the host is down.
     absent.map((id, index) => index >= MAX_PROBED_HOSTS || source.probeTunnel?.(id).catch(() => true)),

@@ -89,7 +89,7 @@ paths:
     post:
       operationId: setEncryption
       summary: Set the encryption mode
-      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 }, force: { type: boolean } } } } } }
+      requestBody: { required: true, content: { application/json: { schema: { type: object, required: [mode], properties: { mode: { enum: ["off", preferred, required] }, port: { type: integer, minimum: 1, maximum: 65535 } } } } } }
       responses: { "200": { $ref: "#/components/responses/Object" }, default: { $ref: "#/components/responses/Error" } }
   /v1/encryption/rotate:
     post:

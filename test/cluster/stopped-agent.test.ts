@@ -76,12 +76,15 @@ for (const options of [[], ["--encrypt"]]) {
     });
 
     if (options.length > 0) {
-      it("stays connected, because `encryption set off` needs --force", async () => {
+      it("stays connected through WireGuard after `encryption set off`", async () => {
         await lab.signal(2, "SIGTERM");
         await lab.agree([1, 3], 2, 1);
-        expect(await lab.refused(1, "encryption set off")).to.include("would be disconnected until it returns: n2");
+        await lab.run(1, "encryption set off");
         await expectPing();
-        await lab.run(1, "encryption set off --force");
+        await lab.restart(1);
+        await retry(() => expect(lab.agentStatus(1).cluster?.isSettled).to.equal(true));
+        // The path would move to VXLAN within a few probes.
+        for (let round = 0; round < 10; round++) await Promise.all([expectPing(), Bun.sleep(1000)]);
         await lab.start(2);
         await lab.agree();
         await lab.run(1, "encryption set required");

@@ -1,5 +1,5 @@
 import { isDcosMode } from "../../../agent/config/dcos-mode.ts";
-import { requireNoUnattendedHosts, requireSynced } from "../../../cluster/change-support.ts";
+import { requireSynced } from "../../../cluster/change-support.ts";
 import { ENCRYPTION_KEY, encryptionKind } from "../../../cluster/definition/kinds/encryption.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { ModeRequest } from "../api/encryption.ts";
@@ -38,12 +38,6 @@ export async function changeMode(context: EncryptionContext, status: EncryptionS
   requireManageable(context, tried);
   if (mode !== "off" || port !== status.port) validatePort(context, status, port, tried);
   if (mode === "required" && status.mode !== "required") requireReadyForRequired(status, tried);
-  if (mode === "off" && status.mode !== "off" && request.force !== true) {
-    // A node in the mode `required` drops the plaintext that the other nodes would send.
-    const strict = new Set(status.nodes.flatMap((node) => (node.mode === "required" ? node.id : [])));
-    const remedy = `start these agents, or pass --force; the mode stays ${status.mode}`;
-    await requireNoUnattendedHosts(source, tried, remedy, (id) => strict.has(id));
-  }
   source.definition.put(encryptionKind, ENCRYPTION_KEY, { mode, port });
   if (mode !== status.mode) log.info("encryption mode changed", { mode, port });
   await source.definition.replicate();

@@ -6,7 +6,6 @@ import type { EncryptionStatus } from "../status.ts";
 export const modeRequest = strictObject({
   mode: v.picklist(["off", "preferred", "required"]),
   port: v.optional(v.pipe(v.number(), v.integer(), v.minValue(1), v.maxValue(65_535))),
-  force: v.optional(v.boolean()),
 });
 export type ModeRequest = v.InferOutput<typeof modeRequest>;
 

@@ -16,7 +16,6 @@ const DEFAULT_TIMEOUT_MS = 120_000;
 interface SetOptions extends ApiOptions {
   readonly port?: number;
   readonly timeout?: number;
-  readonly force?: boolean;
 }
 
 interface RotateOptions extends ApiOptions {
@@ -36,7 +35,6 @@ export function addEncryption(program: Command, app: App): void {
     .addArgument(new Argument("<mode>", "the new mode").choices(ENCRYPTION_MODES))
     .option("--port <port>", "WireGuard's UDP port; can change only while the mode is off", integerInRange(1, 65_535))
     .option("--timeout <time>", "how long to wait for each stage (default: 2m)", parseDuration)
-    .option("--force", "set the mode off even if that disconnects a host whose agent is unreachable")
     .addHelpText(
       "after",
       `
@@ -63,8 +61,7 @@ async function queryStatus(app: App, options: ApiOptions): Promise<EncryptionSta
 
 async function setMode(app: App, mode: EncryptionMode, options: SetOptions): Promise<void> {
   const status = await changeEncryption(mode, options.port, {
-    request: async (body) =>
-      (await queryAgent(app, options, "/v1/encryption", body && { ...body, force: options.force })) as EncryptionStatus,
+    request: async (body) => (await queryAgent(app, options, "/v1/encryption", body)) as EncryptionStatus,
     note: (text) => (options.json === true ? undefined : app.out.note(text)),
     clock: systemClock,
     timeoutMs: options.timeout ?? DEFAULT_TIMEOUT_MS,
