@@ -27,11 +27,12 @@ export class PublishedNames {
     this.#source = source;
   }
 
-  /** Returns the withdrawals to publish before updating the kernel. */
-  before(names: Iterable<string>): PublishedName[] {
+  /** Returns the withdrawals to publish before updating the kernel. `keepsMoved` exempts names with a new address. */
+  before(names: Iterable<string>, keepsMoved = false): PublishedName[] {
     return this.#publish(names, (name, published) => {
       if (published.length === 0) return published;
       const wanted = this.#source.addresses(name);
+      if (keepsMoved && wanted.length > 0) return published;
       return published.filter((ip) => wanted.some((each) => equalIp(each, ip)));
     });
   }

@@ -12,6 +12,7 @@ import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
 import { ProblemRegistry } from "../lib/problems.ts";
 import type { Services } from "../lib/services.ts";
+import { waitAtMost } from "../lib/time-limit.ts";
 import { runSliced } from "../lib/time-slice.ts";
 import { combineRejections, VipReconciler } from "./apply.ts";
 import type { ChosenDataplane } from "./choose-dataplane.ts";
@@ -34,6 +35,8 @@ import type { KernelView, VipTrace, VipTraceFacts, VipTraceQuery } from "./trace
 
 /** How long to collect changes into one batch. */
 const BATCH_DELAY_MS = 5;
+/** A hung DNS process must not keep a dead backend in use for long. */
+const DNS_WAIT_MS = 1000;
 /** How many services the initial load creates before it may yield to the event loop. */
 const SERVICES_PER_STEP = 256;
 /** The interval for checking completion of the initial sync. Later checks share the agent's wake-ups. */
@@ -68,6 +71,8 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
   readonly publish: (updates: readonly ClaimUpdate[]) => void;
   /** Publishes names in DNS. */
   readonly name: (names: readonly PublishedName[]) => void;
+  /** Resolves once DNS answers from the published names. */
+  readonly flushNames?: (() => Promise<void>) | undefined;
   /**
    * Called after the first successful pass with a complete view. Returns true if it removed kernel objects that the
    * active data plane may share.
@@ -92,7 +97,8 @@ export class Vips implements VipReport {
   /** Changes waiting for the next batch. */
   readonly #pendingChanges = new Map<string, ServiceChange>();
   readonly #changedNames = new Set<string>();
-  readonly #pendingBatch = new Deferred(() => this.#applyBatch());
+  readonly #pendingBatch = new Deferred(() => void this.#afterWithdrawal(() => this.#applyBatch()));
+  #withdrawal: Promise<unknown> | undefined;
   #firstUpdateAt = 0;
   #wasComplete = false;
   #isSettled = false;
@@ -303,9 +309,23 @@ export class Vips implements VipReport {
     });
   }
 
-  /** While a previous pool is still served, a name moves to its new address without a gap in DNS. */
-  #withdrawNames(names: Iterable<string>): void {
-    if (this.#retired.isEmpty) this.#options.name(this.#names.before(names));
+  /** Returns true if an address was withdrawn. While a previous pool is served, a name moves without a gap. */
+  #withdrawNames(names: Iterable<string>): boolean {
+    const withdrawn = this.#names.before(names, !this.#retired.isEmpty);
+    this.#options.name(withdrawn);
+    return withdrawn.length > 0;
+  }
+
+  /** Runs `changeKernel` once the DNS process no longer answers with the addresses that are about to stop working. */
+  #afterWithdrawal(changeKernel: () => void): void | Promise<void> {
+    const { flushNames, clock } = this.#options;
+    if (this.#withdrawNames(this.#changedNames) && flushNames !== undefined) {
+      this.#withdrawal ??= waitAtMost(DNS_WAIT_MS, flushNames(), clock).finally(() => {
+        this.#withdrawal = undefined;
+      });
+    }
+    if (this.#withdrawal === undefined) return changeKernel();
+    return this.#withdrawal.then(() => (this.#isStopped ? undefined : changeKernel()));
   }
 
   /** Queues table changes instead of applying them, because this runs during a view update. */
@@ -355,8 +375,9 @@ export class Vips implements VipReport {
     if (!this.#isSettled && this.#table.rows.size > SERVICES_PER_STEP && this.#checkCreation())
       return runSliced(this.#loadInSteps(), clock);
     const startedAt = clock.monotonic();
-    if (this.#isPassRequested || this.#failure.get() !== undefined || !this.#reconciler.isQuiet()) this.#reconcile();
-    else this.#scheduleNextPass(clock.monotonic() - startedAt);
+    if (this.#isPassRequested || this.#failure.get() !== undefined || !this.#reconciler.isQuiet())
+      return this.#afterWithdrawal(() => this.#reconcile());
+    this.#scheduleNextPass(clock.monotonic() - startedAt);
   }
 
   /** Creates missing services and their names in steps before the pass, which would otherwise delay heartbeats. */

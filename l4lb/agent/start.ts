@@ -229,6 +229,7 @@ export class RunningVips implements VipState {
       allowsCreation: () => this.#readiness.allowsCreation(),
       publish: (updates) => publishClaims(source.facts, updates, log),
       name: (names) => publishNames(dns, names),
+      flushNames: dns && (() => dns.dns.process.feed.flush()),
       onSettled: () => {
         this.#wasServed = undefined;
         // The rules record which addresses are in service only with a complete view.

@@ -30,6 +30,8 @@ export class VipNode {
   /** Replaces `isComplete` if set. */
   readiness: ViewReadiness | undefined;
   settled = 0;
+  /** Resolves once the DNS process has applied the names. */
+  namesApplied = Promise.resolve();
   #version = 1;
 
   constructor(
@@ -53,6 +55,7 @@ export class VipNode {
       name: (names) => {
         for (const { name, addresses } of names) this.events.push(`name ${name} ${addresses.join(" ") || "gone"}`);
       },
+      flushNames: () => this.namesApplied,
       onSettled: () => {
         this.settled += 1;
         return false;

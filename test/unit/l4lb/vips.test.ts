@@ -41,6 +41,25 @@ describe("Vips", () => {
     expect(node.events.slice(2)).to.deep.equal(["name app.marathon gone", `delete ${APP}`]);
   });
 
+  for (const [title, hasNewPools] of [
+    ["", false],
+    [", also while a previous pool is served", true],
+  ] as const) {
+    it(`removes a service only after the DNS process has dropped its name, or has hung${title}`, async () => {
+      const node = new VipNode([put(task("n1", 1))]);
+      await node.clock.advance(1000);
+      if (hasNewPools) node.vips.setPools({ ...node.settings.pools, 6: undefined });
+      await node.clock.advance(1000);
+      node.events.length = 0;
+      node.namesApplied = new Promise(() => {});
+      node.applyFacts(drop(task("n1", 1)));
+      await node.clock.advance(900);
+      expect(node.events).to.deep.equal(["name app.marathon gone"]);
+      await node.clock.advance(200);
+      expect(node.events).to.include(`delete ${APP}`);
+    });
+  }
+
   it("reports the delay between an update and its kernel change", async () => {
     const node = new VipNode();
     await node.clock.advance(1000);
