@@ -7,7 +7,7 @@ import { buildMacSpoofEntry } from "../firewall/macspoof.ts";
 import { buildMasqueradeEntries } from "../firewall/masquerade.ts";
 import type { PortMapping } from "../firewall/portmap-rules.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
-import { CONTAINER_TABLES } from "../firewall/tables.ts";
+import { SHARED_TABLES } from "../firewall/tables.ts";
 import type { BridgeConfig } from "./bridge-config.ts";
 import { gatewayLinkName } from "./bridge-vlan.ts";
 import type { NetworkAttachment } from "./container-link.ts";
@@ -45,7 +45,7 @@ export function addAttachmentFirewall(host: Host, request: FirewallRequest): voi
  */
 export function removeAttachmentFirewall(host: Host, { network, containerId, ifname }: NetworkAttachment): void {
   const kernel = host.kernel();
-  flushUdpFlows(kernel, removeFirewall(kernel, host.files, CONTAINER_TABLES, { network, containerId, ifname }));
+  flushUdpFlows(kernel, removeFirewall(kernel, host.files, SHARED_TABLES, { network, containerId, ifname }));
 }
 
 /** Throws an error that identifies the first missing entry. */
@@ -57,7 +57,7 @@ export function checkAttachmentFirewall(host: Host, request: FirewallRequest): v
 export function gcAttachmentFirewall(host: Host, { network, attachments }: Call): void {
   if (attachments === undefined) return;
   const kernel = host.kernel();
-  flushUdpFlows(kernel, gcFirewall(kernel, host.files, CONTAINER_TABLES, network, attachments));
+  flushUdpFlows(kernel, gcFirewall(kernel, host.files, SHARED_TABLES, network, attachments));
 }
 
 function buildFirewallEntries({ attachment, config, ports, result }: FirewallRequest): FirewallEntry[] {

@@ -3,10 +3,11 @@ import type { Services } from "../lib/services.ts";
 import { AddressHistory } from "./address-history.ts";
 import { dispatchCall, type PluginResponse } from "./answer.ts";
 import type { ClusterNetworkRequest } from "./binding.ts";
+import { GatewayTakeover, type TakeoverDependencies } from "./gateway/takeover.ts";
 import type { HostPortContext } from "./host-port-choice.ts";
 import { IpamDriver } from "./ipam.ts";
 import { buildMethodTable, type Method } from "./method.ts";
-import { NetworkDriver } from "./network.ts";
+import { type NetworkDependencies, NetworkDriver } from "./network.ts";
 import type { DockerOverlay } from "./overlay.ts";
 import { createPendingValue, type PendingValue } from "./ready.ts";
 import { Sandboxes } from "./sandbox.ts";
@@ -31,6 +32,11 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly createClusterNetwork?: ((request: ClusterNetworkRequest) => Promise<unknown>) | undefined;
   /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
   readonly checkStaticAddress?: ((overlay: string, ip: Ip) => Promise<void>) | undefined;
+  /** Without this function, Docker reports no ports. */
+  readonly awaitGatewayNetwork?: NetworkDependencies["awaitGatewayNetwork"];
+  readonly listPublishedPorts?: TakeoverDependencies["listPublishedPorts"];
+  /** Called after the ports that Docker's proxy serves may have changed. */
+  readonly notifyStateChanged?: (() => void) | undefined;
 }
 
 /** The network driver, the IPAM driver and their shared state. Used by the plugin socket and the repair loop. */
@@ -39,6 +45,7 @@ export class DockerDriver {
   readonly network: NetworkDriver;
   readonly ipam: IpamDriver;
   readonly sandboxes: Sandboxes;
+  readonly gateways: GatewayTakeover;
   readonly overlays: PendingValue<readonly DockerOverlay[]>;
   readonly #methods: ReadonlyMap<string, Method>;
 
@@ -50,6 +57,17 @@ export class DockerDriver {
     const history = new AddressHistory(files, stateDir, log);
     const overlays = () => this.overlays.current() ?? [];
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
+    const { awaitGatewayNetwork = async () => false, listPublishedPorts = async () => new Map() } = dependencies;
+    this.gateways = new GatewayTakeover({
+      kernel,
+      files,
+      clock,
+      store: this.store,
+      overlays,
+      findEngineRoot,
+      listPublishedPorts,
+      onPortsChanged: () => dependencies.notifyStateChanged?.(),
+    });
     this.ipam = new IpamDriver({
       isRoundRobin: dependencies.addressOrder === "round-robin",
       history,
@@ -67,6 +85,8 @@ export class DockerDriver {
       leases: this.ipam,
       history,
       sandboxes: this.sandboxes,
+      gateways: this.gateways,
+      awaitGatewayNetwork,
       checkStaticAddress: async (overlay, ip) => dependencies.checkStaticAddress?.(overlay, ip),
       async createOverlay(request) {
         await createClusterNetwork?.(request);

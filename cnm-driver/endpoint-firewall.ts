@@ -1,13 +1,14 @@
 import { ADDRESS_BINDING, buildBindingEntry } from "../firewall/address-binding.ts";
 import type { FirewallEntry } from "../firewall/commands.ts";
+import { buildDockerPortsEntry, DOCKER_PORTS } from "../firewall/docker-gateway.ts";
 import { addFirewall, checkFirewall, removeFirewall, type TableCache } from "../firewall/firewall.ts";
 import { flushUdpFlows } from "../firewall/flows.ts";
-import { allowLoopback, closeHostPorts } from "../firewall/host-ports.ts";
+import { allowLoopback } from "../firewall/host-ports.ts";
 import { buildMasqueradeEntries, MASQUERADE } from "../firewall/masquerade.ts";
 import type { Owner } from "../firewall/owner.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS, HOST_PORTS } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
-import { type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
+import { formatIp, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { hostVethName } from "./endpoint-link.ts";
@@ -24,7 +25,8 @@ export interface EndpointFirewallSpec {
   readonly bindsAddresses?: boolean;
 }
 
-const TABLES = [MASQUERADE[4], MASQUERADE[6], HOST_PORTS[4], HOST_PORTS[6], ADDRESS_BINDING];
+const PORT_TABLES = [HOST_PORTS[4], HOST_PORTS[6], DOCKER_PORTS];
+const TABLES = [MASQUERADE[4], MASQUERADE[6], ...PORT_TABLES, ADDRESS_BINDING];
 
 export function buildFirewallSpec(
   network: NetworkRecord,
@@ -46,6 +48,16 @@ export function addEndpointFirewall(kernel: Kernel, files: Files, spec: Endpoint
   if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, spec.network.bridge);
 }
 
+/** Adds only the entry that depends on the gateway link, which is faster than replacing all entries. */
+export function addDockerPorts(kernel: Kernel, files: Files, spec: EndpointFirewallSpec): void {
+  const entries = buildFirewallEntries(spec).filter(({ table }) => table === DOCKER_PORTS);
+  addFirewall(kernel, files, entries);
+  flushUdpFlows(
+    kernel,
+    entries.flatMap(({ elements }) => elements),
+  );
+}
+
 /** Returns true if all of the endpoint's firewall entries exist. */
 export function hasEndpointFirewall(kernel: Kernel, spec: EndpointFirewallSpec, cache: TableCache): boolean {
   try {
@@ -64,7 +76,7 @@ export function removeEndpointFirewall(kernel: Kernel, files: Files, overlay: st
 
 /** Removes the host ports only. */
 export function closePorts(kernel: Kernel, files: Files, overlay: string, endpoint: string): void {
-  closeHostPorts(kernel, files, firewallOwner(overlay, endpoint));
+  flushUdpFlows(kernel, removeFirewall(kernel, files, PORT_TABLES, firewallOwner(overlay, endpoint)));
 }
 
 /** Uses a separate network name so that CNI GC on the overlay does not remove Docker's entries. */
@@ -91,8 +103,14 @@ function buildNatEntries({ network, endpoint, overlayRanges }: EndpointFirewallS
     containerPort,
     ...(hostIp === undefined ? {} : { hostIp: parseIp(hostIp) }),
   }));
+  const hostPorts = buildHostPortEntries({ owner, addresses, mappings, ...DEFAULT_NAT_OPTIONS });
+  const [link, ipv4] = [endpoint.gateway?.link, addresses.find(({ ip }) => ip.family === 4)];
+  const ipv4Ports = hostPorts.find(({ table }) => table === HOST_PORTS[4]);
   return [
-    ...buildHostPortEntries({ owner, addresses, mappings, ...DEFAULT_NAT_OPTIONS }),
+    ...hostPorts,
+    ...(link && ipv4 && mappings.length > 0
+      ? [buildDockerPortsEntry(owner, link, formatIp(ipv4.ip), mappings, ipv4Ports)]
+      : []),
     ...(network.masquerade ? buildMasqueradeEntries({ owner, addresses, excludes: overlayRanges }) : []),
   ];
 }

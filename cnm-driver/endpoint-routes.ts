@@ -78,7 +78,8 @@ export function buildRoutingFields(
   endpoint: EndpointRecord,
   routes: readonly EndpointRoute[],
 ): object {
-  const gateways = network.internal ? [] : listGateways(network, endpoint);
+  const needsGatewayLink = endpoint.gateway !== undefined;
+  const gateways = network.internal || needsGatewayLink ? [] : listGateways(network, endpoint);
   const staticRoutes = routes.map(({ destination, gateway }) => ({
     Destination: destination,
     ...(gateway === undefined
@@ -88,6 +89,7 @@ export function buildRoutingFields(
   return {
     ...Object.fromEntries(gateways.map((ip) => [ip.family === 4 ? "Gateway" : "GatewayIPv6", formatIp(ip)])),
     ...(staticRoutes.length > 0 && { StaticRoutes: staticRoutes }),
+    DisableGatewayService: !needsGatewayLink,
   };
 }
 
@@ -116,7 +118,7 @@ export function addSandboxRoutes(
 }
 
 /** Returns the gateways of the pools in which the endpoint has an address. */
-function listGateways({ pools }: NetworkRecord, { addresses }: EndpointRecord): Ip[] {
+export function listGateways({ pools }: NetworkRecord, { addresses }: EndpointRecord): Ip[] {
   return pools
     .filter(({ pool }) => addresses.some((address) => contains(parsePrefix(pool), parsePrefix(address).ip)))
     .map(({ gateway }) => parseIp(gateway));

@@ -1,8 +1,10 @@
 import type Docker from "dockerode";
+import { formatIp, tryParseIp } from "../lib/address.ts";
 import { openDockerClient } from "../lib/docker-client.ts";
 import { messageOf, NetError } from "../lib/error.ts";
 import { readMember } from "../lib/lenient-json.ts";
 import { NULL_IPAM } from "./binding.ts";
+import type { RecordedPort } from "./record.ts";
 
 /** A network as reported by Docker. */
 export interface EngineNetwork {
@@ -55,7 +57,11 @@ export interface Engine {
   /** Returns the API version, such as 1.41. */
   apiVersion(): Promise<string>;
   create(spec: NetworkSpec): Promise<void>;
+  /** Creates a network of Docker's own bridge driver. */
+  createBridge(name: string, subnet: string, options: Readonly<Record<string, string>>): Promise<void>;
   remove(id: string): Promise<void>;
+  /** Returns the host ports that Docker reports for running containers, under each of their endpoint IDs. */
+  publishedPorts(): Promise<ReadonlyMap<string, readonly RecordedPort[]>>;
   /** Disconnects all containers from a network. The containers keep running. */
   disconnectAll(id: string): Promise<void>;
   /**
@@ -114,6 +120,30 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
     create: (spec) =>
       callApi(`create Docker network ${spec.name}`, async (docker, abortSignal) => {
         await docker.createNetwork({ ...encode(spec), abortSignal });
+      }),
+    createBridge: (name, subnet, options) =>
+      callApi(`create Docker network ${name}`, async (docker, abortSignal) => {
+        await docker.createNetwork({
+          Name: name,
+          CheckDuplicate: true,
+          Driver: "bridge",
+          IPAM: { Driver: "default", Config: [{ Subnet: subnet }] },
+          Options: options,
+          Labels: { [MANAGED]: "true" },
+          abortSignal,
+        });
+      }),
+    publishedPorts: () =>
+      callApi("list Docker containers", async (docker, abortSignal) => {
+        const containers = await docker.listContainers({ abortSignal });
+        return new Map(
+          containers.flatMap(({ Ports, NetworkSettings }) =>
+            Object.values(NetworkSettings.Networks).map(({ EndpointID }) => [
+              EndpointID,
+              (Ports ?? []).flatMap(decodePort),
+            ]),
+          ),
+        );
       }),
     remove: (id) =>
       callApi(`remove Docker network ${id.slice(0, 12)}`, async (docker, abortSignal) => {
@@ -204,6 +234,12 @@ function decode(network: Docker.NetworkInspectInfo): EngineNetwork {
       .filter(([key]) => key.startsWith("ep-"))
       .map(([, endpoint]) => ({ id: endpoint.EndpointID, name: endpoint.Name })),
   };
+}
+
+function decodePort({ Type, IP, PublicPort, PrivatePort }: Docker.Port): RecordedPort[] {
+  const hostIp = tryParseIp(IP ?? "");
+  if (hostIp === undefined || !(PublicPort > 0) || (Type !== "tcp" && Type !== "udp" && Type !== "sctp")) return [];
+  return [{ protocol: Type, hostPort: PublicPort, containerPort: PrivatePort, hostIp: formatIp(hostIp) }];
 }
 
 function encode({

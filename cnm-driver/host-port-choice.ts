@@ -3,7 +3,7 @@ import type { Kernel } from "../kernel/kernel.ts";
 import type { ListeningSocket } from "../kernel/socket-diag.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
-import type { RecordedPort } from "./record.ts";
+import type { GatewayRecord, RecordedPort } from "./record.ts";
 import type { PortRequest } from "./request.ts";
 
 /** The kernel's default ephemeral port range. */
@@ -29,7 +29,7 @@ export interface HostPortContext {
  * Selects a host port for each request. `binding` is the default host address.
  * A request for a specific port gets that port. Throws `conflict` if a host process already listens there, because
  * publishing the port would divert that process's clients. The firewall code detects conflicts with other containers.
- * A request for a port range gets the first free port in that range, and a request without a port gets the first free
+ * A request for a port range gets the first free port in that range, and a request without a port gets the last free
  * ephemeral port. Throws `exhausted` if no port is free.
  */
 export function chooseHostPorts(
@@ -42,7 +42,6 @@ export function chooseHostPorts(
   const requests = portRequests.map((request) =>
     request.hostIp || !defaultHostIp ? request : { ...request, hostIp: defaultHostIp },
   );
-  const isFixed = ({ hostPort, hostPortEnd }: PortRequest): boolean => hostPort !== 0 && hostPort === hostPortEnd;
   const sockets = listeners?.() ?? [];
   for (const request of requests.filter(isFixed)) rejectListenerConflict(context, request, sockets);
   if (requests.every(isFixed)) return requests.map((request) => toRecordedPort(request, request.hostPort));
@@ -52,6 +51,16 @@ export function chooseHostPorts(
     used.add(`${request.protocol} ${hostPort}`);
     return toRecordedPort(request, hostPort);
   });
+}
+
+/** Describes the requests of a container whose host ports Docker binds, and chooses where the request is open. */
+export function describeDockerPorts(requests: readonly PortRequest[]): GatewayRecord {
+  const ports = requests.filter(isFixed).map((request) => toRecordedPort(request, request.hostPort));
+  return { ports, ...(ports.length < requests.length && { hasUnknownPorts: true }) };
+}
+
+function isFixed({ hostPort, hostPortEnd }: PortRequest): boolean {
+  return hostPort !== 0 && hostPort === hostPortEnd;
 }
 
 function rejectListenerConflict(
@@ -89,7 +98,11 @@ function findFreePort(
 ): number {
   if (hostPort !== 0 && hostPort === hostPortEnd) return hostPort;
   const [from, to] = hostPort === 0 ? readEphemeralRange(kernel) : [hostPort, hostPortEnd];
-  for (let port = from; port <= to; port++) if (!used.has(`${protocol} ${port}`)) return port;
+  for (let offset = 0; offset <= to - from; offset++) {
+    // Docker takes ephemeral ports from the bottom, and does not know those of this driver.
+    const port = hostPort === 0 ? to - offset : from + offset;
+    if (!used.has(`${protocol} ${port}`)) return port;
+  }
   throw new NetError("exhausted", {
     tried: `choose a ${protocol} host port from ${from} to ${to}`,
     said: "all ports in the range are in use",

@@ -37,6 +37,9 @@ export function buildNetworkRecord(
     ...(ifacePrefix === undefined ? {} : { ifacePrefix }),
     ...(hostBinding === undefined ? {} : { hostBinding }),
   };
+  // Docker would publish the ports on all addresses, because it applies the options of its gateway network.
+  const canReportPorts = parsed.project !== undefined && !common.internal && hostBinding === undefined;
+  const reporting = canReportPorts && { reportsPorts: true as const };
   const boundTo = readBinding(parsed, pools, overlays);
   if (boundTo !== undefined) {
     const overlay = requireOverlay(overlays, boundTo);
@@ -44,7 +47,7 @@ export function buildNetworkRecord(
     checkClosedBridge(overlay, bridge);
     const boundFields = { overlay: overlay.name, isBound: true, bridge: bridge ?? overlay.bridge } as const;
     const layout = { ...toFlatField(overlay), ...(overlay.project !== undefined && { isOneSubnet: true as const }) };
-    return { ...common, ...boundFields, ...layout, foreignIpam: true, pools: toBoundPools(overlay) };
+    return { ...common, ...boundFields, ...layout, ...reporting, foreignIpam: true, pools: toBoundPools(overlay) };
   }
   if (overlayName === undefined && isHostLocal(overlays, pools)) {
     const shortId = id.slice(0, 12);
@@ -76,6 +79,7 @@ export function buildNetworkRecord(
   return {
     ...common,
     ...toFlatField(overlay),
+    ...reporting,
     overlay: overlay.name,
     bridge: bridge ?? overlay.bridge,
     foreignIpam,

@@ -1,7 +1,7 @@
 import type { ConfigObject } from "../cni/config.ts";
 import { ensureBridgeOptions } from "../firewall/guard.ts";
 import { equalIp, type Ip, type Prefix, parseIp, parsePrefix } from "../lib/address.ts";
-import { NetError } from "../lib/error.ts";
+import { NetError, tryOr } from "../lib/error.ts";
 import type { Services } from "../lib/services.ts";
 import type { AddressHistory } from "./address-history.ts";
 import {
@@ -16,8 +16,9 @@ import { ensureBridge, removeBridge, removeGateways } from "./bridge.ts";
 import { addEndpointFirewall, buildFirewallSpec, closePorts, removeEndpointFirewall } from "./endpoint-firewall.ts";
 import { containerVethName, ensurePair, hasPair, removePair } from "./endpoint-link.ts";
 import { buildRoutingFields, listInterfaceAddresses } from "./endpoint-routes.ts";
+import type { GatewayTakeover } from "./gateway/takeover.ts";
 import { awaitGuard } from "./guard.ts";
-import { chooseHostPorts, type HostPortContext } from "./host-port-choice.ts";
+import { chooseHostPorts, describeDockerPorts, type HostPortContext } from "./host-port-choice.ts";
 import type { IpamDriver } from "./ipam.ts";
 import { isInternal, readNetworkOptions } from "./network-options.ts";
 import {
@@ -32,6 +33,7 @@ import type { EndpointRecord, NetworkRecord } from "./record.ts";
 import {
   type CreateEndpointRequest,
   type EndpointRequest,
+  hasExposedPorts,
   readContainerIdentity,
   readCreateEndpoint,
   readCreateNetwork,
@@ -49,6 +51,9 @@ export interface NetworkDependencies extends HostPortContext, Pick<Services, "fi
   readonly leases: Pick<IpamDriver, "assign" | "hold" | "drop" | "release" | "removeEmptyStores">;
   readonly history: AddressHistory;
   readonly sandboxes: Sandboxes;
+  readonly gateways: GatewayTakeover;
+  /** Resolves to true once Docker's gateway network exists, or to false if the host cannot have one now. */
+  readonly awaitGatewayNetwork: () => Promise<boolean>;
   /** Creates a cluster network and returns the node's overlays once they include it. */
   readonly createOverlay: (request: ClusterNetworkRequest) => Promise<readonly DockerOverlay[]>;
   /** Rejects if a container cannot have a static address, for example because it is in use on another node. */
@@ -209,11 +214,15 @@ export class NetworkDriver {
     return {};
   }
 
-  /** Docker does not display this data. It is available by querying the plugin socket directly. */
+  /**
+   * Docker does not display this data, which is available by querying the plugin socket directly. Docker 28 makes the
+   * call after it has attached a network, and before it starts the container's process.
+   */
   endpointInfo(body: ConfigObject): object {
-    const { store } = this.#dependencies;
+    const { store, gateways } = this.#dependencies;
     const endpoint = store.endpoint(readEndpointRequest(body).endpoint);
     if (endpoint === undefined) return { Value: {} };
+    gateways.advance(endpoint.sandbox);
     const ports = endpoint.ports.map(
       ({ hostIp, hostPort, containerPort, protocol }) =>
         `${hostIp === undefined ? "" : `${hostIp} `}${hostPort}->${containerPort}/${protocol}`,
@@ -223,15 +232,22 @@ export class NetworkDriver {
   }
 
   async join(body: ConfigObject, overlays: readonly DockerOverlay[]): Promise<object> {
-    const { store, kernel, files, clock, sandboxes } = this.#dependencies;
+    const { store, kernel, files, clock, sandboxes, gateways, awaitGatewayNetwork } = this.#dependencies;
     const request = readEndpointRequest(body);
     const awaited = resolveOverlay(overlays, this.#requireNetwork(request));
     if (awaited.guard !== undefined) await awaitGuard(kernel, clock, awaited);
+    const sandbox = readSandbox(body);
+    const wantsGatewayLink = sandbox && this.#requireNetwork(request).reportsPorts && hasExposedPorts(body);
+    const gateway = wantsGatewayLink && (await awaitGatewayNetwork()) && describeDockerPorts(readPortRequests(body));
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
     const overlay = resolveOverlay(overlays, network);
-    const sandbox = readSandbox(body);
-    const joining = { ...endpoint, joined: true, ...(sandbox !== undefined && { sandbox }) };
+    const joining = {
+      ...(gateway && { gateway }),
+      ...endpoint,
+      joined: true,
+      ...(sandbox !== undefined && { sandbox }),
+    };
     for (const sibling of sandboxes.listSiblings(joining)) {
       // A container has one endpoint per network, so the driver has missed the removal of this one.
       if (sibling.network === network.id) this.destroyEndpoint(sibling);
@@ -241,13 +257,12 @@ export class NetworkDriver {
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, buildFirewallSpec(network, joined, overlay));
+    gateways.update(sandbox);
     if (overlay.guard !== undefined) ensureBridgeOptions(kernel, overlay.guard, network.bridge);
     await sandboxes.joined(network, joined);
     return {
       InterfaceName: { SrcName: containerVethName(endpoint.id), DstPrefix: network.ifacePrefix ?? "eth" },
-      ...buildRoutingFields(network, endpoint, routes),
-      // Prevent Docker from attaching the container to its own gateway bridge.
-      DisableGatewayService: true,
+      ...buildRoutingFields(network, joined, routes),
     };
   }
 
@@ -258,9 +273,9 @@ export class NetworkDriver {
     if (overlay !== undefined) removeEndpointFirewall(kernel, files, overlay, endpoint);
     const existing = store.endpoint(endpoint);
     if (existing === undefined) return {};
-    const { sandbox: _sandbox, routes: _routes, ...rest } = existing;
+    const { sandbox: _sandbox, routes: _routes, gateway: _gateway, ...rest } = existing;
     store.putEndpoint({ ...rest, joined: false, ports: [] });
-    this.#dependencies.sandboxes.left(existing);
+    this.#handleLeft(existing);
     return {};
   }
 
@@ -303,7 +318,14 @@ export class NetworkDriver {
     if (overlay !== undefined && endpoint.joined) removeEndpointFirewall(kernel, files, overlay, endpoint.id);
     this.#releaseLeases(store.network(endpoint.network), endpoint);
     store.removeEndpoint(endpoint.id);
-    if (endpoint.joined) this.#dependencies.sandboxes.left(endpoint);
+    if (endpoint.joined) this.#handleLeft(endpoint);
+  }
+
+  #handleLeft(endpoint: EndpointRecord): void {
+    const { sandboxes, gateways } = this.#dependencies;
+    sandboxes.left(endpoint);
+    // A removal must succeed. The repair loop reports host ports that cannot move to another endpoint.
+    tryOr(() => gateways.update(endpoint.sandbox), undefined);
   }
 
   /** Builds the record of a new endpoint. On a bound network, also allocates the endpoint's addresses. */

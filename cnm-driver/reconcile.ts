@@ -3,6 +3,7 @@ import type { Log } from "../lib/log.ts";
 import { NULL_IPAM } from "./binding.ts";
 import type { DockerDriver } from "./driver.ts";
 import { DRIVER, type Engine, type EngineNetwork, type NetworkSpec } from "./engine.ts";
+import type { GatewayNetwork } from "./gateway/network.ts";
 import { ADDRESS_SPACE } from "./lease.ts";
 import { type DockerOverlay, describePools, hasLostOverlay } from "./overlay.ts";
 import { findNetworkConflict, isManaged, isOutdated, planNetworks } from "./overlay-network.ts";
@@ -24,6 +25,7 @@ export class Reconciler {
   readonly #engine: Engine;
   readonly #driver: DockerDriver;
   readonly #log: Log;
+  readonly #gateway: GatewayNetwork | undefined;
   #conflicts = "";
   /** The last result for each overlay, and the pools to which the result applies. */
   readonly #results = new Map<string, { readonly pools: string; readonly problem: string | undefined }>();
@@ -40,7 +42,8 @@ export class Reconciler {
    */
   #recreated: Set<string> | undefined;
 
-  constructor(engine: Engine, driver: DockerDriver, log: Log) {
+  constructor(engine: Engine, driver: DockerDriver, log: Log, gateway?: GatewayNetwork) {
+    this.#gateway = gateway;
     this.#engine = engine;
     this.#driver = driver;
     this.#log = log;
@@ -100,6 +103,9 @@ export class Reconciler {
     }
     // A network that Docker rejects must not keep the other networks from being created.
     const errors: unknown[] = [];
+    await this.#gateway
+      ?.reconcile(networks, this.#driver.store.networks(), overlays)
+      .catch((error) => errors.push(error));
     for (const overlay of overlays) {
       const spec = plan.create.find(({ name }) => name === overlay.name);
       if (spec === undefined || this.#isBeingCreated(overlay, networks)) continue;

@@ -20,6 +20,8 @@ export interface NetworkRecord {
   readonly isFlat?: true;
   /** Marks a bound network of a project. Containers get the prefix length of the whole range, as on a flat network. */
   readonly isOneSubnet?: true;
+  /** Marks a network of a project. Docker attaches its gateway link to containers with ports, to report the ports. */
+  readonly reportsPorts?: true;
   readonly bridge: string;
   /** Defaults to the overlay's MTU. */
   readonly mtu?: number;
@@ -48,6 +50,19 @@ export interface RecordedPort {
   readonly hostIp?: string;
 }
 
+/** The state of an endpoint that left the container's gateway to Docker. */
+export interface GatewayRecord {
+  /** The host ports that Docker has bound for the container. */
+  readonly ports: readonly RecordedPort[];
+  /** Set until Docker has reported the host ports that it chooses itself. */
+  readonly hasUnknownPorts?: true;
+  /**
+   * The address of the gateway link, or null if another network is the gateway. Only the endpoint that carries the
+   * container's ports has this field, once Docker has configured the container.
+   */
+  readonly link?: string | null;
+}
+
 /** A stored endpoint: one running container on one network. */
 export interface EndpointRecord {
   /** Docker's ID (64 hex digits), which changes each time the container starts. */
@@ -63,6 +78,8 @@ export interface EndpointRecord {
   /** The destinations that the container routes through this endpoint, apart from the default route. */
   readonly routes?: readonly string[];
   readonly ports: readonly RecordedPort[];
+  /** Set only while the endpoint is joined. */
+  readonly gateway?: GatewayRecord;
   /** Unix time in milliseconds. */
   readonly createdAt: number;
 }

@@ -150,6 +150,11 @@ export function readPortRequests(body: ConfigObject): readonly PortRequest[] {
   return readList(child(body, "Options"), PORT_MAP, asPortRequest);
 }
 
+/** Returns true if the container in Join exposes a port. Docker also counts published ports as exposed. */
+export function hasExposedPorts(body: ConfigObject): boolean {
+  return readList(child(body, "Options"), EXPOSED_PORTS, (port) => port).length > 0;
+}
+
 export function readRequestPool(body: ConfigObject): RequestPoolRequest {
   const v6 = optional(body, "V6", asFlag) ?? false;
   const family = v6 ? 6 : 4;

@@ -23,6 +23,8 @@ const service = v.object({
   pid: v.nullish(v.string()),
   ipc: text,
   links: list,
+  ports: v.optional(v.array(v.unknown())),
+  expose: v.optional(v.array(v.unknown())),
   volumes: v.optional(v.array(mount)),
   volumes_from: list,
 });

@@ -13,6 +13,7 @@ import { toClusterName } from "./names.ts";
 import { formatOverride } from "./override.ts";
 import { listSharedPlacements, type PlacementRequest, planPlacement } from "./placement.ts";
 import { type PlannedNetwork, planNetworks } from "./plan.ts";
+import { findPortLimits } from "./port-limits.ts";
 import { type ComposeProgram, findCompose } from "./program.ts";
 
 /** The agent's API for networks and projects. */
@@ -113,6 +114,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...placement.warnings,
       ...listSharedPlacements(model, project, options.here ?? [], report),
       ...findPlacementLimits(model, here),
+      ...findPortLimits(model, networks, existing, here),
       ...findFileWarnings(layout, project, override !== undefined),
     ],
     ...(here !== undefined && { here }),

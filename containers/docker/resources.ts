@@ -4,6 +4,7 @@ import { bootId } from "../../agent/host/process.ts";
 import { listDriverBridges } from "../../cnm-driver/bridge.ts";
 import { DockerDriver } from "../../cnm-driver/driver.ts";
 import { createDockerEngine, DRIVER, type Engine, type EngineNetwork, MANAGED } from "../../cnm-driver/engine.ts";
+import { findOwnGatewayNetwork, isGatewayNetworkInUse } from "../../cnm-driver/gateway/network.ts";
 import { openPluginSocket } from "../../cnm-driver/socket.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { systemClock } from "../../lib/clock.ts";
@@ -37,6 +38,7 @@ export async function dockerResources(
       ...networkResource(network, engine, driver, config.docker_plugin_socket),
       ...(keepUserNetworks && network.labels[MANAGED] === undefined && { inUse: USER_NETWORK_REASON }),
     })),
+    ...(typeof listed === "string" ? [] : gatewayResources(kernel, engine, listed)),
     ...records.map(
       ({ id, overlay }): ManagedResource => ({
         since: "eb7dac5",
@@ -51,6 +53,15 @@ export async function dockerResources(
       .filter(({ name }) => driver.store.networks().every(({ bridge }) => bridge !== name))
       .map((bridge) => bridgeResource(kernel, bridge)),
   ];
+}
+
+/** Follows the driver's networks, because a forced removal of those also detaches their containers from this one. */
+function gatewayResources(kernel: Kernel, engine: Engine, networks: readonly EngineNetwork[]): ManagedResource[] {
+  const own = findOwnGatewayNetwork(networks);
+  // If a Swarm uses the network, the network belongs to the Swarm from then on.
+  if (own === undefined || networks.some(({ driver }) => driver === "overlay")) return [];
+  const inUse = isGatewayNetworkInUse(kernel) && { inUse: "containers are still attached" };
+  return [{ since: "0.4.0", what: `Docker network ${own.name}`, ...inUse, remove: () => engine.remove(own.id) }];
 }
 
 function bridgeResource(kernel: Kernel, { name, index }: Link): ManagedResource {

@@ -6,10 +6,12 @@ import type { SlotValues } from "../../agent/http/state-slot.ts";
 import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
-import { createDockerEngine } from "../../cnm-driver/engine.ts";
+import { createDockerEngine, type Engine } from "../../cnm-driver/engine.ts";
+import { GatewayNetwork } from "../../cnm-driver/gateway/network.ts";
 import { forgetNeighbors } from "../../cnm-driver/neighbors.ts";
 import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
 import { type NetworkDelay, Reconciler } from "../../cnm-driver/reconcile.ts";
+import type { RecordedPort } from "../../cnm-driver/record.ts";
 import { Repairer } from "../../cnm-driver/repair.ts";
 import { openPluginSocket, type PluginSocket } from "../../cnm-driver/socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -32,7 +34,8 @@ const MIN_GAP_MS = 500;
 const MAX_GAP_MS = 5000;
 const BACKOFF_MS = { first: 1000, max: 10_000 };
 
-export interface DockerDependencies extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress"> {
+export interface DockerDependencies
+  extends Pick<DriverDependencies, "createClusterNetwork" | "checkStaticAddress" | "notifyStateChanged"> {
   readonly config: Config;
   readonly kernel: Kernel;
   readonly files: Files;
@@ -42,8 +45,12 @@ export interface DockerDependencies extends Pick<DriverDependencies, "createClus
   readonly clock?: Clock;
 }
 
-interface JoinGate {
-  wait?: () => Promise<void>;
+/** The parts that the driver's calls need before the service exists. */
+interface DockerParts {
+  readonly engine: Engine;
+  readonly gatewayNetwork: GatewayNetwork;
+  delayJoin?: () => Promise<void>;
+  requestPass?: () => void;
 }
 
 /**
@@ -54,6 +61,8 @@ interface JoinGate {
 export async function startDocker(dependencies: DockerDependencies): Promise<DockerService> {
   const { config, kernel, files, log, bootId, clock = systemClock } = dependencies;
   const stateDir = config.docker_dir;
+  const engine = createDockerEngine(config.docker_socket);
+  const parts: DockerParts = { engine, gatewayNetwork: new GatewayNetwork({ engine, kernel, clock, log }) };
   const driver = new DockerDriver({
     kernel,
     files,
@@ -71,15 +80,17 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     addressOrder: config.docker_address_order,
     createClusterNetwork: dependencies.createClusterNetwork,
     checkStaticAddress: dependencies.checkStaticAddress,
+    awaitGatewayNetwork: () => parts.gatewayNetwork.wait(() => parts.requestPass?.()),
+    notifyStateChanged: dependencies.notifyStateChanged,
+    listPublishedPorts: () => engine.publishedPorts(),
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
-  const gate: JoinGate = {};
   const socket = openPluginSocket(config.docker_plugin_socket, async (method, text) => {
-    if (method.endsWith("NetworkDriver.Join")) await gate.wait?.();
+    if (method.endsWith("NetworkDriver.Join")) await parts.delayJoin?.();
     return driver.answer(method, text);
   });
   log.info("Docker plugin listens", { socket: config.docker_plugin_socket });
-  return new DockerService(dependencies, clock, driver, socket, gate);
+  return new DockerService(dependencies, clock, driver, socket, parts);
 }
 
 function describePortHolder(address: string, port: number): string | undefined {
@@ -107,7 +118,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
     clock: Clock,
     driver: DockerDriver,
     socket: PluginSocket,
-    private readonly gate: JoinGate,
+    private readonly parts: DockerParts,
   ) {
     this.#driver = driver;
     this.#socket = socket;
@@ -116,7 +127,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
     const repairer = new Repairer({ kernel, files, log, driver });
     const containerMtus = new ContainerMtus(kernel, log);
     const listLinks = memoUntilChange(kernel, () => kernel.links());
-    const reconciler = new Reconciler(createDockerEngine(config.docker_socket), driver, log);
+    const reconciler = new Reconciler(parts.engine, driver, log, parts.gatewayNetwork);
     this.#reconciler = reconciler;
     const isInstalled = createDockerDetector(config.docker_socket);
     this.#loops = [
@@ -128,6 +139,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
         for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
         repairer.pass(driver.overlays.current() ?? overlays);
         if (driver.store.endpoints().length > 0) containerMtus.raise(listLinks());
+        await driver.gateways.repair();
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
@@ -141,6 +153,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
         return reconciler.conflicts;
       }),
     ];
+    parts.requestPass = () => this.#loops[1].requestUrgently();
   }
 
   overlayApplied({ cluster, node, networks }: AppliedOverlay): void {
@@ -192,17 +205,27 @@ export class DockerService implements RunningFeature, ContainerEngine {
     return this.#driver.sandboxes.attachments();
   }
 
+  /** Lists the host ports on which Docker's proxy accepts IPv6 clients for a container on an overlay. */
+  proxiedPorts(): (RecordedPort & { readonly address: string })[] {
+    return this.#driver.gateways.listCarriers().flatMap(({ endpoint: { addresses, ports } }) => {
+      const address = addresses.find((each) => !each.includes(":"))?.replace(/\/.*/, "");
+      const onIpv6 = ports.filter(({ hostIp }) => hostIp?.includes(":") ?? true);
+      return address === undefined ? [] : onIpv6.map((port) => ({ ...port, address }));
+    });
+  }
+
   /** Sets or removes the only observer. It receives only later changes, so call {@link attachments} afterwards. */
   observe(observer: AttachmentObserver | undefined): void {
     this.#driver.sandboxes.observe(observer);
   }
 
   delayJoins(wait: () => Promise<void>): void {
-    this.gate.wait = wait;
+    this.parts.delayJoin = wait;
   }
 
   async stop(): Promise<void> {
     await this.#socket.close();
+    this.#driver.gateways.stop();
     await Promise.all(this.#loops.map((loop) => loop.stop()));
   }
 }

@@ -20,11 +20,12 @@ import type { LocalOverlays } from "./overlays.ts";
  * ShapeError for an invalid label.
  */
 export function containerToTask(
-  container: ContainerInspection,
+  inspected: ContainerInspection,
   agent: LocalAgent,
   stopping: boolean,
   overlays: Pick<LocalOverlays, "find">,
 ): Task | undefined {
+  const container = omitGatewayPorts(inspected, overlays);
   const labels = container.Config.Labels ?? {};
   const state = containerState(container, stopping);
   if (state === undefined || isMesosContainer(container) || !shouldRegister(labels)) return undefined;
@@ -53,6 +54,13 @@ export function containerToTask(
     observer: "node",
   };
   return taskShape(task, "");
+}
+
+/** On project networks, Docker reports the ports of its gateway link, but clients in the cluster use the overlay. */
+function omitGatewayPorts(container: ContainerInspection, overlays: Pick<LocalOverlays, "find">): ContainerInspection {
+  const addresses = containerAddresses(container);
+  const isClosed = addresses.length > 0 && addresses.every(({ address }) => overlays.find(address)?.closed === true);
+  return isClosed ? { ...container, NetworkSettings: { ...container.NetworkSettings, Ports: {} } } : container;
 }
 
 function shouldRegister(labels: Readonly<Record<string, string>>): boolean {

@@ -9,7 +9,10 @@ import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSele
 const REG_VERDICT = 0;
 export const CMP_EQ = 0;
 export const CMP_NEQ = 1;
+const CT_STATE = 0;
 const CT_STATUS = 2;
+/** NF_CT_STATE_BIT(IP_CT_NEW) of nf_conntrack_common.h. */
+const STATE_NEW = 8;
 /** IPS_DST_NAT of nf_conntrack_common.h. */
 const STATUS_DNAT = 32;
 const FIB_ADDRTYPE = 3;
@@ -50,7 +53,8 @@ function takeStatement(state: ParserState): Write[] | undefined {
   const { words } = state;
   if (takeWords(words, "masquerade")) return [expression("masq", () => undefined)];
   if (takeWords(words, "fib daddr type local")) return [fibDestinationType(), compare(CMP_EQ, hostU32(TYPE_LOCAL))];
-  if (takeWords(words, "ct status dnat")) return compileDnatStatus();
+  if (takeWords(words, "ct status dnat")) return compileConnectionFlag(CT_STATUS, STATUS_DNAT);
+  if (takeWords(words, "ct state new")) return compileConnectionFlag(CT_STATE, STATE_NEW);
   const verdict = takeVerdict(words);
   if (verdict !== undefined) return [immediate(verdict)];
   for (const ipFamily of ["ip", "ip6"] as const) {
@@ -177,12 +181,12 @@ function fibDestinationType(): Write {
   });
 }
 
-function compileDnatStatus(): Write[] {
-  const status = expression("ct", (data) => {
-    u32(2, CT_STATUS)(data);
+function compileConnectionFlag(key: number, flag: number): Write[] {
+  const load = expression("ct", (data) => {
+    u32(2, key)(data);
     u32(1, REG_1)(data);
   });
-  return [status, bitwise(hostU32(STATUS_DNAT)), compare(CMP_NEQ, hostU32(0))];
+  return [load, bitwise(hostU32(flag)), compare(CMP_NEQ, hostU32(0))];
 }
 
 export function compare(operator: number, value: Uint8Array): Write {

@@ -6,6 +6,7 @@ const BASE_LINK = 0;
 const BASE_NETWORK = 1;
 const BASE_TRANSPORT = 2;
 const META_IIFNAME = 6;
+const META_OIFNAME = 7;
 const META_NFPROTO = 15;
 const META_L4PROTO = 16;
 const CT_PROTO_SRC = 11;
@@ -39,6 +40,7 @@ const SELECTORS: Readonly<Record<string, Selector & { readonly families: readonl
   "th dport": { families: IP_FAMILIES, bytes: 2, load: payload(BASE_TRANSPORT, 2, 2) },
   "ether saddr": { families: ["bridge"], bytes: 6, load: payload(BASE_LINK, 6, 6) },
   iifname: { families: ["ip", "ip6", "bridge"], bytes: 16, load: meta(META_IIFNAME) },
+  oifname: { families: ["ip", "ip6"], bytes: 16, load: meta(META_OIFNAME) },
   "ct original ip saddr": { families: IP, bytes: 4, load: tuple(CT_SRC_IP, "original") },
   "ct original ip daddr": { families: IP, bytes: 4, load: tuple(CT_DST_IP, "original") },
   "ct original ip6 saddr": { families: IP6, bytes: 16, load: tuple(CT_SRC_IP6, "original") },

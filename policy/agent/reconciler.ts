@@ -5,6 +5,7 @@ import type { Cluster } from "../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { snapshotPath } from "../../cluster/state-paths.ts";
 import { MAX_WAIT_MS } from "../../cluster/view-readiness.ts";
+import { dockerFeature } from "../../containers/docker/feature.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
@@ -17,6 +18,7 @@ import { BRIDGE_NETFILTER_SYSCTL } from "../../overlay/guard/agent/ports.ts";
 import { PolicyTable } from "../apply.ts";
 import type { Policy, PolicySet, Workload } from "../model.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
+import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
 import { listGuardRequests } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
@@ -70,6 +72,7 @@ export class PolicyReconciler {
   #topology: Topology | undefined;
   /** Undefined after a change of the workloads. */
   #workloads: readonly Workload[] | undefined;
+  #proxiedPorts: readonly ProxiedPort[] = [];
   #enforcement: Enforcement = { revision: "" };
 
   constructor(options: ReconcilerOptions) {
@@ -116,8 +119,9 @@ export class PolicyReconciler {
     this.request();
   }
 
-  followCluster(): void {
-    if (this.#source.current()?.cluster !== this.#cluster) this.request();
+  followState(): void {
+    const hasNewPorts = !Bun.deepEquals(this.#listProxiedPorts(), this.#proxiedPorts);
+    if (hasNewPorts || this.#source.current()?.cluster !== this.#cluster) this.request();
   }
 
   /** Leaves the table in the kernel. */
@@ -154,7 +158,8 @@ export class PolicyReconciler {
     if (topology === undefined || this.#isWaiting) return this.#reportWaiting();
     await this.#connections.adopt(topology.site, policies, this.#isInherited);
     this.#workloads ??= [...this.#lease.index.all()];
-    const input = { policies, workloads: this.#workloads, nodes: topology.nodes };
+    this.#proxiedPorts = this.#listProxiedPorts();
+    const input = { policies, workloads: this.#workloads, nodes: topology.nodes, proxiedPorts: this.#proxiedPorts };
     const { isRepair } = await this.#table.apply(topology.site, input);
     this.#isInherited = false;
     this.#requestGuards(policies);
@@ -165,6 +170,10 @@ export class PolicyReconciler {
     const hasBridgeNetfilter = context.kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) !== undefined;
     const problem = hasBridgeNetfilter ? describeUnenforced(this.#table.listUnenforced()) : NO_BRIDGE_NETFILTER;
     this.#report({ revision, ...(problem && { problem }) });
+  }
+
+  #listProxiedPorts(): readonly ProxiedPort[] {
+    return this.#options.context.find(dockerFeature)?.proxiedPorts() ?? [];
   }
 
   #requestGuards(policies: readonly Policy[]): void {

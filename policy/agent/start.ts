@@ -172,7 +172,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
 
   stateChanged(): void {
     this.workloads.refreshOverlays();
-    this.#reconciler?.followCluster();
+    this.#reconciler?.followState();
   }
 
   async stop(): Promise<void> {

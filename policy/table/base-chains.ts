@@ -57,7 +57,7 @@ import { SUBJECT, type VerdictChains } from "./verdict-chains.ts";
 // Set lookups dominate the cost per packet, so comparisons of link names rule them out where possible.
 
 /** Follows the isolation of overlays (-5). */
-const FILTER_PRIORITY = -4;
+export const FILTER_PRIORITY = -4;
 /** Follows IPVS (99), which takes the packets for its virtual IPs from the input hook to the output hook. */
 const AFTER_IPVS_PRIORITY = 115;
 /** Precedes the masquerading of virtual IPs (90), host ports (99) and networks (100). */
@@ -151,7 +151,7 @@ function buildIpvsChains(
   ];
 }
 
-function hooked(name: string, hook: Hook["hook"], priority: number, rules: readonly TableRule[]): Chain {
+export function hooked(name: string, hook: Hook["hook"], priority: number, rules: readonly TableRule[]): Chain {
   return { name, hook: { type: "filter", hook, priority }, rules };
 }
 

@@ -10,6 +10,7 @@ import { TableContents } from "./contents.ts";
 import { addressKey, linkKey } from "./keys.ts";
 import { hasOtherNetwork, type Member, resolveMember } from "./member.ts";
 import type { Chain, Entry, TableChange } from "./objects.ts";
+import { buildClosedProxyEntry, buildProxyChain, buildProxyEntry, type ProxiedPort } from "./proxied-ports.ts";
 import { BRIDGES, DNS, GUARDED, NODES, READY } from "./sets.ts";
 import type { NodeAddresses, Site } from "./site.ts";
 import { listSelectorTerms } from "./terms.ts";
@@ -24,6 +25,7 @@ export interface CompilerInput {
   readonly workloads: readonly Workload[];
   /** By node ID. */
   readonly nodes: ReadonlyMap<string, NodeAddresses>;
+  readonly proxiedPorts?: readonly ProxiedPort[];
 }
 
 interface CompiledWorkload {
@@ -55,6 +57,7 @@ export class TableCompiler {
   #broad: readonly Policy[] = [];
   /** The elements that depend only on the site and the policies. */
   #siteEntries: readonly Entry[] = [];
+  #proxyEntries: readonly Entry[] = [];
 
   constructor(site: Site) {
     this.#site = site;
@@ -72,7 +75,8 @@ export class TableCompiler {
     this.#site = site;
     const broadBefore = this.#broad;
     if (input.policies !== before.policies) this.#broad = this.#share(listBroad(input.policies));
-    if (isNewSite || this.#broad !== broadBefore) this.#updateFixedChains();
+    const hasProxyChange = hasProxiedPorts(input) !== hasProxiedPorts(before);
+    if (isNewSite || this.#broad !== broadBefore || hasProxyChange) this.#updateFixedChains();
     if (isNewSite || input.policies !== before.policies) this.#updateSiteEntries();
     const movedNodes = input.nodes === before.nodes ? new Set<string>() : this.#updateNodes(before.nodes, input.nodes);
     const hasWorkloadChanges = input.workloads !== before.workloads || movedNodes.size > 0 || isNewSite;
@@ -81,6 +85,7 @@ export class TableCompiler {
     if (hasWorkloadChanges) yield* this.#removeWorkloads(new Set(input.workloads), hasMoved);
     if (input.policies !== before.policies) yield* this.#updatePolicies(before.policies, input.policies);
     if (hasWorkloadChanges) yield* this.#addWorkloads(input);
+    if (hasProxiedPorts(input) || hasProxyChange) this.#updateProxyEntries();
     yield* this.#contents.settle();
   }
 
@@ -108,6 +113,7 @@ export class TableCompiler {
     // The denial sets keep their counts even while no workload's rules refer to them.
     const counting = Object.values(verdicts).flatMap(({ refuse, discard, audit }) => [refuse, discard, audit]);
     const chains = [...buildBaseChains(site, verdicts, broad), ...counting, ...broad.steps];
+    if (hasProxiedPorts(this.#input)) chains.push(buildProxyChain());
     this.#contents.replaceFixedChains(this.#fixedChains, chains);
     this.#fixedChains = chains;
   }
@@ -116,6 +122,22 @@ export class TableCompiler {
     const entries = [...buildSiteEntries(this.#site), ...buildGuardEntries(this.#site, this.#input.policies)];
     this.#contents.replaceEntries(this.#siteEntries, entries);
     this.#siteEntries = entries;
+  }
+
+  #updateProxyEntries(): void {
+    const { proxiedPorts = [], policies } = this.#input;
+    const local = new Map<string, CompiledWorkload>();
+    for (const [{ addresses }, compiled] of this.#workloads)
+      if (compiled.member.isLocal) for (const address of addresses) local.set(address, compiled);
+    const verdicts = buildVerdictChains(this.#site, "ingress");
+    const isGuarded = policies.some(({ mode, ingress }) => mode === "enforce" && ingress !== undefined);
+    const entries = proxiedPorts.flatMap((port) => {
+      const workload = local.get(port.address);
+      if (workload !== undefined) return buildProxyEntry(port, workload, this.#entries[6].rules, verdicts);
+      return isGuarded ? buildClosedProxyEntry(port, verdicts) : [];
+    });
+    this.#contents.replaceEntries(this.#proxyEntries, entries);
+    this.#proxyEntries = entries;
   }
 
   /** Returns the nodes whose addresses changed. */
@@ -209,6 +231,10 @@ export class TableCompiler {
     this.#contents.replaceEntries(compiled.entries, entries);
     compiled.entries = entries;
   }
+}
+
+function hasProxiedPorts({ proxiedPorts = [] }: CompilerInput): boolean {
+  return proxiedPorts.length > 0;
 }
 
 function sortByName(policies: readonly Policy[]): Policy[] {

@@ -29,7 +29,11 @@ export function portKey(port: number): string {
 
 /** Returns the key `address . protocol . port`. */
 export function serviceKey(address: Ip, protocol: PolicyProtocol, port: number): string {
-  return `${addressKey(address)}${toHexNumber(PROTOCOL_NUMBER[protocol], 1)}000000${portKey(port)}`;
+  return `${addressKey(address)}${protocolPortKey(protocol, port)}`;
+}
+
+export function protocolPortKey(protocol: PolicyProtocol, port: number): string {
+  return `${toHexNumber(PROTOCOL_NUMBER[protocol], 1)}000000${portKey(port)}`;
 }
 
 export function linkKey(name: string): string {

@@ -16,6 +16,8 @@ const MAX_PORT = 65_535;
 /** Limits the part of a chain name that identifies the policy. Old kernels limit the whole name to 255 bytes. */
 const MAX_NAME_LENGTH = 64;
 
+type PortTarget = Pick<HostPort, "address" | "protocol" | "container">;
+
 /** The only alternative of an absent list of peers or ports. */
 const ANYTHING: readonly TableRule[] = [[]];
 
@@ -52,8 +54,12 @@ export class RuleChains {
 
   /** Like {@link masqueradedIngress}, for packets that carry the host port instead of the container port. */
   masqueradedHostPort({ ingress = [] }: Policy, member: Member, port: HostPort): Chain {
-    const allowing = ingress.filter(({ ports }) => allowsHostPort(ports ? { ports } : {}, member, port));
-    return this.#compileMasqueraded(allowing.map(({ peers }) => (peers ? { peers } : {})));
+    return this.#compileMasqueraded(listPeersOfPort(ingress, member, port));
+  }
+
+  /** The ingress rules for the clients of a local proxy, whose packets also carry the host port. */
+  proxiedIngress({ ingress = [] }: Policy, member: Member, port: PortTarget): Chain {
+    return sharedChain("proxied_peers", this.#compileRules(listPeersOfPort(ingress, member, port), "ingress"));
   }
 
   #compileMasqueraded(rules: readonly Rule[]): Chain {
@@ -122,7 +128,13 @@ function keepPeers(rules: readonly Rule[], kinds: readonly Peer["kind"][]): Rule
   });
 }
 
-function allowsHostPort(rule: Rule, { workload }: Member, { address, protocol, container }: HostPort): boolean {
+/** Returns the rules that allow a port, without their ports. */
+function listPeersOfPort(rules: readonly Rule[], member: Member, port: PortTarget): Rule[] {
+  const allowing = rules.filter(({ ports }) => allowsHostPort(ports ? { ports } : {}, member, port));
+  return allowing.map(({ peers }) => (peers ? { peers } : {}));
+}
+
+function allowsHostPort(rule: Rule, { workload }: Member, { address, protocol, container }: PortTarget): boolean {
   const server = { kind: "workload", workload, ...(address !== undefined && { address }) } as const;
   return ruleMatches(rule, server, { server, protocol, port: container });
 }

@@ -1,5 +1,6 @@
-import { DockerNode, IMAGE } from "../support/cnm-driver/docker-node.ts";
+import { CLUSTER, DockerNode, IMAGE } from "../support/cnm-driver/docker-node.ts";
 import { type DockerEngine, NEWER_DOCKER, DOCKER as ON_PATH } from "../support/docker-engines.ts";
+import { retry } from "../support/wait.ts";
 import { findMissingPrerequisite } from "./docker-host.ts";
 import { type Benchmark, type Compared, summarize } from "./measurement.ts";
 import { paired } from "./paired.ts";
@@ -7,6 +8,7 @@ import { paired } from "./paired.ts";
 const CONTAINERS = 16;
 const AT_ONCE = 8;
 const POLL_MS = 1;
+const PROJECT = { name: "shop", subnet: "10.65.0.0/20", prefix: 24, closed: true, project: "shop" };
 
 /**
  * Compares dcos-net networks with Docker bridge networks, and measures how soon a restarted agent responds to Docker.
@@ -28,10 +30,15 @@ function benchmark(name: string, engine: DockerEngine): Benchmark {
         await node.until("the networks exist", async () => (await node.networks()).includes("closed"));
         await node.docker("network", "create", "plain");
         await node.docker("network", "create", "--ipv6", "--subnet", "fd99::/64", "plain6");
+        await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, PROJECT] });
+        const options = ["--driver=dcos", "--ipam-driver=null", "--opt=network=shop", "--opt=project=shop"];
+        await retry(() => node.docker("network", "create", ...options, "shop"));
         const started = await startTimes(node, runs);
         return [
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
+          await compare(node, runs, `project, exposed port, ${engine.name}`, "shop --expose 80", "plain --expose 80"),
+          await compare(node, runs, `project, published port, ${engine.name}`, "shop -p 80", "plain -p 80"),
           {
             name: `Agent startup to first response, ${engine.name}`,
             dcosNet: summarize(started),

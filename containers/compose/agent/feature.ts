@@ -46,5 +46,6 @@ export const composeFeature: Feature = {
     }),
   ],
   findings: { rules: COMPOSE_RULES, observe: (state) => ({ compose: COMPOSE_PROBLEMS.read(state) }) },
+  rollback: async (context) => (await import("./rollback.ts")).listRollbackEffects(context),
   commands: () => require("../command.ts") as typeof import("../command.ts"),
 };

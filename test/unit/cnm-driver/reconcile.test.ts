@@ -20,6 +20,8 @@ const MINUTES = 60_000;
 
 /** A fake Docker engine that records calls and can simulate an outage. */
 class ScriptedEngine implements Engine {
+  readonly createBridge = () => Promise.reject(new Error("no test needs a bridge"));
+  readonly publishedPorts = async () => new Map();
   present: readonly EngineNetwork[] = [];
   isAway = false;
   readonly created: NetworkSpec[] = [];

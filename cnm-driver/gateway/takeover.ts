@@ -1,0 +1,273 @@
+import { DOCKER_HOLD } from "../../firewall/docker-gateway.ts";
+import { addFirewall, removeFirewall } from "../../firewall/firewall.ts";
+import type { Owner } from "../../firewall/owner.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openRuntimeNetns } from "../../kernel/runtime-netns.ts";
+import { formatIp } from "../../lib/address.ts";
+import { compareText } from "../../lib/compare-text.ts";
+import { messageOf, tryOr } from "../../lib/error.ts";
+import { pollUntil } from "../../lib/poll.ts";
+import type { Services } from "../../lib/services.ts";
+import { addDockerPorts, addEndpointFirewall, buildFirewallSpec, closePorts } from "../endpoint-firewall.ts";
+import { hasPair } from "../endpoint-link.ts";
+import { listGateways } from "../endpoint-routes.ts";
+import { type DockerOverlay, resolveOverlay } from "../overlay.ts";
+import type { EndpointRecord, GatewayRecord, NetworkRecord, RecordedPort } from "../record.ts";
+import type { DockerStore } from "../store.ts";
+import {
+  findGatewayLink,
+  finishDraining,
+  isDraining,
+  listOtherDefaultRoutes,
+  setDefaultRoutes,
+  startDraining,
+} from "./link.ts";
+import { GATEWAY_NETWORK } from "./network.ts";
+
+/** Docker 20.10 configures the container after its last call, and starts the process within tens of milliseconds. */
+const POLL_MS = 2;
+const MAX_POLL_MS = 20;
+const START_TIMEOUT_MS = 60_000;
+/** Docker does not tell the driver if it then attaches a network of another driver, or which ports it has chosen. */
+const FOLLOW_UP_MS = 3000;
+const FOLLOW_UP_POLL_MS = 10;
+/** All starting containers share the block, so its owner is an endpoint that does not exist. */
+const HOLD_OWNER: Owner = { network: "gateway.docker", containerId: "0".repeat(64), ifname: "docker" };
+
+export interface TakeoverDependencies extends Pick<Services, "files" | "clock"> {
+  readonly kernel: Kernel;
+  readonly store: DockerStore;
+  readonly overlays: () => readonly DockerOverlay[];
+  readonly findEngineRoot: () => string | undefined;
+  readonly onPortsChanged: () => void;
+  /** Returns the ports that Docker reports for running containers, by endpoint ID. */
+  readonly listPublishedPorts: () => Promise<ReadonlyMap<string, readonly RecordedPort[]>>;
+}
+
+/** A joined endpoint that left the gateway to Docker. */
+export interface Member {
+  readonly network: NetworkRecord;
+  readonly endpoint: EndpointRecord;
+  readonly gateway: GatewayRecord;
+}
+
+interface Routing {
+  /** The address of the gateway link, or null if another network is the gateway. */
+  readonly link: string | null;
+  /** True while a connection still uses the link. */
+  readonly isDraining: boolean;
+}
+
+/**
+ * Moves a container's default route and host ports from Docker's gateway link to one of its endpoints, the carrier, and
+ * then disconnects the link. See docs/internals/decisions/035-ports-that-docker-reports.md.
+ */
+export class GatewayTakeover {
+  readonly #dependencies: TakeoverDependencies;
+  readonly #watches = new Map<string, { isRouted: boolean }>();
+  /** Undefined until the first pass, because the previous agent may have left the block. */
+  #isHeld: boolean | undefined;
+  /** The kernel's revision at the last repair that left nothing to do. */
+  #repairedRevision: number | undefined;
+  #isStopped = false;
+
+  constructor(dependencies: TakeoverDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  /** Lists the carrier of each container. */
+  listCarriers(): Member[] {
+    return [...this.#groupMembers().values()].flatMap(([carrier]) => carrier ?? []);
+  }
+
+  /**
+   * Handles an endpoint that has joined or left a sandbox. Throws `conflict` if another container holds one of the host
+   * ports.
+   */
+  update(sandbox: string | undefined): void {
+    if (sandbox === undefined) return;
+    this.#updateHold();
+    const members = this.#listMembers(sandbox);
+    if (members.length === 0) return;
+    this.#assign(sandbox, members.find(({ gateway }) => gateway.link !== undefined)?.gateway.link);
+    void this.#watch(sandbox);
+  }
+
+  /** Takes over if Docker has configured the container. Never throws. */
+  advance(sandbox: string | undefined): void {
+    if (sandbox !== undefined && this.#listMembers(sandbox).length > 0) tryOr(() => this.#takeOver(sandbox), undefined);
+  }
+
+  /** Follows the changes that Docker has made without a call to the driver. Throws the first error. */
+  async repair(): Promise<void> {
+    const { kernel } = this.#dependencies;
+    const sandboxes = [...this.#groupMembers().keys()];
+    const revision = sandboxes.length === 0 ? 0 : kernel.revision();
+    if (revision === this.#repairedRevision) return;
+    const results = await Promise.allSettled(
+      sandboxes.map(async (sandbox) => !this.#watches.has(sandbox) && (await this.#followUp(sandbox))),
+    );
+    this.#updateHold();
+    const failure = results.find((result) => result.status === "rejected");
+    if (failure !== undefined) throw new Error(`gateway link: ${messageOf(failure.reason)}`);
+    if (results.every((result) => result.status === "fulfilled" && result.value)) this.#repairedRevision = revision;
+  }
+
+  stop(): void {
+    this.#isStopped = true;
+  }
+
+  /** Errors are left to {@link repair}, which reports those that persist. */
+  async #watch(sandbox: string): Promise<void> {
+    const { clock } = this.#dependencies;
+    const watch = { isRouted: false };
+    this.#watches.set(sandbox, watch);
+    this.#repairedRevision = undefined;
+    const isOver = (): boolean =>
+      this.#isStopped || this.#watches.get(sandbox) !== watch || this.#listMembers(sandbox).length === 0;
+    const fixedMs = Math.min(MAX_POLL_MS, POLL_MS * this.#watches.size);
+    const isRouted = (): boolean => {
+      if (!isOver() && !watch.isRouted) this.advance(sandbox);
+      return isOver() || watch.isRouted;
+    };
+    await pollUntil(clock, START_TIMEOUT_MS, isRouted, { fixedMs });
+    const followUp = async (): Promise<boolean> => {
+      if (!isOver()) await this.#followUp(sandbox);
+      return isOver();
+    };
+    await pollUntil(clock, FOLLOW_UP_MS, followUp, FOLLOW_UP_POLL_MS).catch(() => {});
+    if (this.#watches.get(sandbox) === watch) this.#watches.delete(sandbox);
+  }
+
+  /** Returns true if nothing remains to do. */
+  async #followUp(sandbox: string): Promise<boolean> {
+    const result = this.#takeOver(sandbox);
+    if (result === undefined) return false;
+    return (result.link === null || (await this.#learnPorts(sandbox))) && !result.isDraining;
+  }
+
+  #takeOver(sandbox: string): Routing | undefined {
+    const watch = this.#watches.get(sandbox);
+    const routing = this.#route(sandbox, watch?.isRouted === false);
+    if (routing === undefined) return undefined;
+    if (watch !== undefined) watch.isRouted = true;
+    this.#assign(sandbox, routing.link);
+    this.#updateHold();
+    return routing;
+  }
+
+  /** Takes the default route from the gateway link. Returns undefined while Docker is configuring the container. */
+  #route(sandbox: string, hasNewMembers: boolean): Routing | undefined {
+    const { kernel, findEngineRoot } = this.#dependencies;
+    const members = this.#listMembers(sandbox);
+    using netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
+    if (netns === undefined) return undefined;
+    using container = kernel.within(netns);
+    const attached = new Set(container.links().flatMap(({ mac, up }) => (up ? mac : [])));
+    if (!members.every(({ endpoint }) => attached.has(endpoint.mac))) return undefined;
+    // Docker adds the link before the route, so reading them in the opposite order never misses the route's link.
+    const routes = listOtherDefaultRoutes(container);
+    const link = findGatewayLink(kernel, container);
+    const route = routes.find(({ dev }) => dev === link?.name);
+    const isReady =
+      link === undefined ? routes.length > 0 : route !== undefined || !link.isConnected || isDraining(container);
+    if (!isReady) return undefined;
+    // At other times, a missing route is the container's own decision, as in a VPN client.
+    if (hasNewMembers || route !== undefined || members[0]?.gateway.link === undefined) {
+      const gateways = members.flatMap(({ network, endpoint }) => listGateways(network, endpoint));
+      setDefaultRoutes(container, gateways);
+    }
+    if (link?.address === undefined) return { link: null, isDraining: false };
+    if (route !== undefined) startDraining(container, link.address, route);
+    const isGuarded = members.some((member) => this.#isGuarded(member));
+    const isDisconnected = !link.isConnected || finishDraining(kernel, container, link, link.address, isGuarded);
+    return { link: formatIp(link.address), isDraining: !isDisconnected };
+  }
+
+  /** Gives the host ports to the first member, unless another network is the gateway. */
+  #assign(sandbox: string, found: GatewayRecord["link"]): void {
+    const { kernel, files, store, overlays, onPortsChanged } = this.#dependencies;
+    const members = this.#listMembers(sandbox);
+    const link = this.#hasOwnGateway(sandbox) ? null : found;
+    // The previous carrier must release the ports first.
+    for (const member of members.toReversed()) {
+      const { network, endpoint } = member;
+      const { link: _link, ...rest } = member.gateway;
+      const isCarrier = member === members[0];
+      const ports = isCarrier && link !== null ? rest.ports : [];
+      const next = { ...endpoint, ports, gateway: { ...rest, ...(isCarrier && link !== undefined && { link }) } };
+      if (Bun.deepEquals(next, endpoint)) continue;
+      const spec = buildFirewallSpec(network, next, resolveOverlay(overlays(), network));
+      if (next.gateway.link && Bun.deepEquals(ports, endpoint.ports)) addDockerPorts(kernel, files, spec);
+      else {
+        if (endpoint.ports.length > 0 || member.gateway.link) closePorts(kernel, files, network.overlay, endpoint.id);
+        if (ports.length > 0) addEndpointFirewall(kernel, files, spec);
+      }
+      store.putEndpoint(next);
+      if (!Bun.deepEquals(ports, endpoint.ports)) onPortsChanged();
+    }
+  }
+
+  /** Returns false while Docker has not reported the ports that it chose. */
+  async #learnPorts(sandbox: string): Promise<boolean> {
+    const { store, listPublishedPorts } = this.#dependencies;
+    const listIncomplete = () => this.#listMembers(sandbox).filter(({ gateway }) => gateway.hasUnknownPorts === true);
+    if (listIncomplete().length === 0) return true;
+    const published = await listPublishedPorts();
+    if (this.#isStopped) return false;
+    for (const { endpoint, gateway } of listIncomplete()) {
+      const { hasUnknownPorts: _unknown, ...rest } = gateway;
+      const ports = published.get(endpoint.id) ?? [];
+      if (ports.length > 0) store.putEndpoint({ ...endpoint, gateway: { ...rest, ports } });
+    }
+    this.#assign(sandbox, this.#listMembers(sandbox)[0]?.gateway.link);
+    return listIncomplete().length === 0;
+  }
+
+  /** Blocks the gateway bridge while a container that is under policy or isolated could use it. */
+  #updateHold(): void {
+    const { kernel, files } = this.#dependencies;
+    const isHeld = [...this.#groupMembers().values()].some(
+      (members) =>
+        members.every(({ gateway }) => gateway.link === undefined) &&
+        members.some((member) => this.#isGuarded(member) && hasPair(kernel, member.endpoint.id)),
+    );
+    if (isHeld === this.#isHeld) return;
+    const elements = [{ set: "bridges", key: [GATEWAY_NETWORK], data: [] }];
+    const entry = { table: DOCKER_HOLD, owner: HOLD_OWNER, chains: [], elements, addresses: [], conflicts: [] };
+    if (isHeld) addFirewall(kernel, files, [entry]);
+    else removeFirewall(kernel, files, [DOCKER_HOLD], HOLD_OWNER);
+    this.#isHeld = isHeld;
+  }
+
+  #isGuarded({ network }: Member): boolean {
+    return this.#dependencies
+      .overlays()
+      .some(({ name, guard }) => name === network.overlay && guard?.bindAddresses === true);
+  }
+
+  /** Returns true if one of the driver's other networks is the container's gateway. */
+  #hasOwnGateway(sandbox: string): boolean {
+    const { store } = this.#dependencies;
+    return store
+      .endpoints()
+      .some((each) => each.sandbox === sandbox && !each.gateway && store.network(each.network)?.internal === false);
+  }
+
+  #listMembers(sandbox: string): Member[] {
+    return this.#groupMembers(sandbox).get(sandbox) ?? [];
+  }
+
+  /** Groups the members by sandbox. As in Docker, the network with the lowest name comes first. */
+  #groupMembers(only?: string): Map<string, Member[]> {
+    const { store } = this.#dependencies;
+    const members = store.endpoints().flatMap((endpoint) => {
+      const { gateway, sandbox } = endpoint;
+      if (gateway === undefined || sandbox === undefined || sandbox !== (only ?? sandbox)) return [];
+      const network = store.network(endpoint.network);
+      return network === undefined ? [] : { sandbox, network, endpoint, gateway };
+    });
+    members.sort((a, b) => compareText(a.network.overlay, b.network.overlay));
+    return Map.groupBy(members, ({ sandbox }) => sandbox);
+  }
+}

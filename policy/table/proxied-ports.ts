@@ -1,0 +1,94 @@
+import { parseIp, parsePrefix } from "../../lib/address.ts";
+import { listDeciding } from "../evaluate.ts";
+import type { Policy, PolicyProtocol } from "../model.ts";
+import { buildServiceRules, FILTER_PRIORITY, hooked } from "./base-chains.ts";
+import { PROTOCOLS, protocolPortKey, rangeOf, serviceKey } from "./keys.ts";
+import type { Member } from "./member.ts";
+import { type Chain, type Entry, sharedChain, type TableSet } from "./objects.ts";
+import type { RuleChains } from "./rule-chains.ts";
+import { defineSets } from "./sets.ts";
+import {
+  accept,
+  DESTINATION,
+  dispatch,
+  goto,
+  hasDirection,
+  INPUT_LINK,
+  inRange,
+  isLink,
+  isProtocol,
+  jump,
+  PROTOCOL,
+  SERVER_PORT,
+} from "./statements.ts";
+import type { VerdictChains } from "./verdict-chains.ts";
+
+// Docker's proxy serves the IPv6 clients of a container that has only IPv4. The proxy's own connection comes from the
+// node and is always allowed, so the client's connection to the proxy is judged by the container's ingress rules.
+
+/** A host port on which the proxy accepts IPv6 clients. */
+export interface ProxiedPort {
+  readonly protocol: PolicyProtocol;
+  readonly hostPort: number;
+  /** Absent or `::` for all addresses of the host. */
+  readonly hostIp?: string;
+  readonly containerPort: number;
+  /** The container's IPv4 address. */
+  readonly address: string;
+}
+
+/** The workload behind a port, and the policies that select it. */
+export interface ProxiedWorkload {
+  readonly member: Member;
+  readonly policies: readonly Policy[];
+}
+
+const PORTS: TableSet = { name: "proxied_ports", kind: "map", type: "inet_proto . inet_service" };
+const BOUND_PORTS = defineSets("proxied_bound", "map", "ADDRESS . inet_proto . inet_service")[6];
+
+export function buildProxyChain(): Chain {
+  const ports: Chain = {
+    name: "proxied",
+    rules: [
+      [isLink(INPUT_LINK, "lo"), accept],
+      ...buildServiceRules(6, (key) => [dispatch(key, BOUND_PORTS)]),
+      ...PROTOCOLS.map((protocol) => [isProtocol(protocol), dispatch([PROTOCOL, SERVER_PORT], PORTS)]),
+    ],
+  };
+  const isIpv6 = inRange(DESTINATION, rangeOf(parsePrefix("::/0")));
+  return hooked("input_ingress", "input", FILTER_PRIORITY, [[isIpv6, hasDirection("original"), goto(ports)]]);
+}
+
+/** Returns the element that refuses the clients that the workload's ingress rules do not allow. */
+export function buildProxyEntry(
+  { protocol, hostPort, hostIp = "::", containerPort, address }: ProxiedPort,
+  { member, policies }: ProxiedWorkload,
+  rules: RuleChains,
+  verdicts: VerdictChains,
+): Entry {
+  const deciding = listDeciding(policies, "ingress");
+  const target = { protocol, container: containerPort, address };
+  const allowing = deciding.map((policy) => rules.proxiedIngress(policy, member, target));
+  const otherwise =
+    deciding[0] === undefined ? accept : goto(verdicts[deciding[0].mode === "enforce" ? "refuse" : "audit"]);
+  const jumps = allowing.filter((chain) => chain.rules.length > 0).map(jump);
+  const chain = sharedChain(
+    "proxied_port",
+    [...jumps, otherwise].map((verdict) => [verdict]),
+  );
+  return { ...locate(protocol, hostPort, hostIp), chain };
+}
+
+/** Closes the port of a container that has no identity yet. */
+export function buildClosedProxyEntry(
+  { protocol, hostPort, hostIp = "::" }: ProxiedPort,
+  { discard }: VerdictChains,
+): Entry {
+  return { ...locate(protocol, hostPort, hostIp), chain: discard };
+}
+
+function locate(protocol: PolicyProtocol, port: number, hostIp: string): Entry {
+  const ip = parseIp(hostIp);
+  if (ip.value === 0n) return { set: PORTS, key: protocolPortKey(protocol, port) };
+  return { set: BOUND_PORTS, key: serviceKey(ip, protocol, port) };
+}
