@@ -1,0 +1,190 @@
+import { expect } from "chai";
+import {
+  ask,
+  ComposeHost,
+  describeComposePrograms,
+  HOST,
+  outputOf,
+  VISITOR,
+  whoService,
+} from "../support/compose-host.ts";
+import { restAtFullLevel } from "../support/level.ts";
+import { seededRandom } from "../support/random.ts";
+import { SEED } from "../support/seed.ts";
+import { retry } from "../support/wait.ts";
+
+// Runs one project on plain Docker and then prepared, and compares everything that its users can observe.
+
+restAtFullLevel();
+
+interface Service {
+  readonly networks: readonly string[];
+  readonly ports?: readonly string[];
+  readonly expose?: readonly string[];
+}
+type Services = Readonly<Record<string, Service>>;
+type Step = readonly [services: Services, command: string];
+
+const NETWORKS = { front: {}, side: {}, back: { internal: true } };
+const SERVICES: Services = {
+  web: { networks: ["front", "back"], ports: ["8080:80", "127.0.0.1:8081:80"] },
+  api: { networks: ["front"], expose: ["80", "53/udp"] },
+  db: { networks: ["back"] },
+};
+const STEPS = 6;
+const COMMANDS = ["up --detach --force-recreate", "restart --timeout 0", "stop", "start", "down"];
+const UP = "up --detach --remove-orphans";
+
+/** Returns edits of the file, each followed by `up`, and other commands. */
+function drawSteps(seed: number): Step[] {
+  const random = seededRandom(seed);
+  const pick = <T>(items: readonly T[]): T => items[Math.floor(random() * items.length)] as T;
+  let services = SERVICES;
+  return Array.from({ length: STEPS }, (_, index): Step => {
+    const name = pick(Object.keys(services));
+    const { [name]: service, ...others } = services;
+    // `front` and `back` stay in use, because a network that is added later needs another `prepare`.
+    const edits: Services[] = [
+      { ...others, [`${name}${index}`]: service as Service },
+      { ...services, [name]: { ...service, networks: pick([["front"], ["back"], ["front", "back"]]) } },
+      { ...services, [name]: { networks: ["front"], ports: [`${8090 + index}:80`] } },
+      { ...services, [`new${index}`]: { networks: [pick(["front", "back"])], expose: ["80"] } },
+    ];
+    if (random() < 0.4) return [services, pick(COMMANDS)];
+    services = pick(edits);
+    return [services, UP];
+  });
+}
+
+describeComposePrograms("a prepared project compared with plain Docker", (program, engine) => {
+  describe("on one host", () => {
+    let lab: ComposeHost;
+
+    const write = (services: Services, networks: object = NETWORKS) =>
+      lab.write({
+        services: Object.fromEntries(Object.entries(services).map(([name, each]) => [name, whoService(name, each)])),
+        networks,
+      });
+
+    /** Describes the running containers. Addresses are replaced with their roles. */
+    async function observe(): Promise<object> {
+      const inspected = JSON.parse(
+        await lab.host.must("docker ps --quiet | xargs --no-run-if-empty docker inspect | jq --slurp 'add // []'"),
+      );
+      const containers = new Map<string, { NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null> } }>(
+        inspected.map((each: { Config: { Labels: Record<string, string> } }) => [
+          each.Config.Labels["com.docker.compose.service"],
+          each,
+        ]),
+      );
+      const names = [...containers.keys()].sort();
+      const roles = new Map<string, string>([
+        [HOST[4], "host"],
+        [VISITOR[4], "visitor"],
+        [HOST[6], "host"],
+        [VISITOR[6], "visitor"],
+      ]);
+      const routes = new Map<string, string>();
+      for (const name of names) {
+        routes.set(name, await lab.inService(name, "busybox ip route"));
+        for (const [, address = ""] of routes.get(name)?.matchAll(/src (\S+)/g) ?? []) roles.set(address, name);
+        for (const [, address = ""] of routes.get(name)?.matchAll(/default via (\S+)/g) ?? [])
+          roles.set(address, "gateway");
+      }
+      const nameClient = (answer: string) =>
+        answer.replace(/ (\S+)$/, (_all, address) => ` from ${roles.get(address) ?? address}`);
+      const describeService = async (name: string) => {
+        const { Ports } = containers.get(name)?.NetworkSettings ?? { Ports: {} };
+        const hostPorts = [
+          ...new Set(Object.values(Ports).flatMap((each) => (each ?? []).map(({ HostPort }) => HostPort))),
+        ].sort();
+        const probes = [
+          ...[...names, VISITOR[4]].map((peer) => [peer, lab.inService(name, ask(peer))] as const),
+          ...hostPorts.flatMap((port) => [
+            ...[HOST[4], HOST[6]].map(
+              (to) => [`visitor to ${to}:${port}`, outputOf(lab.visitor, ask(`${to}:${port}`))] as const,
+            ),
+            ...["127.0.0.1", "[::1]", HOST[4]].map(
+              (to) => [`host to ${to}:${port}`, outputOf(lab.host, ask(`${to}:${port}`))] as const,
+            ),
+            [`itself to port ${port}`, lab.inService(name, ask(`${HOST[4]}:${port}`))] as const,
+          ]),
+        ];
+        const answers = Object.fromEntries(
+          await Promise.all(probes.map(async ([title, answer]) => [title, nameClient(await answer)])),
+        );
+        const ports = Object.entries(Ports).map(([port, bindings]) => [
+          port,
+          bindings?.map((each) => JSON.stringify(each)).sort(),
+        ]);
+        const subnets = [...(routes.get(name) ?? "").matchAll(/^(\S+) dev .* src /gm)].map(([, subnet]) => subnet);
+        const listNeighbors = (subnet: string | undefined) =>
+          names.filter((other) => routes.get(other)?.includes(`${subnet} dev`)).join();
+        return { ports: Object.fromEntries(ports), subnets: subnets.map(listNeighbors).sort(), answers };
+      };
+      return Object.fromEntries(await Promise.all(names.map(async (name) => [name, await describeService(name)])));
+    }
+
+    /** Returns an observation that the next one confirms, because servers need a moment to start. */
+    async function observeSettled(): Promise<object> {
+      let previous: object | undefined;
+      return await retry(async () => {
+        const [before, current] = [previous, await observe()];
+        previous = current;
+        expect(current).to.deep.equal(before);
+        return current;
+      });
+    }
+
+    async function compare(steps: readonly Step[], networks?: object): Promise<void> {
+      const run = async ([services, command]: Step) => {
+        await write(services, networks);
+        return await lab.compose(command).then(
+          () => "succeeds",
+          () => "fails",
+        );
+      };
+      const expected: [outcome: string, observed: object][] = [];
+      for (const step of steps) expected.push([await run(step), await observeSettled()]);
+      await lab.compose("down --remove-orphans");
+      await write(SERVICES, networks);
+      expect(await lab.manage("prepare")).not.to.include("warning");
+      for (const [index, step] of steps.entries()) {
+        const title = `seed ${SEED}, step ${index}: ${JSON.stringify(step)}`;
+        expect(await run(step), title).to.equal(expected[index]?.[0]);
+        await retry(async () => expect(await observe(), title).to.deep.equal(expected[index]?.[1]));
+      }
+    }
+
+    before(async () => {
+      lab = await ComposeHost.start(program, engine);
+    });
+    afterEach(async () => {
+      await lab.compose("down --remove-orphans");
+      await lab.manage("remove");
+    });
+    after(() => lab?.stop());
+
+    it("has the same ports, subnets, names and client addresses", async () => {
+      await compare([[SERVICES, UP]]);
+      expect(await observe()).to.nested.include({ "web.answers.db": "db from web", "api.answers.db": "failed" });
+    });
+
+    it("follows a seeded sequence of edits and commands", () => compare([[SERVICES, UP], ...drawSteps(SEED)]));
+
+    it("is warned about ports that Docker cannot report", async () => {
+      await write(SERVICES, {
+        ...NETWORKS,
+        front: { driver_opts: { "com.docker.network.bridge.host_binding_ipv4": HOST[4] } },
+      });
+      expect(await lab.manage("prepare"))
+        .to.include("do not see the ports of service web")
+        .and.include("service api");
+      await lab.compose(UP);
+      await retry(async () =>
+        expect(await outputOf(lab.visitor, ask(`${HOST[4]}:8080`))).to.equal(`web ${VISITOR[4]}`),
+      );
+      expect(await outputOf(lab.host, ask("127.0.0.1:8080"))).to.equal("failed");
+    });
+  });
+});
