@@ -236,7 +236,8 @@ export class GatewayTakeover {
     const elements = [{ set: "bridges", key: [GATEWAY_NETWORK], data: [] }];
     const entry = { table: DOCKER_HOLD, owner: HOLD_OWNER, chains: [], elements, addresses: [], conflicts: [] };
     if (isHeld) addFirewall(kernel, files, [entry]);
-    else removeFirewall(kernel, files, [DOCKER_HOLD], HOLD_OWNER);
+    else if (this.#isHeld || kernel.link(GATEWAY_NETWORK) !== undefined)
+      removeFirewall(kernel, files, [DOCKER_HOLD], HOLD_OWNER);
     this.#isHeld = isHeld;
   }
 

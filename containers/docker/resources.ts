@@ -61,7 +61,7 @@ function gatewayResources(kernel: Kernel, engine: Engine, networks: readonly Eng
   // If a Swarm uses the network, the network belongs to the Swarm from then on.
   if (own === undefined || networks.some(({ driver }) => driver === "overlay")) return [];
   const inUse = isGatewayNetworkInUse(kernel) && { inUse: "containers are still attached" };
-  return [{ since: "0.4.0", what: `Docker network ${own.name}`, ...inUse, remove: () => engine.remove(own.id) }];
+  return [{ since: "eb7dac5", what: `Docker network ${own.name}`, ...inUse, remove: () => engine.remove(own.id) }];
 }
 
 function bridgeResource(kernel: Kernel, { name, index }: Link): ManagedResource {

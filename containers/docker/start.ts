@@ -139,7 +139,6 @@ export class DockerService implements RunningFeature, ContainerEngine {
         for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
         repairer.pass(driver.overlays.current() ?? overlays);
         if (driver.store.endpoints().length > 0) containerMtus.raise(listLinks());
-        await driver.gateways.repair();
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {
@@ -149,7 +148,8 @@ export class DockerService implements RunningFeature, ContainerEngine {
           return undefined;
         }
         const overlays = driver.overlays.current();
-        if (overlays !== undefined) await reconciler.pass(overlays, clock.now());
+        if (overlays !== undefined)
+          await reconciler.pass(overlays, clock.now()).finally(() => driver.gateways.repair());
         return reconciler.conflicts;
       }),
     ];

@@ -10,7 +10,7 @@ import {
 } from "../support/compose-host.ts";
 import { atFullLevel } from "../support/level.ts";
 import { startDocker } from "../support/manual-hosts.ts";
-import { retry } from "../support/wait.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 const PROJECT = {
   services: {
@@ -36,7 +36,7 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
     const canBeLate = engine.release < 28;
     const visit = (server: string, seconds?: number) => outputOf(lab.visitor, ask(server, seconds));
     const expectVisit = (server: string, answer: string | RegExp) =>
-      retry(async () => expect(await visit(server), server).to.match(new RegExp(answer)));
+      retry(async () => expect(await visit(server, PROBE_SECONDS), server).to.match(new RegExp(answer)));
     const expectRefusal = (server: string) =>
       retry(async () => expect(await visit(server, REFUSAL_SECONDS), server).to.equal("failed"));
     const listHostPorts = async () =>
@@ -197,7 +197,7 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
           expect(await lab.host.must("docker network ls; ip link")).not.to.include("docker_gwbridge"),
         );
         const { findings } = JSON.parse((await lab.host.type("dcos-net status --json")).stdout);
-        expect(findings.filter(({ kind }: { kind: string }) => !kind.startsWith("upstream"))).to.deep.equal([]);
+        expect(findings).to.deep.equal([]);
       });
     });
 

@@ -1,8 +1,9 @@
 import { expect } from "chai";
 import { buildAddCommands, type FirewallEntry, planRemoval } from "../../firewall/commands.ts";
+import { buildDockerPortsEntry, DOCKER_HOLD } from "../../firewall/docker-gateway.ts";
 import { buildMacSpoofEntry } from "../../firewall/macspoof.ts";
 import { buildMasqueradeEntries } from "../../firewall/masquerade.ts";
-import { buildHostPortEntries } from "../../firewall/portmap-rules.ts";
+import { buildHostPortEntries, HOST_PORTS } from "../../firewall/portmap-rules.ts";
 import { encodeCommands } from "../../kernel/nft/batch.ts";
 import { type MapSpec, planTableRepair } from "../../l4lb/dataplanes/nftables-table.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
@@ -40,6 +41,13 @@ function everyEntry(): FirewallEntry[] {
   ];
 }
 
+function dockerEntries(): FirewallEntry[] {
+  const hostPorts = everyEntry().find(({ table }) => table === HOST_PORTS[4]);
+  const mappings = [{ protocol: "tcp", hostPort: 8080, containerPort: 80 }] as const;
+  const ports = buildDockerPortsEntry(OWNER, "169.254.212.2", "10.77.0.5", mappings, hostPorts);
+  return [ports, { ...ports, table: DOCKER_HOLD, elements: [{ set: "bridges", key: ["docker_gwbridge"], data: [] }] }];
+}
+
 /** Returns the virtual IP rules that use map lookups, for a table that has grown. */
 function vipCommands(): string[] {
   const growth = ([4, 6] as const).flatMap((family): MapSpec[] => [
@@ -61,7 +69,7 @@ describe("nft commands encoded directly as netlink", () => {
   afterEach(() => net.close());
 
   it("produce the same ruleset as the nft tool", () => {
-    const commands = everyEntry().flatMap((entry) => buildAddCommands(entry, undefined));
+    const commands = [...everyEntry(), ...dockerEntries()].flatMap((entry) => buildAddCommands(entry, undefined));
     expect(
       encodeCommands(commands, () => undefined),
       "none is left to libnftables",

@@ -3,7 +3,7 @@ import { type DockerEngine, describeDocker, describeDockers } from "./docker-eng
 import { atFullLevel } from "./level.ts";
 import { prepareHost, WORK_DIR } from "./manual-hosts.ts";
 import { describePeer, namedProgram } from "./peer-needs.ts";
-import { PROBE_SECONDS } from "./wait.ts";
+import { REPLY_SECONDS } from "./wait.ts";
 
 const NEWER_COMPOSE = namedProgram("NEWER_COMPOSE");
 const DIRECTORY = `${WORK_DIR}/shop`;
@@ -26,7 +26,7 @@ export function whoService(name: string, settings: object = {}, listen?: string)
 }
 
 /** Returns the command that prints the answer of a {@link whoServer}. */
-export function ask(server: string, seconds = PROBE_SECONDS): string {
+export function ask(server: string, seconds = REPLY_SECONDS): string {
   return `busybox timeout ${seconds} busybox wget -qO- http://${server}/cgi-bin/who`;
 }
 
@@ -49,6 +49,8 @@ export class ComposeHost {
     try {
       await hosts.a.must("ip address add 2001:db8:7::11/64 dev eth0 nodad; ip route add default via 192.168.7.12");
       await hosts.b.must("ip address add 2001:db8:7::12/64 dev eth0 nodad");
+      // The hosts' resolver. It rejects all names at once, so that a failing request needs no timeout.
+      await hosts.b.must("ip address add 192.0.2.53/32 dev eth0; dnsmasq --no-resolv --no-hosts --local=/#/");
       await hosts.b.machine.start(["sh", "-c", `echo starts; ${whoServer("visitor")}`]);
       await prepareHost(hosts.a);
       await hosts.a.must("dcos-net init");
@@ -96,9 +98,11 @@ export async function outputOf(host: BareHost, command: string): Promise<string>
 /** Runs a suite with Compose 1 and, at full level, with a newer Compose on each Docker. */
 export function describeComposePrograms(title: string, body: (program: string, engine: DockerEngine) => void): void {
   // Compose 1 cannot recreate a container on Docker 25 or later.
-  describeDocker(`${title} with Compose 1`, ["docker-compose", "podman"], (engine) => body("docker-compose", engine));
+  describeDocker(`${title} with Compose 1`, ["docker-compose", "podman", "dnsmasq"], (engine) =>
+    body("docker-compose", engine),
+  );
   atFullLevel(() => {
-    describeDockers(title, ["podman"], (engine) => {
+    describeDockers(title, ["podman", "dnsmasq"], (engine) => {
       describePeer("with a newer Compose", NEWER_COMPOSE, () => body(NEWER_COMPOSE.path, engine));
     });
   });

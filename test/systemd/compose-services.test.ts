@@ -6,7 +6,7 @@ import { atFullLevel } from "../support/level.ts";
 import { describePeer } from "../support/peer-needs.ts";
 import { retry } from "../support/wait.ts";
 import { AGENT_UNIT, expectHealthy, formCluster, readAgentPid, usePair } from "./cluster.ts";
-import { ComposeServices, HAS_NEWER_COMPOSE, SERVICES } from "./compose-services.ts";
+import { ComposeServices, SERVICES } from "./compose-services.ts";
 
 const HOSTS = ["the master", "the proxy's host", "the application's host"];
 
@@ -48,8 +48,8 @@ atFullLevel(() => {
         if (affected.includes(service) && RestartCount > 0)
           console.log(`      ${service}: ${RestartCount} failed starts`);
         for (const [network, { IPAddress }] of Object.entries(NetworkSettings.Networks)) {
-          // Without the endpoint options of a newer Compose, containers on an internal network are indistinguishable.
-          if (!HAS_NEWER_COMPOSE && network === "shop_back" && affected.length > 1) continue;
+          // Docker tells the driver nothing that distinguishes the containers of an internal network.
+          if (network === "shop_back" && affected.length > 1) continue;
           expect(IPAddress, `${service} on ${network}`).to.equal(
             previous?.NetworkSettings.Networks[network]?.IPAddress,
           );

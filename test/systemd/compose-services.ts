@@ -7,7 +7,7 @@ import { namedProgram } from "../support/peer-needs.ts";
 import { HANG_MS, PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 
 const NEWER_COMPOSE = namedProgram("NEWER_COMPOSE");
-export const HAS_NEWER_COMPOSE = NEWER_COMPOSE.unavailable === undefined;
+const HAS_NEWER_COMPOSE = NEWER_COMPOSE.unavailable === undefined;
 
 const PROJECT = "/root/shop";
 const IMAGE_TAR = "/root/services.tar";

@@ -148,6 +148,14 @@ describe("the Docker drivers on their socket", () => {
     expect(tableNames()).to.deep.equal([]);
   });
 
+  it("take an ephemeral host port from the end that Docker uses last", async () => {
+    await live(BEFORE_JOIN + 1);
+    const Options = { "com.docker.network.portmap": [{ Proto: 6, Port: 80, HostPort: 0 }] };
+    await plugin.call("NetworkDriver.ProgramExternalConnectivity", { ...BOTH, Options });
+    const ports = plugin.kernel.nftables.elements("ip", "dcos_host_ports", "ports") ?? [];
+    expect(ports.map(({ key }) => key.join(" "))).to.deep.equal(["tcp 60999"]);
+  });
+
   it("replace the host ports when they are programmed again, and choose free ones from a range", async () => {
     await live(BEFORE_JOIN + 1);
     const program = (ports: object[]) =>

@@ -25,6 +25,19 @@ function inspection({ labels = { "dcos.task": "web" }, ...rest }: Changes = {}):
 const taskOf = (changes?: Changes, stopping = false) => containerToTask(inspection(changes), AGENT, stopping, OVERLAYS);
 
 describe("taskOfContainer", () => {
+  it("keeps clients on the overlay if Docker reports the ports of a project network", () => {
+    const Ports = { "80/tcp": [{ HostIp: "0.0.0.0", HostPort: "8080" }] };
+    const describe = (IPAddress: string) => {
+      const task = taskOf({
+        HostConfig: { NetworkMode: "net" },
+        NetworkSettings: { Ports, Networks: { net: { IPAddress } } },
+      });
+      return [task?.mode, task?.ports.map(({ host }) => host)];
+    };
+    expect(describe("10.1.0.2")).to.deep.equal(["container", [undefined]]);
+    expect(describe("172.18.0.2")).to.deep.equal(["bridge", [8080]]);
+  });
+
   it("shares a published port that Docker does not report", () => {
     const isShared = (published: ContainerInspection["HostConfig"]) => {
       const base = inspection({ labels: { VIP_0: "/web:80" } });

@@ -1,0 +1,33 @@
+import { expect } from "chai";
+import { parseModel } from "../../../../containers/compose/model.ts";
+import { planNetworks } from "../../../../containers/compose/plan.ts";
+import { findPortLimits } from "../../../../containers/compose/port-limits.ts";
+import type { NetworkSpec } from "../../../../overlay/api/networks.ts";
+
+describe("findPortLimits", () => {
+  const model = parseModel(`
+    services:
+      web: {ports: ["80:80"], networks: {front: null, outside: null}}
+      api: {expose: [80], networks: {front: null, dcos: null}}
+      mail: {ports: ["25:25"], networks: {bound: null}}
+      job: {networks: {dcos: null}}
+    networks:
+      front: {}
+      outside: {external: true}
+      dcos: {external: true, name: dcos}
+      bound: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 192.0.2.1}}`);
+  const existing = [{ name: "dcos" }] as NetworkSpec[];
+  const { networks } = planNetworks({ model, project: "shop", existing, local: [], autoSubnet: false });
+
+  it("names the services whose gateway is the driver", () => {
+    expect(findPortLimits(model, networks, existing)).to.deep.equal([
+      "Docker and Traefik do not see the ports of service api, because network dcos belongs to no prepared project",
+      "Docker and Traefik do not see the ports of service mail, " +
+        "and IPv6 clients reach them only if the network has IPv6, because network bound sets host_binding_ipv4",
+    ]);
+  });
+
+  it("omits the services of other hosts", () => {
+    expect(findPortLimits(model, networks, existing, ["web"])).to.deep.equal([]);
+  });
+});
