@@ -28,7 +28,7 @@ import { GATEWAY_NETWORK } from "./network.ts";
 const POLL_MS = 2;
 const MAX_POLL_MS = 20;
 const START_TIMEOUT_MS = 60_000;
-/** Docker does not tell the driver if it then attaches a network of another driver, or which ports it has chosen. */
+/** Docker reports the ports that it has chosen only after the container has started. */
 const FOLLOW_UP_MS = 3000;
 const FOLLOW_UP_POLL_MS = 10;
 /** All starting containers share the block, so its owner is an endpoint that does not exist. */
@@ -131,11 +131,8 @@ export class GatewayTakeover {
       return isOver() || watch.isRouted;
     };
     await pollUntil(clock, START_TIMEOUT_MS, isRouted, { fixedMs });
-    const followUp = async (): Promise<boolean> => {
-      if (!isOver()) await this.#followUp(sandbox);
-      return isOver();
-    };
-    await pollUntil(clock, FOLLOW_UP_MS, followUp, FOLLOW_UP_POLL_MS).catch(() => {});
+    const isDone = async (): Promise<boolean> => isOver() || (await this.#followUp(sandbox));
+    await pollUntil(clock, FOLLOW_UP_MS, isDone, FOLLOW_UP_POLL_MS).catch(() => {});
     if (this.#watches.get(sandbox) === watch) this.#watches.delete(sandbox);
   }
 

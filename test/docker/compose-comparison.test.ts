@@ -11,7 +11,7 @@ import {
 import { restAtFullLevel } from "../support/level.ts";
 import { seededRandom } from "../support/random.ts";
 import { SEED } from "../support/seed.ts";
-import { retry } from "../support/wait.ts";
+import { PROBE_SECONDS, REPLY_SECONDS, retry } from "../support/wait.ts";
 
 // Runs one project on plain Docker and then prepared, and compares everything that its users can observe.
 
@@ -25,7 +25,7 @@ interface Service {
 type Services = Readonly<Record<string, Service>>;
 type Step = readonly [services: Services, command: string];
 
-const NETWORKS = { front: {}, side: {}, back: { internal: true } };
+const NETWORKS = { front: {}, back: { internal: true } };
 const SERVICES: Services = {
   web: { networks: ["front", "back"], ports: ["8080:80", "127.0.0.1:8081:80"] },
   api: { networks: ["front"], expose: ["80", "53/udp"] },
@@ -71,7 +71,10 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       const inspected = JSON.parse(
         await lab.host.must("docker ps --quiet | xargs --no-run-if-empty docker inspect | jq --slurp 'add // []'"),
       );
-      const containers = new Map<string, { NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null> } }>(
+      const containers = new Map<
+        string,
+        { NetworkSettings: { Ports: Record<string, { HostPort: string }[] | null>; Networks: object } }
+      >(
         inspected.map((each: { Config: { Labels: Record<string, string> } }) => [
           each.Config.Labels["com.docker.compose.service"],
           each,
@@ -98,8 +101,13 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
         const hostPorts = [
           ...new Set(Object.values(Ports).flatMap((each) => (each ?? []).map(({ HostPort }) => HostPort))),
         ].sort();
+        const networksOf = (each: string) =>
+          Object.keys(containers.get(each)?.NetworkSettings.Networks ?? { shop_front: {} });
+        // Docker drops some forbidden requests silently, so only those get a short timeout.
+        const secondsFor = (peer: string) =>
+          networksOf(peer).some((each) => networksOf(name).includes(each)) ? REPLY_SECONDS : PROBE_SECONDS;
         const probes = [
-          ...[...names, VISITOR[4]].map((peer) => [peer, lab.inService(name, ask(peer))] as const),
+          ...[...names, VISITOR[4]].map((peer) => [peer, lab.inService(name, ask(peer, secondsFor(peer)))] as const),
           ...hostPorts.flatMap((port) => [
             ...[HOST[4], HOST[6]].map(
               (to) => [`visitor to ${to}:${port}`, outputOf(lab.visitor, ask(`${to}:${port}`))] as const,
