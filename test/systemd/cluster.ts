@@ -10,7 +10,7 @@ import type { SystemdHost } from "../hosts/systemd-host.ts";
 import { EXTERNAL_RECORD, SystemdLan } from "../hosts/systemd-lan.ts";
 import { printsLogsOfFailures } from "../support/failure-logs.ts";
 import { imageScript } from "../support/peer-image.ts";
-import { PROBE_SECONDS } from "../support/wait.ts";
+import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
 export const AGENT_UNIT = "dcos-net-agent";
 export const RUNNING = { ActiveState: "active", UnitFileState: "enabled" } as const;
@@ -117,7 +117,8 @@ export async function expectHealthy({ lan: { hosts } }: Pair): Promise<void> {
     );
     expect(code).to.equal(0);
     expect(agent?.process.pid).to.equal(await readAgentPid(host));
-    expect(await readUnitState(host, AGENT_UNIT)).to.deep.equal(RUNNING);
+    // The agent notifies systemd after it has written a ready status.
+    await retry(async () => expect(await readUnitState(host, AGENT_UNIT)).to.deep.equal(RUNNING));
     const addresses = (await listNodes(host)).flatMap((node) => node.addresses);
     expect(addresses).to.have.members(hosts.map(({ address }) => address));
   }

@@ -157,11 +157,16 @@ export class ComposeServices {
   }
 }
 
-/** Returns the path of Compose on the host. */
-async function installProject(lan: SystemdLan, host: SystemdHost): Promise<string> {
+/** Imports the image `services`, which `lan` must have. */
+export async function importImage(lan: SystemdLan, host: SystemdHost): Promise<void> {
   const tar = `/disks/${host.name}/root${IMAGE_TAR}`;
   await lan.gateway.must(["tar", "-C", "/images/services", "-cf", tar, "."], { timeoutMs: HANG_MS });
   await host.must(`docker import ${IMAGE_TAR} services; rm ${IMAGE_TAR}`);
+}
+
+/** Returns the path of Compose on the host. */
+async function installProject(lan: SystemdLan, host: SystemdHost): Promise<string> {
+  await importImage(lan, host);
   await host.write(`${PROJECT}/compose.yaml`, readFileSync(join(import.meta.dir, "compose-services.yaml"), "utf8"));
   const compose = HAS_NEWER_COMPOSE ? await host.upload(NEWER_COMPOSE.path) : "/usr/bin/docker-compose";
   await host.must(`chmod +x ${compose}; dcos-net compose prepare --compose ${compose} ${PROJECT}`);
