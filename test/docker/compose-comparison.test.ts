@@ -97,7 +97,7 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       const nameClient = (answer: string) =>
         answer.replace(/ (\S+)$/, (_all, address) => ` from ${roles.get(address) ?? address}`);
       const describeService = async (name: string) => {
-        const { Ports } = containers.get(name)?.NetworkSettings ?? { Ports: {} };
+        const Ports = containers.get(name)?.NetworkSettings.Ports ?? {};
         const hostPorts = [
           ...new Set(Object.values(Ports).flatMap((each) => (each ?? []).map(({ HostPort }) => HostPort))),
         ].sort();

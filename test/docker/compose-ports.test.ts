@@ -8,7 +8,7 @@ import {
   VISITOR,
   whoService,
 } from "../support/compose-host.ts";
-import { atFullLevel } from "../support/level.ts";
+import { restAtFullLevel } from "../support/level.ts";
 import { startDocker } from "../support/manual-hosts.ts";
 import { PROBE_SECONDS, retry } from "../support/wait.ts";
 
@@ -27,6 +27,9 @@ const PROJECT = {
 const REFUSAL_SECONDS = 2;
 /** The shell stays, because the first process of a container ignores the signal of `timeout`. */
 const CALL_VISITOR = `sh -c '${ask(VISITOR[4], REFUSAL_SECONDS)}; exit $?'`;
+
+// At the default level, the example in docs/guides/networks/compose.md covers a reported port.
+restAtFullLevel();
 
 describeComposePrograms("the ports of a prepared project", (program, engine) => {
   describe("on one host", function () {
@@ -95,110 +98,108 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
       for (const own of ["127.0.0.1", "[::1]"]) expect(await outputOf(lab.host, ask(`${own}:8080`))).to.match(/^web /);
     });
 
-    atFullLevel(() => {
-      it("stay closed from the first moment of a container", async () => {
-        await applyPolicy({ ingress: [], egress: [] });
-        const run = `docker run --rm --network shop_front --expose 80 --label role=web busybox ${CALL_VISITOR}`;
-        for (let round = 0; round < 5; round++) expect(await outputOf(lab.host, run)).to.equal("failed");
-        if (canBeLate)
-          expect(await runWhileAgentIsLate(`${ask(VISITOR[4], REFUSAL_SECONDS)} || echo refused; >/out/go`)).to.equal(
-            "refused",
-          );
-        await lab.host.must("dcos-net policy delete web");
-        await expectPorts();
+    it("stay closed from the first moment of a container", async () => {
+      await applyPolicy({ ingress: [], egress: [] });
+      const run = `docker run --rm --network shop_front --expose 80 --label role=web busybox ${CALL_VISITOR}`;
+      for (let round = 0; round < 5; round++) expect(await outputOf(lab.host, run)).to.equal("failed");
+      if (canBeLate)
+        expect(await runWhileAgentIsLate(`${ask(VISITOR[4], REFUSAL_SECONDS)} || echo refused; >/out/go`)).to.equal(
+          "refused",
+        );
+      await lab.host.must("dcos-net policy delete web");
+      await expectPorts();
+    });
+
+    if (!canBeLate)
+      it("have their final route when the container's process starts", async () => {
+        const run = "docker run --rm --network shop_front --expose 80 busybox busybox ip route";
+        const routes = await lab.host.must(`seq 8 | xargs -P 8 -I N ${run}`);
+        expect(routes.match(/^default .* metric 100/gm)).to.have.length(8);
+        expect(routes).not.to.include("169.254.");
       });
 
-      if (!canBeLate)
-        it("have their final route when the container's process starts", async () => {
-          const run = "docker run --rm --network shop_front --expose 80 busybox busybox ip route";
-          const routes = await lab.host.must(`seq 8 | xargs -P 8 -I N ${run}`);
-          expect(routes.match(/^default .* metric 100/gm)).to.have.length(8);
-          expect(routes).not.to.include("169.254.");
-        });
-
-      if (canBeLate)
-        it("keep a connection that starts before the agent has moved the route", async () => {
-          await lab.visitor.machine.start(["sh", "-c", "echo starts; exec busybox nc -l -p 7 -e cat"]);
-          const output = await runWhileAgentIsLate(`
+    if (canBeLate)
+      it("keep a connection that starts before the agent has moved the route", async () => {
+        await lab.visitor.machine.start(["sh", "-c", "echo starts; exec busybox nc -l -p 7 -e cat"]);
+        const output = await runWhileAgentIsLate(`
           { echo early; until busybox ip route | busybox grep -q 'metric 100'; do sleep 0.1; done; echo late; } |
             nc ${VISITOR[4]} 7 | while read -r line; do echo $line; >/out/go; done`);
-          expect(output).to.equal("early\nlate");
-        });
-
-      it("do not open the network to other overlays", async () => {
-        await lab.host.must("docker run --detach --name other --network dcos --stop-signal KILL busybox httpd -f");
-        const address = (
-          await lab.host.must("docker inspect --format '{{.NetworkSettings.Networks.dcos.IPAddress}}' other")
-        ).trim();
-        await retry(() => lab.host.must(`busybox nc ${address} 80 </dev/null`));
-        expect(await lab.inService("api", `sh -c 'nc -w ${REFUSAL_SECONDS} ${address} 80 </dev/null'`)).to.equal(
-          "failed",
-        );
-        await lab.host.must("docker rm --force other");
+        expect(output).to.equal("early\nlate");
       });
 
-      it("move when a network is disconnected or connected", async () => {
-        for (const network of ["shop_front", "bridge", "dcos"]) {
-          const steps = network === "shop_front" ? ["disconnect", "connect"] : ["connect", "disconnect"];
-          for (const step of steps) {
-            await lab.host.must(`docker network ${step} ${network} ${lab.idOf("web")}`);
-            await expectVisit(`${HOST[4]}:8080`, `^web ${VISITOR[4]}$`);
-            await retry(async () => expect(await lab.inService("web", ask(VISITOR[4]))).to.equal(`visitor ${HOST[4]}`));
-          }
-          await expectTakeover("web");
-          await expectVisit(`${HOST[6]}:8080`, "^web ");
+    it("do not open the network to other overlays", async () => {
+      await lab.host.must("docker run --detach --name other --network dcos --stop-signal KILL busybox httpd -f");
+      const address = (
+        await lab.host.must("docker inspect --format '{{.NetworkSettings.Networks.dcos.IPAddress}}' other")
+      ).trim();
+      await retry(() => lab.host.must(`busybox nc ${address} 80 </dev/null`));
+      expect(await lab.inService("api", `sh -c 'nc -w ${REFUSAL_SECONDS} ${address} 80 </dev/null'`)).to.equal(
+        "failed",
+      );
+      await lab.host.must("docker rm --force other");
+    });
+
+    it("move when a network is disconnected or connected", async () => {
+      for (const network of ["shop_front", "bridge", "dcos"]) {
+        const steps = network === "shop_front" ? ["disconnect", "connect"] : ["connect", "disconnect"];
+        for (const step of steps) {
+          await lab.host.must(`docker network ${step} ${network} ${lab.idOf("web")}`);
+          await expectVisit(`${HOST[4]}:8080`, `^web ${VISITOR[4]}$`);
+          await retry(async () => expect(await lab.inService("web", ask(VISITOR[4]))).to.equal(`visitor ${HOST[4]}`));
         }
-        await lab.compose("up --detach --force-recreate");
-      });
+        await expectTakeover("web");
+        await expectVisit(`${HOST[6]}:8080`, "^web ");
+      }
+      await lab.compose("up --detach --force-recreate");
+    });
 
-      it("work while the agent is down, and return after a firewall flush", async () => {
-        await expectPorts();
-        await lab.host.must("systemctl stop dcos-net-agent");
-        await expectPorts();
-        await lab.host.must("nft delete table ip dcos_docker_ports; systemctl start dcos-net-agent");
-        await expectPorts();
-      });
+    it("work while the agent is down, and return after a firewall flush", async () => {
+      await expectPorts();
+      await lab.host.must("systemctl stop dcos-net-agent");
+      await expectPorts();
+      await lab.host.must("nft delete table ip dcos_docker_ports; systemctl start dcos-net-agent");
+      await expectPorts();
+    });
 
-      it("survive a restart of Docker, with and without live-restore", async () => {
-        const restartDocker = async () => {
-          await lab.host.must("pid=$(pidof dockerd); kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done");
-          await startDocker(lab.host.machine);
-        };
-        await lab.host.must(`docker update --restart always ${lab.idOf("web")} ${lab.idOf("api")}`);
-        await lab.host.machine.write("/etc/docker/daemon.json", '{"live-restore": true}');
-        for (let round = 0; round < 2; round++) {
-          await restartDocker();
-          await retry(expectPorts);
-          await expectTakeover("web");
-        }
-        await lab.host.must(`docker network connect shop_front ${lab.idOf("api")}`);
-        await lab.compose("restart --timeout 0");
-        await expectPorts();
-      });
+    it("survive a restart of Docker, with and without live-restore", async () => {
+      const restartDocker = async () => {
+        await lab.host.must("pid=$(pidof dockerd); kill $pid; while [ -e /proc/$pid/exe ]; do sleep 0.1; done");
+        await startDocker(lab.host.machine);
+      };
+      await lab.host.must(`docker update --restart always ${lab.idOf("web")} ${lab.idOf("api")}`);
+      await lab.host.machine.write("/etc/docker/daemon.json", '{"live-restore": true}');
+      for (let round = 0; round < 2; round++) {
+        await restartDocker();
+        await retry(expectPorts);
+        await expectTakeover("web");
+      }
+      await lab.host.must(`docker network connect shop_front ${lab.idOf("api")}`);
+      await lab.compose("restart --timeout 0");
+      await expectPorts();
+    });
 
-      it("refuse a host port that another container has", async () => {
-        const second = "docker run --rm --network shop_front --publish 8080:80 busybox busybox true";
-        const { code, stderr } = await lab.host.type(second);
-        expect(code).not.to.equal(0);
-        expect(stderr, stderr).to.include("8080/tcp is already assigned");
-        await expectPorts();
-      });
+    it("refuse a host port that another container has", async () => {
+      const second = "docker run --rm --network shop_front --publish 8080:80 busybox busybox true";
+      const { code, stderr } = await lab.host.type(second);
+      expect(code).not.to.equal(0);
+      expect(stderr, stderr).to.include("8080/tcp is already assigned");
+      await expectPorts();
+    });
 
-      it("keep a rollback from cutting them off", async () => {
-        const { stdout, stderr } = await lab.host.type("dcos-net rollback 0.3.0 --dry-run");
-        expect(stdout + stderr).to.include("docker compose stop");
-      });
+    it("keep a rollback from cutting them off", async () => {
+      const { stdout, stderr } = await lab.host.type("dcos-net rollback 0.3.0 --dry-run");
+      expect(stdout + stderr).to.include("docker compose stop");
+    });
 
-      it("leave nothing behind", async () => {
-        await lab.compose("down");
-        expect(await lab.host.must("nft list tables")).not.to.include("dcos_docker");
-        await lab.manage("remove");
-        await retry(async () =>
-          expect(await lab.host.must("docker network ls; ip link")).not.to.include("docker_gwbridge"),
-        );
-        const { findings } = JSON.parse((await lab.host.type("dcos-net status --json")).stdout);
-        expect(findings).to.deep.equal([]);
-      });
+    it("leave nothing behind", async () => {
+      await lab.compose("down");
+      expect(await lab.host.must("nft list tables")).not.to.include("dcos_docker");
+      await lab.manage("remove");
+      await retry(async () =>
+        expect(await lab.host.must("docker network ls; ip link")).not.to.include("docker_gwbridge"),
+      );
+      const { findings } = JSON.parse((await lab.host.type("dcos-net status --json")).stdout);
+      expect(findings).to.deep.equal([]);
     });
 
     /** Runs a script in a container of `web`'s role, and pauses the agent from Join until the script creates /out/go. */
