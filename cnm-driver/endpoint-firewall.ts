@@ -37,25 +37,18 @@ export function buildFirewallSpec(
   return { network, endpoint, overlayRanges, bindsAddresses };
 }
 
-/** Replaces a joined endpoint's masquerading and host ports. Throws `conflict` if another container holds a port. */
-export function addEndpointFirewall(kernel: Kernel, files: Files, spec: EndpointFirewallSpec): void {
-  const entries = buildFirewallEntries(spec);
+/**
+ * Replaces a joined endpoint's masquerading and host ports, or its entries in `tables` only. Throws `conflict` if
+ * another container holds a port.
+ */
+export function addEndpointFirewall(kernel: Kernel, files: Files, spec: EndpointFirewallSpec, tables = TABLES): void {
+  const entries = buildFirewallEntries(spec).filter(({ table }) => tables.includes(table));
   addFirewall(kernel, files, entries);
   flushUdpFlows(
     kernel,
     entries.flatMap(({ elements }) => elements),
   );
   if (entries.some(({ table }) => table === HOST_PORTS[4])) allowLoopback(kernel, spec.network.bridge);
-}
-
-/** Adds only the entry that depends on the gateway link, which is faster than replacing all entries. */
-export function addDockerPorts(kernel: Kernel, files: Files, spec: EndpointFirewallSpec): void {
-  const entries = buildFirewallEntries(spec).filter(({ table }) => table === DOCKER_PORTS);
-  addFirewall(kernel, files, entries);
-  flushUdpFlows(
-    kernel,
-    entries.flatMap(({ elements }) => elements),
-  );
 }
 
 /** Returns true if all of the endpoint's firewall entries exist. */

@@ -91,12 +91,9 @@ function toRecordedPort({ protocol, containerPort, hostIp }: PortRequest, hostPo
   return { protocol, hostPort, containerPort, ...(hostIp === undefined ? {} : { hostIp: formatIp(hostIp) }) };
 }
 
-function findFreePort(
-  kernel: Kernel,
-  { protocol, hostPort, hostPortEnd }: PortRequest,
-  used: ReadonlySet<string>,
-): number {
-  if (hostPort !== 0 && hostPort === hostPortEnd) return hostPort;
+function findFreePort(kernel: Kernel, request: PortRequest, used: ReadonlySet<string>): number {
+  const { protocol, hostPort, hostPortEnd } = request;
+  if (isFixed(request)) return hostPort;
   const [from, to] = hostPort === 0 ? readEphemeralRange(kernel) : [hostPort, hostPortEnd];
   for (let offset = 0; offset <= to - from; offset++) {
     // Docker takes ephemeral ports from the bottom, and does not know those of this driver.

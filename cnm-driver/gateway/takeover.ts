@@ -1,4 +1,4 @@
-import { DOCKER_HOLD } from "../../firewall/docker-gateway.ts";
+import { DOCKER_HOLD, DOCKER_PORTS } from "../../firewall/docker-gateway.ts";
 import { addFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import type { Owner } from "../../firewall/owner.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
@@ -8,7 +8,7 @@ import { compareText } from "../../lib/compare-text.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import type { Services } from "../../lib/services.ts";
-import { addDockerPorts, addEndpointFirewall, buildFirewallSpec, closePorts } from "../endpoint-firewall.ts";
+import { addEndpointFirewall, buildFirewallSpec, closePorts } from "../endpoint-firewall.ts";
 import { hasPair } from "../endpoint-link.ts";
 import { listGateways } from "../endpoint-routes.ts";
 import { type DockerOverlay, resolveOverlay } from "../overlay.ts";
@@ -195,7 +195,8 @@ export class GatewayTakeover {
       const next = { ...endpoint, ports, gateway: { ...rest, ...(isCarrier && link !== undefined && { link }) } };
       if (Bun.deepEquals(next, endpoint)) continue;
       const spec = buildFirewallSpec(network, next, resolveOverlay(overlays(), network));
-      if (next.gateway.link && Bun.deepEquals(ports, endpoint.ports)) addDockerPorts(kernel, files, spec);
+      if (next.gateway.link && Bun.deepEquals(ports, endpoint.ports))
+        addEndpointFirewall(kernel, files, spec, [DOCKER_PORTS]);
       else {
         if (endpoint.ports.length > 0 || member.gateway.link) closePorts(kernel, files, network.overlay, endpoint.id);
         if (ports.length > 0) addEndpointFirewall(kernel, files, spec);

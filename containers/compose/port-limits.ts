@@ -1,8 +1,7 @@
+import { HOST_BINDING } from "../../cnm-driver/network-options.ts";
 import type { NetworkSpec } from "../../overlay/api/networks.ts";
 import { type ComposeModel, listServiceNetworks } from "./model.ts";
 import type { PlannedNetwork } from "./plan.ts";
-
-const HOST_BINDING = "com.docker.network.bridge.host_binding_ipv4";
 
 /** Warns about each of this host's services whose ports Docker cannot report, because the driver is its gateway. */
 export function findPortLimits(

@@ -17,11 +17,11 @@ import {
   inRange,
   isLink,
   isProtocol,
-  jump,
   PROTOCOL,
   SERVER_PORT,
 } from "./statements.ts";
 import type { VerdictChains } from "./verdict-chains.ts";
+import { listJumps } from "./workload-entries.ts";
 
 // Docker's proxy serves the IPv6 clients of a container that has only IPv4. The proxy's own connection comes from the
 // node and is always allowed, so the client's connection to the proxy is judged by the container's ingress rules.
@@ -71,10 +71,9 @@ export function buildProxyEntry(
   const allowing = deciding.map((policy) => rules.proxiedIngress(policy, member, target));
   const otherwise =
     deciding[0] === undefined ? accept : goto(verdicts[deciding[0].mode === "enforce" ? "refuse" : "audit"]);
-  const jumps = allowing.filter((chain) => chain.rules.length > 0).map(jump);
   const chain = sharedChain(
     "proxied_port",
-    [...jumps, otherwise].map((verdict) => [verdict]),
+    [...listJumps(allowing), otherwise].map((verdict) => [verdict]),
   );
   return { ...locate(protocol, hostPort, hostIp), chain };
 }

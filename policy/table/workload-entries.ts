@@ -143,7 +143,7 @@ export class WorkloadEntries {
   }
 }
 
-function listJumps(chains: readonly Chain[]): Statement[] {
+export function listJumps(chains: readonly Chain[]): Statement[] {
   return chains.filter(({ rules }) => rules.length > 0).map(jump);
 }
 
