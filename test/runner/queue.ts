@@ -7,10 +7,14 @@ export function reservedCores({ tier }: Job): number {
   return tier.cpuBound === true ? 1 : WAITING_JOB_CORES;
 }
 
-/** Starting long jobs first keeps all cores busy until the end. A job that was never measured may be long. */
+/**
+ * Starting long jobs first keeps all cores busy until the end. A job that was never measured may be long. Exclusive
+ * jobs come last, because cores are idle while such a job waits for the running ones.
+ */
 export function longestFirst(jobs: readonly Job[], durations: Readonly<Record<string, number>>): Job[] {
   const estimate = ({ name }: Job): number => durations[name] ?? Number.MAX_SAFE_INTEGER;
-  return jobs.toSorted((a, b) => estimate(b) - estimate(a));
+  const rank = ({ tier }: Job): number => Number(tier.exclusive === true);
+  return jobs.toSorted((a, b) => rank(a) - rank(b) || estimate(b) - estimate(a));
 }
 
 /** Runs each job once, in order, starting the next whenever fewer than `cores` are reserved. After an abort it starts

@@ -31,6 +31,11 @@ describe("the test job queue", () => {
     expect(longestFirst(JOBS.slice(0, 3), { a: 1, b: 9 }).map(({ name }) => name)).to.deep.equal(["c", "b", "a"]);
   });
 
+  it("orders exclusive jobs last", () => {
+    const jobs = [makeJob("a", { exclusive: true }), makeJob("b")];
+    expect(longestFirst(jobs, { b: 1 }).map(({ name }) => name)).to.deep.equal(["b", "a"]);
+  });
+
   it("starts each job once, as cores become free", async () => {
     const { state, finish } = startQueue();
     expect(state.started).to.equal("abc");
