@@ -41,6 +41,8 @@ export const HOST_PORTS: Readonly<Record<Family, FirewallTable>> = { 4: buildTab
 function buildTable(family: "ip" | "ip6"): FirewallTable {
   const address = family === "ip" ? "ipv4_addr" : "ipv6_addr";
   const local = `${family} daddr . ${PACKET_PORT}`;
+  // The kernel never routes packets from ::1, so a translated client would wait instead of trying 127.0.0.1.
+  const fromHost = family === "ip" ? TO_HOST : `ip6 daddr != ::1 ${TO_HOST}`;
   return {
     family,
     name: "dcos_host_ports",
@@ -68,7 +70,7 @@ function buildTable(family: "ip" | "ip6"): FirewallTable {
         rules: [`${local} vmap @bound_conditions`, `${PACKET_PORT} vmap @conditions`, "goto translate"],
       },
       { name: "prerouting", hook: "type nat hook prerouting priority -100;", rules: [TO_HOST] },
-      { name: "output", hook: "type nat hook output priority -100;", rules: [TO_HOST] },
+      { name: "output", hook: "type nat hook output priority -100;", rules: [fromHost] },
       {
         name: "postrouting",
         hook: "type nat hook postrouting priority 99;",
@@ -207,8 +209,7 @@ function boundAddress({ hostIp }: PortMapping): string | undefined {
 
 /**
  * Builds the chain that masquerades traffic from the container's subnet and from the host's IPv4 loopback addresses.
- * The entire subnet is included, because replies to neighboring containers would otherwise bypass NAT. IPv6 loopback is
- * unsupported because the kernel never routes packets from ::1.
+ * The entire subnet is included, because replies to neighboring containers would otherwise bypass NAT.
  */
 function buildHairpinChain(
   { snat, masqAll }: HostPortsRequest,

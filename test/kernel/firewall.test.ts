@@ -143,6 +143,18 @@ describe("firewall on the real kernel", () => {
     expect(await both("job", "10.77.0.5", 80), "direct").to.deep.equal(["web sees 10.77.0.6", "web sees 10.77.0.6"]);
   });
 
+  it("leaves a host port on ::1 to the host's own listeners", async () => {
+    openHostPorts(net.host, net.files, ports(WEB, [mapping("tcp", 8080, 80)]));
+    const listener = net.host.enter(() =>
+      Bun.listen({ hostname: "::1", port: 8080, socket: { open: (socket) => void socket.end("host"), data() {} } }),
+    );
+    try {
+      expect(await requestTcp(net.host, "::1", 8080)).to.equal("host");
+    } finally {
+      listener.stop(true);
+    }
+  });
+
   it("supports SCTP host ports", () => {
     const server = listenSctp(net.web);
     const gateway = net.host.link("out")?.mac ?? "";
