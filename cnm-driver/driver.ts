@@ -34,7 +34,7 @@ export interface DriverDependencies extends HostPortContext, Pick<Services, "fil
   readonly checkStaticAddress?: ((overlay: string, ip: Ip) => Promise<void>) | undefined;
   /** Without this function, Docker reports no ports. */
   readonly awaitGatewayNetwork?: NetworkDependencies["awaitGatewayNetwork"];
-  readonly listPublishedPorts?: TakeoverDependencies["listPublishedPorts"];
+  readonly inquiry?: TakeoverDependencies["inquiry"];
   /** Called after the ports that Docker's proxy serves may have changed. */
   readonly notifyStateChanged?: (() => void) | undefined;
 }
@@ -57,7 +57,7 @@ export class DockerDriver {
     const history = new AddressHistory(files, stateDir, log);
     const overlays = () => this.overlays.current() ?? [];
     this.sandboxes = new Sandboxes({ kernel, clock, log, store: this.store, overlays, serviceRanges, findEngineRoot });
-    const { awaitGatewayNetwork = async () => false, listPublishedPorts = async () => new Map() } = dependencies;
+    const { awaitGatewayNetwork = async () => false, inquiry } = dependencies;
     this.gateways = new GatewayTakeover({
       kernel,
       files,
@@ -65,7 +65,7 @@ export class DockerDriver {
       store: this.store,
       overlays,
       findEngineRoot,
-      listPublishedPorts,
+      inquiry,
       onPortsChanged: () => dependencies.notifyStateChanged?.(),
     });
     this.ipam = new IpamDriver({

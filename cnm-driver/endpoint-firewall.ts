@@ -25,7 +25,7 @@ export interface EndpointFirewallSpec {
   readonly bindsAddresses?: boolean;
 }
 
-const PORT_TABLES = [HOST_PORTS[4], HOST_PORTS[6], DOCKER_PORTS];
+export const PORT_TABLES = [HOST_PORTS[4], HOST_PORTS[6], DOCKER_PORTS];
 const TABLES = [MASQUERADE[4], MASQUERADE[6], ...PORT_TABLES, ADDRESS_BINDING];
 
 export function buildFirewallSpec(

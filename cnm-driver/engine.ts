@@ -37,6 +37,24 @@ export interface IdleEndpoint {
   readonly name: string;
 }
 
+/** A running container as reported by Docker. */
+export interface EngineContainer {
+  readonly ports: readonly RecordedPort[];
+  readonly endpoints: readonly EngineEndpoint[];
+}
+
+/** A container's attachment to one network. */
+export interface EngineEndpoint {
+  readonly id: string;
+  /** The network's name. */
+  readonly network: string;
+  /** The IPv4 gateway. Empty if the network's driver provides none. */
+  readonly gateway: string;
+  readonly hasIpv6: boolean;
+  /** The value of `--gw-priority`. */
+  readonly priority: number;
+}
+
 /** A network to create. */
 export interface NetworkSpec {
   readonly name: string;
@@ -60,8 +78,7 @@ export interface Engine {
   /** Creates a network of Docker's own bridge driver. */
   createBridge(name: string, subnet: string, options: Readonly<Record<string, string>>): Promise<void>;
   remove(id: string): Promise<void>;
-  /** Returns the host ports that Docker reports for running containers, under each of their endpoint IDs. */
-  publishedPorts(): Promise<ReadonlyMap<string, readonly RecordedPort[]>>;
+  runningContainers(): Promise<readonly EngineContainer[]>;
   /** Disconnects all containers from a network. The containers keep running. */
   disconnectAll(id: string): Promise<void>;
   /**
@@ -133,18 +150,10 @@ export function createDockerEngine(socketPath: string, timeoutMs = REQUEST_TIMEO
           abortSignal,
         });
       }),
-    publishedPorts: () =>
-      callApi("list Docker containers", async (docker, abortSignal) => {
-        const containers = await docker.listContainers({ abortSignal });
-        return new Map(
-          containers.flatMap(({ Ports, NetworkSettings }) =>
-            Object.values(NetworkSettings.Networks).map(({ EndpointID }) => [
-              EndpointID,
-              (Ports ?? []).flatMap(decodePort),
-            ]),
-          ),
-        );
-      }),
+    runningContainers: () =>
+      callApi("list Docker containers", async (docker, abortSignal) =>
+        (await docker.listContainers({ abortSignal })).map(decodeContainer),
+      ),
     remove: (id) =>
       callApi(`remove Docker network ${id.slice(0, 12)}`, async (docker, abortSignal) => {
         await docker.getNetwork(id).remove({ abortSignal });
@@ -233,6 +242,19 @@ function decode(network: Docker.NetworkInspectInfo): EngineNetwork {
     idle: Object.entries(Containers ?? {})
       .filter(([key]) => key.startsWith("ep-"))
       .map(([, endpoint]) => ({ id: endpoint.EndpointID, name: endpoint.Name })),
+  };
+}
+
+function decodeContainer({ Ports, NetworkSettings }: Docker.ContainerInfo): EngineContainer {
+  return {
+    ports: (Ports ?? []).flatMap(decodePort),
+    endpoints: Object.entries(NetworkSettings.Networks).map(([network, settings]) => ({
+      id: settings.EndpointID,
+      network,
+      gateway: settings.Gateway,
+      hasIpv6: settings.GlobalIPv6Address !== "",
+      priority: Number(readMember(settings, "GwPriority") ?? 0),
+    })),
   };
 }
 

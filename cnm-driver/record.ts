@@ -57,8 +57,8 @@ export interface GatewayRecord {
   /** Set until Docker has reported the host ports that it chooses itself. */
   readonly hasUnknownPorts?: true;
   /**
-   * The address of the gateway link, or null if another network is the gateway. Only the endpoint that carries the
-   * container's ports has this field, once Docker has configured the container.
+   * The address to which Docker sends the host ports, or null if another network keeps them. Only the endpoint that
+   * carries the container's ports has this field, once Docker has configured the container.
    */
   readonly link?: string | null;
 }

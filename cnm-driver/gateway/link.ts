@@ -1,4 +1,4 @@
-import type { Kernel, Route, Rule } from "../../kernel/kernel.ts";
+import type { Kernel, Link, Route, Rule } from "../../kernel/kernel.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { equalIp, hostPrefix, type Ip, parsePrefix } from "../../lib/address.ts";
 import { tryOr } from "../../lib/error.ts";
@@ -20,10 +20,10 @@ export interface GatewayLink {
   readonly isConnected: boolean;
 }
 
-export function findGatewayLink(host: Kernel, container: Kernel): GatewayLink | undefined {
+export function findGatewayLink(host: Kernel, container: Kernel, links: readonly Link[]): GatewayLink | undefined {
   const bridge = host.link(GATEWAY_NETWORK);
   if (bridge === undefined) return undefined;
-  for (const { kind, peer, index, name } of container.links()) {
+  for (const { kind, peer, index, name } of links) {
     const hostEnd = kind === "veth" && peer !== undefined ? host.linkAt(peer) : undefined;
     if (hostEnd?.master !== bridge.index || hostEnd.peer !== index) continue;
     const address = container.addresses(name).find((each) => each.address.ip.family === 4)?.address.ip;
@@ -79,10 +79,9 @@ export function finishDraining(
   const open = [...tcp, ...sockets.established()].filter(({ local }) => equalIp(local.ip, address));
   if (open.length > 0 && !aborts) return false;
   host.apply([{ do: "link.set", dev: link.hostName, set: { up: false } }]);
-  container.apply([
-    { do: "link.set", dev: link.name, set: { up: false } },
-    { do: "rule.delete", rule: buildDrainRule(address) },
-  ]);
+  container.apply([{ do: "link.set", dev: link.name, set: { up: false } }]);
+  // The rule is missing if the link has never had the default route.
+  container.attempt([{ do: "rule.delete", rule: buildDrainRule(address) }]);
   // On a kernel that cannot abort sockets, the connections time out.
   for (const { protocol, peer } of open) tryOr(() => sockets.destroy(sockets.connected(protocol, [peer])), 0);
   return true;

@@ -3,26 +3,19 @@ import { addFirewall, removeFirewall } from "../../firewall/firewall.ts";
 import type { Owner } from "../../firewall/owner.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
 import { openRuntimeNetns } from "../../kernel/runtime-netns.ts";
-import { formatIp } from "../../lib/address.ts";
 import { compareText } from "../../lib/compare-text.ts";
 import { messageOf, tryOr } from "../../lib/error.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import type { Services } from "../../lib/services.ts";
-import { addEndpointFirewall, buildFirewallSpec, closePorts } from "../endpoint-firewall.ts";
+import { addEndpointFirewall, buildFirewallSpec, closePorts, PORT_TABLES } from "../endpoint-firewall.ts";
 import { hasPair } from "../endpoint-link.ts";
 import { listGateways } from "../endpoint-routes.ts";
 import { type DockerOverlay, resolveOverlay } from "../overlay.ts";
-import type { EndpointRecord, GatewayRecord, NetworkRecord, RecordedPort } from "../record.ts";
+import type { EndpointRecord, GatewayRecord, NetworkRecord } from "../record.ts";
 import type { DockerStore } from "../store.ts";
-import {
-  findGatewayLink,
-  finishDraining,
-  isDraining,
-  listOtherDefaultRoutes,
-  setDefaultRoutes,
-  startDraining,
-} from "./link.ts";
+import type { DockerInquiry } from "./inquiry.ts";
 import { GATEWAY_NETWORK } from "./network.ts";
+import { type Routing, takeDefaultRoute } from "./routing.ts";
 
 /** Docker 20.10 configures the container after its last call, and starts the process within tens of milliseconds. */
 const POLL_MS = 2;
@@ -40,8 +33,7 @@ export interface TakeoverDependencies extends Pick<Services, "files" | "clock"> 
   readonly overlays: () => readonly DockerOverlay[];
   readonly findEngineRoot: () => string | undefined;
   readonly onPortsChanged: () => void;
-  /** Returns the ports that Docker reports for running containers, by endpoint ID. */
-  readonly listPublishedPorts: () => Promise<ReadonlyMap<string, readonly RecordedPort[]>>;
+  readonly inquiry: DockerInquiry | undefined;
 }
 
 /** A joined endpoint that left the gateway to Docker. */
@@ -49,13 +41,6 @@ export interface Member {
   readonly network: NetworkRecord;
   readonly endpoint: EndpointRecord;
   readonly gateway: GatewayRecord;
-}
-
-interface Routing {
-  /** The address of the gateway link, or null if another network is the gateway. */
-  readonly link: string | null;
-  /** True while a connection still uses the link. */
-  readonly isDraining: boolean;
 }
 
 /**
@@ -95,7 +80,7 @@ export class GatewayTakeover {
 
   /** Takes over if Docker has configured the container. Never throws. */
   advance(sandbox: string | undefined): void {
-    if (sandbox !== undefined && this.#listMembers(sandbox).length > 0) tryOr(() => this.#takeOver(sandbox), undefined);
+    if (sandbox !== undefined) tryOr(() => this.#takeOver(sandbox), undefined);
   }
 
   /** Follows the changes that Docker has made without a call to the driver. Throws the first error. */
@@ -138,47 +123,39 @@ export class GatewayTakeover {
 
   /** Returns true if nothing remains to do. */
   async #followUp(sandbox: string): Promise<boolean> {
-    const result = this.#takeOver(sandbox);
+    let result = this.#takeOver(sandbox);
+    if (result?.rival !== undefined) {
+      const own = this.#listMembers(sandbox).map(({ endpoint }) => endpoint);
+      const outranks = await this.#dependencies.inquiry?.outranks(own, result.rival);
+      result = outranks === undefined || this.#isStopped ? undefined : this.#takeOver(sandbox, outranks);
+    }
     if (result === undefined) return false;
     return (result.link === null || (await this.#learnPorts(sandbox))) && !result.isDraining;
   }
 
-  #takeOver(sandbox: string): Routing | undefined {
+  #takeOver(sandbox: string, outranks?: boolean): Routing | undefined {
     const watch = this.#watches.get(sandbox);
-    const routing = this.#route(sandbox, watch?.isRouted === false);
+    const routing = this.#route(sandbox, watch?.isRouted === false, outranks);
     if (routing === undefined) return undefined;
     if (watch !== undefined) watch.isRouted = true;
-    this.#assign(sandbox, routing.link);
+    if (routing.link !== undefined) this.#assign(sandbox, routing.link);
     this.#updateHold();
     return routing;
   }
 
-  /** Takes the default route from the gateway link. Returns undefined while Docker is configuring the container. */
-  #route(sandbox: string, hasNewMembers: boolean): Routing | undefined {
+  #route(sandbox: string, hasNewMembers: boolean, outranks: boolean | undefined): Routing | undefined {
     const { kernel, findEngineRoot } = this.#dependencies;
     const members = this.#listMembers(sandbox);
-    using netns = openRuntimeNetns(kernel, sandbox, findEngineRoot);
+    using netns = members.length === 0 ? undefined : openRuntimeNetns(kernel, sandbox, findEngineRoot);
     if (netns === undefined) return undefined;
     using container = kernel.within(netns);
-    const attached = new Set(container.links().flatMap(({ mac, up }) => (up ? mac : [])));
-    if (!members.every(({ endpoint }) => attached.has(endpoint.mac))) return undefined;
-    // Docker adds the link before the route, so reading them in the opposite order never misses the route's link.
-    const routes = listOtherDefaultRoutes(container);
-    const link = findGatewayLink(kernel, container);
-    const route = routes.find(({ dev }) => dev === link?.name);
-    const isReady =
-      link === undefined ? routes.length > 0 : route !== undefined || !link.isConnected || isDraining(container);
-    if (!isReady) return undefined;
-    // At other times, a missing route is the container's own decision, as in a VPN client.
-    if (hasNewMembers || route !== undefined || members[0]?.gateway.link === undefined) {
-      const gateways = members.flatMap(({ network, endpoint }) => listGateways(network, endpoint));
-      setDefaultRoutes(container, gateways);
-    }
-    if (link?.address === undefined) return { link: null, isDraining: false };
-    if (route !== undefined) startDraining(container, link.address, route);
-    const isGuarded = members.some((member) => this.#isGuarded(member));
-    const isDisconnected = !link.isConnected || finishDraining(kernel, container, link, link.address, isGuarded);
-    return { link: formatIp(link.address), isDraining: !isDisconnected };
+    return takeDefaultRoute(kernel, container, {
+      macs: members.map(({ endpoint }) => endpoint.mac),
+      gateways: members.flatMap(({ network, endpoint }) => listGateways(network, endpoint)),
+      needsRoutes: hasNewMembers || members[0]?.gateway.link === undefined,
+      aborts: members.some((member) => this.#isGuarded(member)),
+      outranks: this.#hasOwnGateway(sandbox) ? false : outranks,
+    });
   }
 
   /** Gives the host ports to the first member, unless another network is the gateway. */
@@ -199,7 +176,7 @@ export class GatewayTakeover {
         addEndpointFirewall(kernel, files, spec, [DOCKER_PORTS]);
       else {
         if (endpoint.ports.length > 0 || member.gateway.link) closePorts(kernel, files, network.overlay, endpoint.id);
-        if (ports.length > 0) addEndpointFirewall(kernel, files, spec);
+        if (ports.length > 0) addEndpointFirewall(kernel, files, spec, PORT_TABLES);
       }
       store.putEndpoint(next);
       if (!Bun.deepEquals(ports, endpoint.ports)) onPortsChanged();
@@ -208,18 +185,19 @@ export class GatewayTakeover {
 
   /** Returns false while Docker has not reported the ports that it chose. */
   async #learnPorts(sandbox: string): Promise<boolean> {
-    const { store, listPublishedPorts } = this.#dependencies;
+    const { store, inquiry } = this.#dependencies;
     const listIncomplete = () => this.#listMembers(sandbox).filter(({ gateway }) => gateway.hasUnknownPorts === true);
-    if (listIncomplete().length === 0) return true;
-    const published = await listPublishedPorts();
-    if (this.#isStopped) return false;
+    const [first] = listIncomplete();
+    if (first === undefined) return true;
+    const ports = await inquiry?.findPorts(first.endpoint);
+    if (ports === undefined || this.#isStopped) return false;
     for (const { endpoint, gateway } of listIncomplete()) {
       const { hasUnknownPorts: _unknown, ...rest } = gateway;
-      const ports = published.get(endpoint.id) ?? [];
-      if (ports.length > 0) store.putEndpoint({ ...endpoint, gateway: { ...rest, ports } });
+      // Docker binds no ports on a macvlan network.
+      store.putEndpoint({ ...endpoint, gateway: ports.length > 0 ? { ...rest, ports } : rest });
     }
     this.#assign(sandbox, this.#listMembers(sandbox)[0]?.gateway.link);
-    return listIncomplete().length === 0;
+    return true;
   }
 
   /** Blocks the gateway bridge while a container that is under policy or isolated could use it. */

@@ -6,10 +6,12 @@ import { EXIT } from "../../agent/cli/app.ts";
 import { repeatable } from "../../agent/cli/checked.ts";
 import { show } from "../../agent/cli/output.ts";
 import type { App, Examples } from "../../agent/feature.ts";
+import { createDockerEngine } from "../../cnm-driver/engine.ts";
 import { NetError } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/shell.ts";
 import type { NetworkEntry, NetworkResult } from "../../overlay/api/networks.ts";
 import { PROJECTS_PATH, type ProjectsReport } from "./api.ts";
+import type { LocalEngine } from "./port-limits.ts";
 import {
   type ClusterNetworks,
   type ProjectOptions,
@@ -63,7 +65,7 @@ export function addCommands(program: Command, app: App): void {
     .action(async (directory: string | undefined, options: ComposeOptions) => {
       const { here, anywhere = false, local = [], autoSubnet = false } = options;
       const project = { ...toProjectOptions(app, directory, options), here, anywhere, local, autoSubnet };
-      const result = await prepareProject(project, connect(app, options));
+      const result = await prepareProject({ ...project, engine: await inspectEngine(app) }, connect(app, options));
       print(app, options, { ...result, warnings: [...result.warnings, ...checkShortNames(app)] });
     });
   withApi(compose.command("status"))
@@ -102,6 +104,16 @@ async function showStatus(app: App, directory: string | undefined, options: Comp
   }
   show(app.out, json, status, formatComposeStatus);
   if (status.projects.some(({ filesDiffer }) => filesDiffer)) app.exitCode = EXIT.bad;
+}
+
+/** Only warnings depend on the result, and a project can be prepared while Docker is down. */
+async function inspectEngine(app: App): Promise<LocalEngine | undefined> {
+  const engine = createDockerEngine(app.inspectSettings().config.docker_socket);
+  try {
+    return { apiVersion: await engine.apiVersion(), networks: await engine.networks(() => false) };
+  } catch {
+    return undefined;
+  }
 }
 
 /** A host that was upgraded from 0.1.0 has short names off without an entry in its configuration file. */

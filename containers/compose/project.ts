@@ -13,7 +13,7 @@ import { toClusterName } from "./names.ts";
 import { formatOverride } from "./override.ts";
 import { listSharedPlacements, type PlacementRequest, planPlacement } from "./placement.ts";
 import { type PlannedNetwork, planNetworks } from "./plan.ts";
-import { findPortLimits } from "./port-limits.ts";
+import { findPortLimits, type LocalEngine } from "./port-limits.ts";
 import { type ComposeProgram, findCompose } from "./program.ts";
 
 /** The agent's API for networks and projects. */
@@ -49,6 +49,7 @@ export interface ProjectResult {
 export interface PrepareOptions extends ProjectOptions, PlacementRequest {
   readonly local: readonly string[];
   readonly autoSubnet: boolean;
+  readonly engine: LocalEngine | undefined;
 }
 
 /** Writes the override file and creates the cluster networks. A failure leaves the project's files unchanged. */
@@ -114,7 +115,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
       ...placement.warnings,
       ...listSharedPlacements(model, project, options.here ?? [], report),
       ...findPlacementLimits(model, here),
-      ...findPortLimits(model, networks, existing, here),
+      ...findPortLimits({ model, planned: networks, existing, engine: options.engine, here }),
       ...findFileWarnings(layout, project, override !== undefined),
     ],
     ...(here !== undefined && { here }),

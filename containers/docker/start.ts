@@ -7,6 +7,7 @@ import type { AppliedOverlay } from "../../cluster/networks/applied.ts";
 import type { Attachment, AttachmentObserver } from "../../cnm-driver/attachment.ts";
 import { DockerDriver, type DriverDependencies } from "../../cnm-driver/driver.ts";
 import { createDockerEngine, type Engine } from "../../cnm-driver/engine.ts";
+import { DockerInquiry } from "../../cnm-driver/gateway/inquiry.ts";
 import { GatewayNetwork } from "../../cnm-driver/gateway/network.ts";
 import { forgetNeighbors } from "../../cnm-driver/neighbors.ts";
 import type { DockerOverlay } from "../../cnm-driver/overlay.ts";
@@ -82,7 +83,7 @@ export async function startDocker(dependencies: DockerDependencies): Promise<Doc
     checkStaticAddress: dependencies.checkStaticAddress,
     awaitGatewayNetwork: () => parts.gatewayNetwork.wait(() => parts.requestPass?.()),
     notifyStateChanged: dependencies.notifyStateChanged,
-    listPublishedPorts: () => engine.publishedPorts(),
+    inquiry: new DockerInquiry(engine, clock),
   });
   files.makeDirectory(config.docker_plugin_socket.replace(/\/[^/]*$/, "") || "/");
   const socket = openPluginSocket(config.docker_plugin_socket, async (method, text) => {

@@ -31,6 +31,13 @@ const SERVICES: Services = {
   api: { networks: ["front"], expose: ["80", "53/udp"] },
   db: { networks: ["back"] },
 };
+/** The settings of a network that another driver provides, beside `front`. Docker orders networks by name. */
+const OUTSIDE_NETWORKS = {
+  "a bridge that precedes it": ["a_outside", ""],
+  "a bridge that follows it": ["z_outside", ""],
+  "a dual-stack bridge": ["z_outside", "--ipv6 --subnet fd00:45::/64"],
+} as const;
+const OWN_ADDRESS = /(src|inet6|default via) ([\d.]+\.\d+|fd[\da-f:]+)/g;
 const STEPS = 6;
 const COMMANDS = ["up --detach --force-recreate", "restart --timeout 0", "stop", "start", "down"];
 const UP = "up --detach --remove-orphans";
@@ -66,6 +73,25 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
         networks,
       });
 
+    /** Returns the role of each address, and the IPv4 routes of each service. */
+    async function readAddresses(names: readonly string[]) {
+      const roles = new Map<string, string>([
+        [HOST[4], "host"],
+        [VISITOR[4], "visitor"],
+        [HOST[6], "host"],
+        // Before release 27, Docker's proxy hides IPv6 clients even from a container with IPv6. The driver does not.
+        [VISITOR[6], engine.release < 27 ? "gateway" : "visitor"],
+      ]);
+      const routes = new Map<string, string>();
+      for (const name of names) {
+        routes.set(name, await lab.inService(name, "busybox ip route"));
+        const ipv6 = await lab.inService(name, "sh -c 'busybox ip -6 address; busybox ip -6 route'");
+        for (const [, kind, address = ""] of `${routes.get(name)}\n${ipv6}`.matchAll(OWN_ADDRESS))
+          roles.set(address.includes(":") ? `[${address}]` : address, kind === "default via" ? "gateway" : name);
+      }
+      return { roles, routes };
+    }
+
     /** Describes the running containers. Addresses are replaced with their roles. */
     async function observe(): Promise<object> {
       const inspected = JSON.parse(
@@ -81,19 +107,7 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
         ]),
       );
       const names = [...containers.keys()].sort();
-      const roles = new Map<string, string>([
-        [HOST[4], "host"],
-        [VISITOR[4], "visitor"],
-        [HOST[6], "host"],
-        [VISITOR[6], "visitor"],
-      ]);
-      const routes = new Map<string, string>();
-      for (const name of names) {
-        routes.set(name, await lab.inService(name, "busybox ip route"));
-        for (const [, address = ""] of routes.get(name)?.matchAll(/src (\S+)/g) ?? []) roles.set(address, name);
-        for (const [, address = ""] of routes.get(name)?.matchAll(/default via (\S+)/g) ?? [])
-          roles.set(address, "gateway");
-      }
+      const { roles, routes } = await readAddresses(names);
       const nameClient = (answer: string) =>
         answer.replace(/ (\S+)$/, (_all, address) => ` from ${roles.get(address) ?? address}`);
       const describeService = async (name: string) => {
@@ -128,7 +142,13 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
         const subnets = [...(routes.get(name) ?? "").matchAll(/^(\S+) dev .* src /gm)].map(([, subnet]) => subnet);
         const listNeighbors = (subnet: string | undefined) =>
           names.filter((other) => routes.get(other)?.includes(`${subnet} dev`)).join();
-        return { ports: Object.fromEntries(ports), subnets: subnets.map(listNeighbors).sort(), answers };
+        const source = /src (\S+)/.exec(await lab.inService(name, `busybox ip route get ${VISITOR[4]}`))?.[1];
+        const gateway = Object.entries(containers.get(name)?.NetworkSettings.Networks ?? {}).find(
+          ([, { IPAddress }]) => IPAddress === source,
+        )?.[0];
+        // Docker 20.10 adds a default route even to an internal network.
+        const exit = answers[VISITOR[4]] === "failed" ? undefined : gateway;
+        return { ports: Object.fromEntries(ports), subnets: subnets.map(listNeighbors).sort(), exit, answers };
       };
       return Object.fromEntries(await Promise.all(names.map(async (name) => [name, await describeService(name)])));
     }
@@ -144,7 +164,8 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       });
     }
 
-    async function compare(steps: readonly Step[], networks?: object): Promise<void> {
+    /** `warnings` matches the only lines that `prepare` may print as warnings. */
+    async function compare(steps: readonly Step[], networks?: object, warnings = /^$/, flags = ""): Promise<void> {
       const run = async ([services, command]: Step) => {
         await write(services, networks);
         return await lab.compose(command).then(
@@ -155,8 +176,9 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       const expected: [outcome: string, observed: object][] = [];
       for (const step of steps) expected.push([await run(step), await observeSettled()]);
       await lab.compose("down --remove-orphans");
-      await write(SERVICES, networks);
-      expect(await lab.manage("prepare")).not.to.include("warning");
+      await write(steps[0]?.[0] ?? SERVICES, networks);
+      for (const line of (await lab.manage(`prepare ${flags}`)).match(/^warning.*/gm) ?? [])
+        expect(line).to.match(warnings);
       for (const [index, step] of steps.entries()) {
         const title = `seed ${SEED}, step ${index}: ${JSON.stringify(step)}`;
         expect(await run(step), title).to.equal(expected[index]?.[0]);
@@ -164,8 +186,30 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
       }
     }
 
+    /** Creates a network of another driver, and returns a project whose service is also on that network. */
+    async function createOutside(name: string, options: string): Promise<[Services, object]> {
+      await lab.host.must(`docker network rm a_outside z_outside; docker network create ${options} ${name}`);
+      return [{ web: { networks: ["front", name], ports: ["8080:80"] } }, { front: {}, [name]: { external: true } }];
+    }
+
+    async function compareBeside(name: string, options: string): Promise<void> {
+      const [services, networks] = await createOutside(name, options);
+      await compare([[services, UP]], networks, new RegExp(`external network ${name} does not span hosts`));
+    }
+
+    async function expectWarningBeside(options: string): Promise<void> {
+      await write(...(await createOutside("z_outside", options)));
+      expect(await lab.manage("prepare")).to.match(/do not see the ports of service web.*network z_outside/);
+      await lab.compose(UP);
+      await retry(async () => {
+        expect(await outputOf(lab.visitor, ask(`${HOST[4]}:8080`, PROBE_SECONDS))).to.equal(`web ${VISITOR[4]}`);
+        expect(await lab.inService("web", ask(VISITOR[4], PROBE_SECONDS))).to.equal(`visitor ${HOST[4]}`);
+      });
+    }
+
     before(async () => {
       lab = await ComposeHost.start(program, engine);
+      await lab.host.must("ip link add lan0 up type veth peer name lan1; ip link set lan1 up");
     });
     afterEach(async () => {
       await lab.compose("down --remove-orphans");
@@ -179,6 +223,23 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
     });
 
     it("follows a seeded sequence of edits and commands", () => compare([[SERVICES, UP], ...drawSteps(SEED)]));
+
+    it("has them also on a network with IPv6", () =>
+      compare(
+        [[SERVICES, UP]],
+        { ...NETWORKS, front: { enable_ipv6: true, ipam: { config: [{ subnet: "fd00:46::/64" }] } } },
+        /^$/,
+        "--auto-subnet",
+      ));
+
+    for (const [title, [name, options]] of Object.entries(OUTSIDE_NETWORKS))
+      it(`has the same default route and ports beside ${title}`, () => compareBeside(name, options));
+
+    it("has the same default route and ports beside an internal bridge, or is warned", () =>
+      engine.release >= 25 ? compareBeside("a_outside", "--internal") : expectWarningBeside("--internal"));
+
+    it("keeps its ports beside a macvlan network, and is warned that Docker cannot report them", () =>
+      expectWarningBeside("--driver macvlan --opt parent=lan0"));
 
     it("is warned about ports that Docker cannot report", async () => {
       await write(SERVICES, {

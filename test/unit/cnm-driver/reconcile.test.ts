@@ -21,7 +21,7 @@ const MINUTES = 60_000;
 /** A fake Docker engine that records calls and can simulate an outage. */
 class ScriptedEngine implements Engine {
   readonly createBridge = () => Promise.reject(new Error("no test needs a bridge"));
-  readonly publishedPorts = async () => new Map();
+  readonly runningContainers = async () => [];
   present: readonly EngineNetwork[] = [];
   isAway = false;
   readonly created: NetworkSpec[] = [];

@@ -18,16 +18,32 @@ describe("findPortLimits", () => {
       bound: {driver_opts: {com.docker.network.bridge.host_binding_ipv4: 192.0.2.1}}`);
   const existing = [{ name: "dcos" }] as NetworkSpec[];
   const { networks } = planNetworks({ model, project: "shop", existing, local: [], autoSubnet: false });
+  const input = { model, planned: networks, existing, engine: undefined };
 
   it("names the services whose gateway is the driver", () => {
-    expect(findPortLimits(model, networks, existing)).to.deep.equal([
+    expect(findPortLimits(input)).to.deep.equal([
       "Docker and Traefik do not see the ports of service api, because network dcos belongs to no prepared project",
       "Docker and Traefik do not see the ports of service mail, " +
         "and IPv6 clients reach them only if the network has IPv6, because network bound sets host_binding_ipv4",
     ]);
   });
 
+  it("names the services whose gateway publishes no ports", () => {
+    const listCauses = (apiVersion: string, driver: string, internal: boolean) =>
+      findPortLimits({
+        ...input,
+        here: ["web"],
+        engine: { apiVersion, networks: [{ name: "outside", driver, internal }] },
+      }).map((warning) => warning.replace(/.*service web, and IPv6 clients do not reach them, because /, ""));
+    expect(listCauses("1.51", "macvlan", false)).to.deep.equal(["network outside uses the macvlan driver"]);
+    expect(listCauses("1.41", "bridge", true)).to.deep.equal([
+      "network outside is an internal bridge, and Docker is older than release 25",
+    ]);
+    expect(listCauses("1.44", "bridge", true)).to.deep.equal([]);
+    expect(listCauses("1.41", "bridge", false)).to.deep.equal([]);
+  });
+
   it("omits the services of other hosts", () => {
-    expect(findPortLimits(model, networks, existing, ["web"])).to.deep.equal([]);
+    expect(findPortLimits({ ...input, here: ["web"] })).to.deep.equal([]);
   });
 });
