@@ -115,7 +115,7 @@ function overrideService(
  * Returns the entry of a service that runs on another host. Without replicas, `up` and `depends_on` skip the service.
  * The runtime also stops `run` and `--scale`. The image keeps the entry valid if the service is deleted or renamed.
  */
-function disableService(name: string, { services }: ComposeModel, { isLegacy }: Dialect): object {
+function disableService(name: string, { services, networks }: ComposeModel, { isLegacy }: Dialect): object {
   const { image, build, volumes, scale } = services[name] ?? {};
   const common = { deploy: { replicas: 0 }, runtime: ELSEWHERE };
   // Compose 1 pulls or builds the image even if the service has no replicas, and rejects `scale` beside `replicas`.
@@ -123,13 +123,15 @@ function disableService(name: string, { services }: ComposeModel, { isLegacy }: 
     return { ...(scale === undefined ? common : { scale: 0, runtime: ELSEWHERE }), ...(image && { image }) };
   // `up --pull always` overrides the pull policy, so the image must exist in a registry.
   const pullable = [services[name], ...Object.values(services)].find((each) => each?.image && each.build === undefined);
+  const external = listServiceNetworks(services[name] ?? {}).filter((key) => networks[key]?.external === true);
   return {
     ...common,
     scale: 0,
     image: pullable?.image ?? ELSEWHERE,
     pull_policy: "never",
     ...(build !== undefined && { build: reset() }),
-    // Compose would create the volumes, and would require the external ones.
+    // Compose would create the volumes, and would require the external volumes and networks.
     ...(volumes !== undefined && { volumes: reset() }),
+    ...(external.length > 0 && { networks: Object.fromEntries(external.map((key) => [key, reset()])) }),
   };
 }

@@ -18,6 +18,8 @@ export interface PlanInput {
   readonly local: readonly string[];
   /** Replaces the subnets in the file with ranges that the cluster allocates. */
   readonly autoSubnet: boolean;
+  /** The services of this host, if the project has a placement. */
+  readonly here?: readonly string[] | undefined;
 }
 
 /** A Compose network that becomes a cluster network. */
@@ -63,7 +65,7 @@ export function planNetworks(input: PlanInput): Plan {
     const definition = model.networks[key] ?? {};
     const dockerName = definition.name ?? `${project}_${key}`;
     if (definition.external === true) {
-      warnings.push(...checkExternal(dockerName, existing));
+      warnings.push(...checkExternal(input, key, dockerName));
       if (!existing.some(({ name }) => name === dockerName)) localNetworks.push(dockerName);
       continue;
     }
@@ -125,11 +127,16 @@ function findReasonToKeep({ driver = "bridge" }: ComposeNetwork): string | undef
   return driver === "dcos" ? "the file already configures the dcos driver" : `it uses the ${driver} driver`;
 }
 
-function checkExternal(name: string, existing: readonly NetworkSpec[]): string[] {
+function checkExternal({ model, existing, here }: PlanInput, key: string, name: string): string[] {
+  const users = Object.entries(model.services).filter(([, service]) => listServiceNetworks(service).includes(key));
+  const local = users.filter(([service]) => here?.includes(service) ?? true);
+  if (local.length === 0) return [];
   const network = existing.find((each) => each.name === name);
   if (network === undefined) {
-    const fix = overlayNameProblem(name) === undefined ? `; to create one, run: dcos-net network create ${name}` : "";
-    return [`external network ${name} does not span hosts, because it is not a cluster network${fix}`];
+    if (here !== undefined && local.length === users.length) return [];
+    const fix = `; if it must, remove it from Docker on each host, and run: dcos-net network create ${name}`;
+    const problem = `external network ${name} does not span hosts, because it is not a cluster network`;
+    return [overlayNameProblem(name) === undefined ? problem + fix : problem];
   }
   if (network.project === undefined) return [];
   const options = `--driver dcos --ipam-driver null --opt network=${name}${network.internal ? " --internal" : ""}`;
@@ -150,7 +157,7 @@ function findUnusedNetworks({ existing, project }: PlanInput, planned: readonly 
     .filter((each) => each.project === toClusterName(project) && !planned.some(({ name }) => name === each.name))
     .map(
       ({ name }) =>
-        `the project no longer uses cluster network ${name}; to remove it, run: dcos-net network rm ${name}`,
+        `the project no longer uses cluster network ${name}; to remove it, run \`docker network rm ${name}\` on each host, and then: dcos-net network rm ${name}`,
     );
 }
 

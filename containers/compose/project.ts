@@ -59,7 +59,6 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
   const layout = findLayout(options, options.env, compose.isLegacy);
   const { model, project, args: originalArgs } = await loadProject(compose, layout, options);
   const existing = await cluster.list();
-  const { networks, localNetworks, warnings } = planNetworks({ model, project, existing, local, autoSubnet });
   const report = await cluster.listProjects(options.here === undefined ? "self" : "all").catch((error: unknown) => {
     // The agent of an earlier release keeps no records.
     if (options.here === undefined && error instanceof NetError && error.code === "unsupported") return undefined;
@@ -73,6 +72,7 @@ export async function prepareProject(options: PrepareOptions, cluster: ClusterNe
     layout.generated.some(({ isPlaced }) => isPlaced),
   );
   const { here } = placement;
+  const { networks, localNetworks, warnings } = planNetworks({ model, project, existing, local, autoSubnet, here });
   const isNeeded = networks.length > 0 || here !== undefined;
   const override = isNeeded ? formatOverride(project, model, networks, compose, here) : undefined;
   const edits = planEdits(layout, override);

@@ -28,6 +28,14 @@ export function summarizeProjects({ nodes, unknown }: ProjectsReport, only?: rea
   return { projects: projects.sort((a, b) => (a.project < b.project ? -1 : 1)), unknown };
 }
 
+/** Lists the nodes that run services which their placement omits. */
+function listMisplaced(nodes: ProjectStatus["nodes"]): { node: string; services: string[] }[] {
+  return nodes.flatMap(({ name: node, here, services: running }) => {
+    const services = running.flatMap(({ name }) => (here?.includes(name) === false ? name : []));
+    return services.length === 0 ? [] : { node, services };
+  });
+}
+
 export function formatComposeStatus({ projects, unknown }: ComposeStatus): string[] {
   const gaps = [...Map.groupBy(unknown, ({ cause }) => cause)].map(
     ([cause, group]) => `no report from ${formatList(group.map(({ name }) => name))}: ${cause}`,
@@ -50,6 +58,10 @@ function formatProject({ project, filesDiffer, nodes }: ProjectStatus): string[]
     ...(rows.length === 0
       ? ["no service is placed or running"]
       : table(["SERVICE", "NODE", "PLACED", "RUNNING"], rows)),
+    ...listMisplaced(nodes).map(
+      ({ node, services }) =>
+        `${node} runs ${formatList(services)} outside its placement. Check \`dcos-net status\` there, and run \`compose prepare\` again.`,
+    ),
     ...formatFiles(nodes, filesDiffer),
   ];
 }

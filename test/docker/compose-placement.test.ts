@@ -51,11 +51,8 @@ function testPlacement(program: string, engine: DockerEngine): void {
     const compose = (host: BareHost, words: string) => host.must(inProject(`${program} ${words}`));
     const prepare = (host: BareHost, words = "") =>
       host.must(inProject(`dcos-net compose prepare --compose ${program} ${words} 2>&1`));
-    const edit = (host: BareHost, services: object) =>
-      host.machine.write(
-        `${DIRECTORY}/compose.yaml`,
-        JSON.stringify({ services, networks: NETWORKS, volumes: { data: {} } }),
-      );
+    const edit = (host: BareHost, services: object, networks: object = NETWORKS) =>
+      host.machine.write(`${DIRECTORY}/compose.yaml`, JSON.stringify({ services, networks, volumes: { data: {} } }));
     const listRunning = async (host: BareHost): Promise<string> =>
       (await host.must(`docker ps --format '{{.Label "com.docker.compose.service"}}' | sort | xargs`)).trim();
     const inWeb = (script: string) =>
@@ -151,9 +148,27 @@ function testPlacement(program: string, engine: DockerEngine): void {
       await edit(b, SERVICES);
     });
 
+    if (program !== "docker-compose")
+      it("needs an external network only on the hosts whose services use it", async () => {
+        const services = { db: DB, web: { ...WEB, networks: [...WEB.networks, "proxy"] } };
+        await b.must("docker network create proxy");
+        for (const host of [a, b]) {
+          await edit(host, services, { ...NETWORKS, proxy: { external: true } });
+          expect(await prepare(host)).not.to.include("proxy");
+          await compose(host, "up --detach");
+        }
+        await expectData(b, "orders");
+        await compose(b, "down");
+        for (const host of [a, b]) await edit(host, SERVICES);
+        await compose(a, "up --detach");
+      });
+
     it("reports a project that has started without the override file", async () => {
       await compose(b, "--file compose.yaml up --detach");
       const command = await Remedies.on(b).command("compose-local-bridge", "dcos-net compose prepare");
+      await retry(async () =>
+        expect(await a.must("dcos-net compose status")).to.include("node-b runs db outside its placement"),
+      );
       await compose(b, "down");
       await b.must(command);
       await compose(b, "up --detach");

@@ -255,7 +255,8 @@ export class NetworkChanges {
     throw new NetError("busy", {
       tried,
       said: `project ${project} still has its Docker network on ${formatList(hosts.sort())}`,
-      remedy: "run `docker compose down` on these nodes first, or pass --force",
+      remedy:
+        "run `docker compose down` on these nodes first, or `docker network rm` if the project no longer uses the network, or pass --force",
     });
   }
 

@@ -117,6 +117,15 @@ describe("planNetworks", () => {
     });
   }
 
+  it("warns about an external bridge only if the placement separates its services", () => {
+    const model = parseModel(`
+      services: {web: {networks: {proxy: null}}, traefik: {networks: {proxy: null}}, db: {}}
+      networks: {proxy: {name: proxy, external: true}}`);
+    const countWarnings = (...here: string[]) =>
+      planNetworks({ model, project: "shop", existing: [], local: [], autoSubnet: false, here }).warnings.length;
+    expect([countWarnings("db"), countWarnings("web", "traefik"), countWarnings("web")]).to.deep.equal([0, 0, 1]);
+  });
+
   it("shares another project's network, but never takes over a network without a project", () => {
     const shared = plan({ name: "proxy" }, { existing: [{ name: "proxy", project: "traefik" }] });
     expect(shared.networks[0]?.project).to.equal("traefik");

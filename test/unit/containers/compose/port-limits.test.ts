@@ -43,6 +43,11 @@ describe("findPortLimits", () => {
     expect(listCauses("1.41", "bridge", false)).to.deep.equal([]);
   });
 
+  it("omits a bridge that has the name of a cluster network", () => {
+    const engine = { apiVersion: "1.51", networks: [{ name: "dcos", driver: "bridge", internal: false }] };
+    expect(findPortLimits({ ...input, engine, here: ["api"] })).to.deep.equal([]);
+  });
+
   it("omits the services of other hosts", () => {
     expect(findPortLimits({ ...input, here: ["web"] })).to.deep.equal([]);
   });
