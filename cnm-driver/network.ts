@@ -257,7 +257,7 @@ export class NetworkDriver {
     if (!hasPair(kernel, endpoint.id)) this.#connect(joined, network, network.mtu ?? overlay.mtu);
     store.putEndpoint(joined);
     addEndpointFirewall(kernel, files, buildFirewallSpec(network, joined, overlay));
-    gateways.update(sandbox);
+    gateways.update(sandbox, "joined");
     if (overlay.guard !== undefined) ensureBridgeOptions(kernel, overlay.guard, network.bridge);
     await sandboxes.joined(network, joined);
     return {
@@ -325,7 +325,7 @@ export class NetworkDriver {
     const { sandboxes, gateways } = this.#dependencies;
     sandboxes.left(endpoint);
     // A removal must succeed. The repair loop reports host ports that cannot move to another endpoint.
-    tryOr(() => gateways.update(endpoint.sandbox), undefined);
+    tryOr(() => gateways.update(endpoint.sandbox, "left"), undefined);
   }
 
   /** Builds the record of a new endpoint. On a bound network, also allocates the endpoint's addresses. */

@@ -20,6 +20,8 @@ import { type Routing, takeDefaultRoute } from "./routing.ts";
 /** Docker 20.10 configures the container after its last call, and starts the process within tens of milliseconds. */
 const POLL_MS = 2;
 const MAX_POLL_MS = 20;
+/** If the namespace exists at Join, Docker calls the driver again after it has configured the container. */
+const FALLBACK_POLL_MS = 100;
 const START_TIMEOUT_MS = 60_000;
 /** Docker reports the ports that it has chosen only after the container has started. */
 const FOLLOW_UP_MS = 3000;
@@ -69,13 +71,16 @@ export class GatewayTakeover {
    * Handles an endpoint that has joined or left a sandbox. Throws `conflict` if another container holds one of the host
    * ports.
    */
-  update(sandbox: string | undefined): void {
+  update(sandbox: string | undefined, change: "joined" | "left"): void {
     if (sandbox === undefined) return;
     this.#updateHold();
     const members = this.#listMembers(sandbox);
     if (members.length === 0) return;
     this.#assign(sandbox, members.find(({ gateway }) => gateway.link !== undefined)?.gateway.link);
-    void this.#watch(sandbox);
+    const { kernel, findEngineRoot } = this.#dependencies;
+    using netns = change === "joined" ? openRuntimeNetns(kernel, sandbox, findEngineRoot) : undefined;
+    const pollMs = Math.min(MAX_POLL_MS, POLL_MS * (this.#watches.size + 1));
+    void this.#watch(sandbox, netns === undefined ? pollMs : FALLBACK_POLL_MS);
   }
 
   /** Takes over if Docker has configured the container. Never throws. */
@@ -103,14 +108,13 @@ export class GatewayTakeover {
   }
 
   /** Errors are left to {@link repair}, which reports those that persist. */
-  async #watch(sandbox: string): Promise<void> {
+  async #watch(sandbox: string, fixedMs: number): Promise<void> {
     const { clock } = this.#dependencies;
     const watch = { isRouted: false };
     this.#watches.set(sandbox, watch);
     this.#repairedRevision = undefined;
     const isOver = (): boolean =>
       this.#isStopped || this.#watches.get(sandbox) !== watch || this.#listMembers(sandbox).length === 0;
-    const fixedMs = Math.min(MAX_POLL_MS, POLL_MS * this.#watches.size);
     const isRouted = (): boolean => {
       if (!isOver() && !watch.isRouted) this.advance(sandbox);
       return isOver() || watch.isRouted;

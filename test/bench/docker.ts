@@ -28,7 +28,7 @@ function benchmark(name: string, engine: DockerEngine): Benchmark {
       const node = await DockerNode.start({ engine });
       try {
         await node.until("the networks exist", async () => (await node.networks()).includes("closed"));
-        await node.docker("network", "create", "plain");
+        for (const network of ["plain", "second"]) await node.docker("network", "create", network);
         await node.docker("network", "create", "--ipv6", "--subnet", "fd99::/64", "plain6");
         await node.changeCluster({ ...CLUSTER, overlays: [...CLUSTER.overlays, PROJECT] });
         const options = ["--driver=dcos", "--ipam-driver=null", "--opt=network=shop", "--opt=project=shop"];
@@ -37,8 +37,11 @@ function benchmark(name: string, engine: DockerEngine): Benchmark {
         return [
           await compare(node, runs, `IPv4, ${engine.name}`, "closed", "plain"),
           await compare(node, runs, `IPv4+6, ${engine.name}`, "dcos", "plain6"),
+          await compare(node, runs, `project, ${engine.name}`, "shop", "plain"),
           await compare(node, runs, `project, exposed port, ${engine.name}`, "shop --expose 80", "plain --expose 80"),
           await compare(node, runs, `project, published port, ${engine.name}`, "shop -p 80", "plain -p 80"),
+          // Before release 25, `docker run` accepts only one network.
+          ...(engine.release < 25 ? [] : [await measureSecondLink(node, runs, engine)]),
           {
             name: `Agent startup to first response, ${engine.name}`,
             dcosNet: summarize(started),
@@ -71,6 +74,19 @@ async function compare(
     baseline: summarize(times.baseline),
     budget: { ratio: 1.1 },
   };
+}
+
+/** Measures what Docker itself needs for a second link, which a project's containers with ports have. */
+async function measureSecondLink(node: DockerNode, runs: number, { name }: DockerEngine): Promise<Compared> {
+  const what = `control: two bridges, exposed port, ${name}`;
+  const { budget: _budget, ...control } = await compare(
+    node,
+    runs,
+    what,
+    "plain --network second --expose 80",
+    "plain --expose 80",
+  );
+  return control;
 }
 
 /** Returns the mean milliseconds per container. */

@@ -3,6 +3,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { DockerEngine } from "../docker-engines.ts";
+import { EXECUTABLE } from "../lab.ts";
 import { nameServer, ROOTFS_TAR, writeImage } from "../peer-image.ts";
 import { INTERNET, Machine, NODE, type Running } from "../peer-machine.ts";
 import { REPLY_SECONDS, until } from "../wait.ts";
@@ -11,7 +12,7 @@ const ENGINE_SOCKET = "/run/docker.sock";
 export const PLUGIN_SOCKET = "/run/docker/plugins/dcos.sock";
 const NODES_FILE = "/etc/dcos-net/nodes.json";
 const CNI_PLUGIN = fileURLToPath(new URL("../../../dist/cni/dcos", import.meta.url));
-const EXECUTABLE = fileURLToPath(new URL("../../../dist/dcos-net", import.meta.url));
+
 export const IMAGE = "busybox:test";
 /** Waits until port 80 in the container is listening (state 0A in proc(5)). */
 const LISTENS = 'until busybox grep -q ":0050 .* 0A " /proc/net/tcp /proc/net/tcp6; do sleep 0.02; done';
