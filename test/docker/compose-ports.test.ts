@@ -153,6 +153,21 @@ describeComposePrograms("the ports of a prepared project", (program, engine) => 
       await lab.compose("up --detach --force-recreate");
     });
 
+    it("stay under a policy beside a bridge that Docker would not prefer", async () => {
+      await lab.host.must(`docker network create z_outside; docker network connect z_outside ${lab.idOf("web")}`);
+      await retry(async () => expect(await readRoute("web")).to.match(/^default [^\n]* metric 100 *\n.* metric 200/));
+      await applyPolicy({ ingress: [], egress: [] });
+      for (const address of [HOST[4], HOST[6]]) await expectRefusal(`${address}:8080`);
+      expect(await lab.inService("web", CALL_VISITOR)).to.equal("failed");
+      await lab.host.must("dcos-net policy delete web");
+      await expectVisit(`${HOST[4]}:8080`, `^web ${VISITOR[4]}$`);
+      await expectVisit(`${HOST[6]}:8080`, "^web ");
+      await lab.host.must(`docker network disconnect z_outside ${lab.idOf("web")}`);
+      await expectTakeover("web");
+      await expectVisit(`${HOST[6]}:8080`, "^web ");
+      await lab.compose("up --detach --force-recreate");
+    });
+
     it("work while the agent is down, and return after a firewall flush", async () => {
       await expectPorts();
       await lab.host.must("systemctl stop dcos-net-agent");
