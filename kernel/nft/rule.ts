@@ -1,4 +1,4 @@
-import { addressBits, ipBytes, tryParsePrefix } from "../../lib/address.ts";
+import { addressBits, ipBytes, tryParseIp, tryParsePrefix } from "../../lib/address.ts";
 import { expression, NESTED, REG_1, REG32_FIRST, u32, type Write } from "./expression.ts";
 import { IFNAME_BYTES, parseIfname } from "./fields.ts";
 import { compileLoads, countRegisters, NETWORK_PROTOCOL, type Selector, takeSelectors, takeWords } from "./selector.ts";
@@ -146,7 +146,7 @@ function compileLookup(
   return set === undefined ? undefined : [...guard, ...compileLoads(key), lookup(set, target, inverted)];
 }
 
-/** Compiles a comparison with a transport protocol, interface name or address prefix. */
+/** Compiles a comparison with a transport protocol, interface name, address or address prefix. */
 function compileComparison({ bytes }: Selector, value: string, operator: number): Write[] | undefined {
   if (bytes === 1) {
     const number = L4PROTO[value];
@@ -156,6 +156,8 @@ function compileComparison({ bytes }: Selector, value: string, operator: number)
     const name = bytes === IFNAME_BYTES ? parseIfname(value) : undefined;
     return name && [compare(operator, name)];
   }
+  const ip = tryParseIp(value);
+  if (ip !== undefined) return addressBits(ip.family) / 8 === bytes ? [compare(operator, ipBytes(ip))] : undefined;
   const prefix = tryParsePrefix(value);
   if (prefix === undefined || addressBits(prefix.ip.family) / 8 !== bytes) return undefined;
   const mask = new Uint8Array(bytes);
