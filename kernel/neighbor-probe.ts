@@ -24,17 +24,22 @@ export async function probeNeighbors(
   using socket = kernel.enter(() => Netlink.open(NETLINK_ROUTE));
   const tried = (): string => `resolve neighbors on ${name}`;
   const pending = new Map(addresses.map((ip) => [formatIp(ip), ip]));
-  const collect = (...states: Resolution["state"][]): Resolution[] =>
-    socket
-      .dump({ message: encodeNeighborDump(index), tried }, (message) => decodeResolution(message, index))
-      .filter(({ ip, state }) => states.includes(state) && pending.delete(formatIp(ip)));
-  const results = collect("resolved");
-  const requests = [...pending.values()].map((ip) => ({ message: encodeNeighborUse(index, ip), tried }));
-  const failure = socket.transact(requests).find((error) => error !== undefined);
-  if (failure !== undefined) throw failure;
+  const list = (): Resolution[] =>
+    socket.dump({ message: encodeNeighborDump(index), tried }, (message) => decodeResolution(message, index));
+  const request = (ips: readonly Ip[]): void => {
+    const requests = ips.map((ip) => ({ message: encodeNeighborUse(index, ip), tried }));
+    const failure = socket.transact(requests).find((error) => error !== undefined);
+    if (failure !== undefined) throw failure;
+  };
+  const results = list().filter(({ ip, state }) => state === "resolved" && pending.delete(formatIp(ip)));
+  request([...pending.values()]);
   for (let polls = 0; pending.size > 0 && polls < MAX_POLLS && !signal?.aborted; polls++) {
     await Bun.sleep(POLL_INTERVAL_MS);
-    results.push(...collect("resolved", "failed"));
+    const entries = list();
+    results.push(...entries.filter(({ ip, state }) => state !== "pending" && pending.delete(formatIp(ip))));
+    // The kernel's garbage collector may delete a failed entry before a poll has seen it.
+    const listed = new Set(entries.map(({ ip }) => formatIp(ip)));
+    request([...pending].flatMap(([address, ip]) => (listed.has(address) ? [] : ip)));
   }
   return results;
 }

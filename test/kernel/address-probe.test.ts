@@ -39,6 +39,14 @@ describe("the probe for unused addresses", () => {
     expect(kernel.neighbors("eth0")).to.deep.include(neighbor);
   });
 
+  it("asks again if the kernel deletes an entry between two polls", async () => {
+    const unused = ["10.0.0.51", "fd00::51"];
+    const result = probe(unused);
+    const { kernel } = getHosts(network).node(1);
+    kernel.apply(unused.map((ip) => ({ do: "neighbor.delete", neighbor: { dev: "eth0", ip: parseIp(ip) } })));
+    expect((await result).unused).to.have.members(unused);
+  });
+
   it("ignores another node's answer only for a virtual IP in service", async () => {
     const fact = nodeFact("n2");
     view.apply([{ type: "put", fact: { ...fact, body: { ...fact.body, addresses: ["10.0.0.2"] } } }]);
