@@ -1,4 +1,5 @@
 import type { LocalNetwork } from "../cluster/networks/applied.ts";
+import { MIN_MTU_IPV6 } from "../cluster/networks/mtu.ts";
 import type { Link, Operation } from "../kernel/kernel.ts";
 import { isCanaryLink } from "../lib/canary.ts";
 import { isOverlayBridge } from "./guard/bridges.ts";
@@ -29,18 +30,21 @@ export function planPorts(networks: readonly LocalNetwork[], links: readonly Lin
   });
 }
 
-export interface NarrowPort {
+export interface MtuChange {
   readonly port: Link;
-  /** The MTU of the port's bridge. */
+  /** The new MTU. */
   readonly mtu: number;
 }
 
-/** Returns the containers' veths whose MTU is below the MTU of their managed bridge. */
-export function findNarrowPorts(links: readonly Link[]): NarrowPort[] {
+/** Returns the containers' veths whose MTU differs from the MTU of their managed bridge. */
+export function planPortMtus(links: readonly Link[]): MtuChange[] {
   const bridges = links.filter((link) => link.kind === "bridge" && isOverlayBridge(link));
   const mtus = new Map<number | undefined, number>(bridges.map(({ index, mtu }) => [index, mtu]));
   return links.flatMap((port) => {
-    const mtu = mtus.get(port.master) ?? 0;
-    return port.kind === "veth" && port.mtu < mtu && !isCanaryLink(port) ? { port, mtu } : [];
+    const wanted = mtus.get(port.master);
+    if (wanted === undefined || port.kind !== "veth" || isCanaryLink(port)) return [];
+    // Below this limit, the kernel deletes the container's IPv6 addresses for good.
+    const mtu = Math.max(wanted, Math.min(port.mtu, MIN_MTU_IPV6));
+    return mtu === port.mtu ? [] : { port, mtu };
   });
 }

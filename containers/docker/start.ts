@@ -139,7 +139,7 @@ export class DockerService implements RunningFeature, ContainerEngine {
         // The overlays may change during a write, so each call uses the current list.
         for (const { overlay } of bound) await driver.network.rebind(overlay, driver.overlays.current() ?? overlays);
         repairer.pass(driver.overlays.current() ?? overlays);
-        if (driver.store.endpoints().length > 0) containerMtus.raise(listLinks());
+        if (driver.store.endpoints().length > 0) containerMtus.adjust(listLinks());
         return undefined;
       }),
       startReconcileLoop(clock, retries, "reconcile networks with Docker", async () => {

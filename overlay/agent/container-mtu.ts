@@ -3,14 +3,14 @@ import { listActiveNetns } from "../../agent/host/process.ts";
 import type { Kernel, Link } from "../../kernel/kernel.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
-import { findNarrowPorts, type NarrowPort } from "../ports.ts";
+import { type MtuChange, planPortMtus } from "../ports.ts";
 
 /** The search for a namespace reads all processes, so it must not repeat forever. */
 const MAX_ATTEMPTS = 5;
 
 /**
- * Raises the MTU of running containers to the MTU of their bridge. A bridge port and a veth both drop larger frames
- * without an ICMP error, so both ends of the pair must change.
+ * Gives running containers the MTU of their bridge. A bridge port and a veth both drop larger frames without an ICMP
+ * error, so both ends of the pair must change. Bridge netfilter also drops fragments that exceed the bridge's MTU.
  */
 export class ContainerMtus {
   readonly #kernel: Kernel;
@@ -24,23 +24,23 @@ export class ContainerMtus {
   }
 
   /** `links` is the host's current list of links. Failures are logged, and the next call tries again. */
-  raise(links: readonly Link[]): void {
-    const keyOf = ({ port, mtu }: NarrowPort) => `${port.index} ${mtu}`;
-    const narrow = findNarrowPorts(links);
-    this.#attempts = new Map(narrow.map((each) => [keyOf(each), (this.#attempts.get(keyOf(each)) ?? 0) + 1]));
-    const due = narrow.filter((each) => (this.#attempts.get(keyOf(each)) ?? 0) <= MAX_ATTEMPTS);
+  adjust(links: readonly Link[]): void {
+    const keyOf = ({ port, mtu }: MtuChange) => `${port.index} ${mtu}`;
+    const changes = planPortMtus(links);
+    this.#attempts = new Map(changes.map((each) => [keyOf(each), (this.#attempts.get(keyOf(each)) ?? 0) + 1]));
+    const due = changes.filter((each) => (this.#attempts.get(keyOf(each)) ?? 0) <= MAX_ATTEMPTS);
     if (due.length === 0) return;
     this.#attempt({}, () => {
       const paths = [...listMountedNetns(), ...Array.from(listActiveNetns(), ({ path }) => path)];
       const ports = due.map(({ port }) => port);
       const namespaces = findPeerNamespaces(this.#kernel, ports, paths);
       for (const each of due)
-        this.#attempt({ port: each.port.name }, () => this.#raisePair(each, namespaces.get(each.port.name)));
+        this.#attempt({ port: each.port.name }, () => this.#adjustPair(each, namespaces.get(each.port.name)));
     });
   }
 
   /** The host end changes last, so that an interrupted change is found again. */
-  #raisePair({ port, mtu }: NarrowPort, path: string | undefined): void {
+  #adjustPair({ port, mtu }: MtuChange, path: string | undefined): void {
     const netns = path === undefined ? undefined : this.#kernel.openNetns(path);
     if (netns === undefined) throw new Error("the container's network namespace was not found; restart the container");
     const container = this.#kernel.within(netns);
@@ -48,12 +48,13 @@ export class ContainerMtus {
       const link = container.links().find(({ index, peer }) => index === port.peer && peer === port.index);
       // Another MTU is the choice of the container or of a chained plugin.
       if (link?.mtu === port.mtu) container.apply([{ do: "link.set", dev: link.name, set: { mtu } }]);
+      else if (link !== undefined && mtu < port.mtu && mtu < link.mtu) return;
     } finally {
       container.close();
       netns.close();
     }
     this.#kernel.apply([{ do: "link.set", dev: port.name, set: { mtu } }]);
-    this.#log.info("container MTU raised", { port: port.name, mtu });
+    this.#log.info(mtu > port.mtu ? "container MTU raised" : "container MTU lowered", { port: port.name, mtu });
   }
 
   #attempt(fields: { readonly port?: string }, action: () => void): void {

@@ -257,7 +257,7 @@ export class RunningOverlay implements RunningFeature {
     const { cluster, isComplete } = known;
     this.#dependencies.beforePass?.();
     const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);
-    this.#containerMtus.raise(report.plan.links.length === 0 ? report.links : kernel.links());
+    this.#containerMtus.adjust(report.plan.links.length === 0 ? report.links : kernel.links());
     const objects = describeChanges(report);
     if (objects.length > 0)
       log.info("overlay changed", { count: objects.length, objects: truncateList(objects, MAX_LISTED_OBJECTS) });

@@ -7,7 +7,7 @@ import { needsRoot } from "../support/needs-root.ts";
 import { type OverlayNetwork, openOverlayNetwork, plug, type TestNamespace } from "../support/overlay-network.ts";
 import { testCluster } from "../support/overlay-suite.ts";
 
-describe("running containers after an increase of the overlay MTU", () => {
+describe("running containers after a change of the overlay MTU", () => {
   let network: OverlayNetwork;
   before(needsRoot);
   beforeEach(() => {
@@ -21,20 +21,34 @@ describe("running containers after an increase of the overlay MTU", () => {
   };
   const setMtu = ({ kernel }: TestNamespace, dev: string, mtu: number) =>
     kernel.apply([{ do: "link.set", dev, set: { mtu } }]);
-  const raise = () => {
+  const adjust = () => {
     const { kernel } = network.node(1);
-    new ContainerMtus(kernel, SILENT_LOG).raise(kernel.links());
+    new ContainerMtus(kernel, SILENT_LOG).adjust(kernel.links());
   };
 
   it("receive full-size packets from the same host and from other hosts", () => {
     const old = network.container(1, "dcos", 1);
     for (const { name } of listPorts()) setMtu(network.node(1), name, 1400);
     for (const node of [1, 2]) network.reconcile(node, testCluster(2));
-    raise();
+    adjust();
     for (const sender of [network.container(1, "dcos", 2), network.container(2, "dcos", 1)]) {
       setMtu(sender, "eth0", 1450);
       expect(sender.ping(old.addresses[0] ?? "", 1450)).to.equal(true);
     }
+  });
+
+  it("follow a lower MTU down to the minimum for IPv6", () => {
+    const containers = [1, 2].map((index) => network.container(1, "dcos", index));
+    for (const container of containers) setMtu(container, "eth0", 1400);
+    for (const { name } of listPorts()) setMtu(network.node(1), name, 1400);
+    const listMtus = () =>
+      [...containers.map(({ kernel }) => kernel.link("eth0")), ...listPorts()].map((link) => link?.mtu);
+    setMtu(network.node(1), "m-dcos", 1340);
+    adjust();
+    expect(listMtus()).to.deep.equal([1340, 1340, 1340, 1340]);
+    setMtu(network.node(1), "m-dcos", 1200);
+    adjust();
+    expect(listMtus()).to.deep.equal([1280, 1280, 1280, 1280]);
   });
 
   it("follow a Docker bridge, but keep an MTU that they have chosen, and other bridges stay unchanged", () => {
@@ -54,7 +68,7 @@ describe("running containers after an increase of the overlay MTU", () => {
       setMtu(container, "eth0", mtu);
       return container;
     });
-    raise();
+    adjust();
     expect(containers.map(({ kernel }) => kernel.link("eth0")?.mtu)).to.deep.equal([1450, 1300, 1400]);
     expect(listPorts().map(({ mtu }) => mtu)).to.deep.equal([1450, 1450, 1400]);
   });
