@@ -8,7 +8,7 @@ export interface Endpoint {
 }
 
 /** The default port (RFC 1035 section 4.2). */
-const DNS_PORT = 53;
+export const DNS_PORT = 53;
 
 /** Parses `10.0.0.1`, `10.0.0.1:5353`, `fd01::1` or `[fd01::1]:5353`. Returns undefined for invalid input. */
 export function tryParseUpstream(text: string): Endpoint | undefined {

@@ -144,8 +144,8 @@ export class SocketDiag {
   }
 
   /** Lists both ends of all established TCP connections and connected UDP sockets. */
-  established(): EstablishedSocket[] {
-    return this.#dumpAll(() => ESTABLISHED_STATE, decodeEstablishedSocket);
+  established(protocols: readonly ("tcp" | "udp")[] = ["tcp", "udp"]): EstablishedSocket[] {
+    return this.#dumpAll((protocol) => (protocols.includes(protocol) ? ESTABLISHED_STATE : 0), decodeEstablishedSocket);
   }
 
   /** Lists the TCP sockets that have a peer, including those in TIME_WAIT. */

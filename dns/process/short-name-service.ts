@@ -1,6 +1,8 @@
 import type { Changes } from "../../facts/delta.ts";
 import type { EndpointFact } from "../../facts/fact.ts";
+import { formatEndpoint } from "../../lib/endpoint.ts";
 import { createClientNames } from "../client-names.ts";
+import { DNS_PORT } from "../endpoint.ts";
 import { SandboxResolver, type SandboxResolverOptions, type ServedNamespace } from "../sandbox/resolver.ts";
 import type { DnsServer } from "../server.ts";
 import { type EndpointTables, ShortNames } from "../short-names.ts";
@@ -56,6 +58,10 @@ export class ShortNameService {
       ...this.#environment,
       shortNames,
       cluster: server,
+      isUpstream: (ip) =>
+        settings().forwardZones.some(
+          ({ zone, upstreams }) => zone === "" && upstreams.includes(formatEndpoint({ ip, port: DNS_PORT })),
+        ),
       isLoading,
       findRuntimeRoot: () => {
         const socket = settings().shortNames?.dockerSocket;

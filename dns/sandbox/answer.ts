@@ -1,4 +1,4 @@
-import { contains, ipFromBytes, type Prefix } from "../../lib/address.ts";
+import { contains, type Ip, ipFromBytes, type Prefix } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { pollUntil } from "../../lib/poll.ts";
 import { withTimeLimit } from "../../lib/time-limit.ts";
@@ -11,6 +11,7 @@ import { parseReverseName } from "../reverse.ts";
 import type { DnsServer } from "../server.ts";
 import { buildAddressReply, buildReply, SHORT_NAME_TYPES, TTL_SECONDS } from "../short-name-reply.ts";
 import type { DnsClient, ShortNameAddresses, ShortNames } from "../short-names.ts";
+import { BlockedUpstream, RUNTIME_PROBE_MS } from "./blocked-upstream.ts";
 
 /** How long a new container's first queries wait for its own fact, which holds its links. */
 export const MAX_CLIENT_WAIT_MS = 1000;
@@ -18,9 +19,7 @@ export const MAX_CLIENT_WAIT_MS = 1000;
 export const MAX_LOADING_WAIT_MS = 2000;
 /** Further queries do not wait. */
 const MAX_WAITING = 64;
-/** The runtime answers its own names at once. It takes longer only if it has forwarded the query. */
-export const RUNTIME_PROBE_MS = 250;
-/** Lifetime and maximum number of the cached results of such probes. */
+/** Lifetime and maximum number of the cached results of probes of the runtime's resolver. */
 const PROBE_CACHE_MS = TTL_SECONDS * 1000;
 const MAX_PROBES = 256;
 
@@ -28,6 +27,8 @@ const MAX_PROBES = 256;
 export interface NameSources {
   readonly shortNames: Pick<ShortNames, "lookup" | "reverse" | "knows">;
   readonly cluster: Pick<DnsServer, "serves" | "answer">;
+  /** Returns true if `cluster` forwards external names to this server. */
+  readonly isUpstream: (server: Ip) => boolean;
   /** Returns true while names may still be missing after a start. */
   readonly isLoading: () => boolean;
 }
@@ -38,6 +39,8 @@ export interface ContainerAnswersOptions extends NameSources {
   readonly relay: (message: Uint8Array, transport: Transport) => Promise<Uint8Array | undefined>;
   /** Lists the subnets of the container's networks that use another driver. */
   readonly listOtherSubnets: () => readonly Prefix[];
+  /** Lists the name servers from which a socket in the container awaits a reply. */
+  readonly listAwaitedServers: () => readonly Ip[];
   readonly clock: Clock;
 }
 
@@ -52,6 +55,7 @@ type Response = Promise<Uint8Array | undefined> | Uint8Array | undefined;
 /** Answers one container's queries from the short names, the cluster's zones or the runtime's resolver. */
 export class ContainerAnswers {
   readonly #options: ContainerAnswersOptions;
+  readonly #external: BlockedUpstream;
   readonly #probes = new Map<Name, Promise<boolean>>();
   #otherSubnets: readonly Prefix[] = [];
   #probesExpireAt = Number.NEGATIVE_INFINITY;
@@ -60,6 +64,8 @@ export class ContainerAnswers {
 
   constructor(options: ContainerAnswersOptions) {
     this.#options = options;
+    const forward = (message: Uint8Array, transport: Transport) => options.cluster.answer(message, transport);
+    this.#external = new BlockedUpstream({ ...options, forward });
   }
 
   /** Returns undefined to drop the message. Answers synchronously if possible. */
@@ -122,13 +128,8 @@ export class ContainerAnswers {
    * it. Returns undefined if there is no other network.
    */
   #probeRuntime(query: Query): Promise<boolean> | undefined {
-    const { listOtherSubnets, relay, clock } = this.#options;
-    if (clock.monotonic() >= this.#probesExpireAt || this.#probes.size >= MAX_PROBES) {
-      this.#probes.clear();
-      this.#otherSubnets = listOtherSubnets();
-      this.#probesExpireAt = clock.monotonic() + PROBE_CACHE_MS;
-    }
-    const subnets = this.#otherSubnets;
+    const { relay, clock } = this.#options;
+    const subnets = this.#listOtherSubnets();
     if (subnets.length === 0) return undefined;
     return this.#probes.getOrInsertComputed(query.name, async () => {
       const probe = encodeAddressQuery(query);
@@ -140,8 +141,21 @@ export class ContainerAnswers {
     });
   }
 
+  #listOtherSubnets(): readonly Prefix[] {
+    const { listOtherSubnets, clock } = this.#options;
+    if (clock.monotonic() >= this.#probesExpireAt || this.#probes.size >= MAX_PROBES) {
+      this.#probes.clear();
+      this.#otherSubnets = listOtherSubnets();
+      this.#probesExpireAt = clock.monotonic() + PROBE_CACHE_MS;
+    }
+    return this.#otherSubnets;
+  }
+
   async #relay(request: Request): Promise<Uint8Array> {
-    const reply = await this.#options.relay(request.message, request.transport);
+    const { message, transport, query } = request;
+    const mayBeLocal = () =>
+      isSingleLabel(query.name) || query.type === TYPE.PTR || this.#listOtherSubnets().length > 0;
+    const reply = await this.#external.resolve(message, transport, mayBeLocal);
     return reply ?? encode(request, emptyReply(RCODE.SERVFAIL));
   }
 

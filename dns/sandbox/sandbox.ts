@@ -1,6 +1,7 @@
 import type { Kernel, Netns } from "../../kernel/kernel.ts";
 import { PortRedirect } from "../../kernel/nft/port-redirect.ts";
-import { formatIp, type Prefix, parseIp } from "../../lib/address.ts";
+import { SocketDiag } from "../../kernel/socket-diag.ts";
+import { formatIp, type Ip, isLoopback, type Prefix, parseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import type { ConnectionLimiter } from "../../lib/listeners/limiter.ts";
 import { pollUntil, sleep } from "../../lib/poll.ts";
@@ -52,6 +53,7 @@ export class Sandbox {
       client,
       relay: (message, transport) => this.#relay.exchange(message, transport),
       listOtherSubnets: () => this.#listOtherSubnets(),
+      listAwaitedServers: () => this.#listAwaitedServers(),
     });
   }
 
@@ -115,6 +117,14 @@ export class Sandbox {
       .filter(({ scope, address: { ip } }) => scope === "global" && ip.family === 4)
       .map(({ address }) => address)
       .filter(({ ip }) => !addresses.includes(formatIp(ip)));
+  }
+
+  /** Docker's resolver connects a socket for each external query. */
+  #listAwaitedServers(): Ip[] {
+    if (this.#isClosed) return [];
+    using sockets = this.#inner.enter(() => SocketDiag.open());
+    const peers = sockets.established(["udp"]).map(({ peer }) => peer);
+    return peers.flatMap(({ ip, port }) => (port === DOCKER_RESOLVER.port && !isLoopback(ip) ? ip : []));
   }
 
   /** Runs an action with a temporary netlink socket, which saves a descriptor for each container. */

@@ -25,6 +25,7 @@ export function nameSources(facts: readonly EndpointFact[]): NameSources {
         return outcome.outcome === "reply" ? outcome.message : undefined;
       },
     },
+    isUpstream: () => false,
     isLoading: () => false,
   };
 }

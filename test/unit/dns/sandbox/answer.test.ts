@@ -6,8 +6,8 @@ import {
   type ContainerAnswersOptions,
   MAX_CLIENT_WAIT_MS,
   MAX_LOADING_WAIT_MS,
-  RUNTIME_PROBE_MS,
 } from "../../../../dns/sandbox/answer.ts";
+import { RUNTIME_PROBE_MS } from "../../../../dns/sandbox/blocked-upstream.ts";
 import { parsePrefix } from "../../../../lib/address.ts";
 import { CLUSTER_NAME, containerFact, nameSources, summarize } from "../../../support/dns/sandbox-names.ts";
 import { decoded, queryBytes } from "../../../support/dns.ts";
@@ -38,6 +38,7 @@ function setUp(changes: Partial<ContainerAnswersOptions> = {}, runtime: Readonly
       return packet.encode({ type: "response", id, questions, ...content });
     },
     listOtherSubnets: () => [],
+    listAwaitedServers: () => [],
     clock,
     ...changes,
   });
