@@ -27,7 +27,7 @@ export interface Denial {
   /** The server's container port, or 0 if the protocol has no ports. */
   readonly port: number;
   /** Set if the server's task declares the port. A `dynamic` port was allocated for the individual task. */
-  readonly declared?: { readonly name?: string; readonly isDynamic: boolean };
+  readonly declared?: { readonly name?: string; readonly isDynamic: boolean; readonly isPublished?: boolean };
   /** The addresses of the latest connection. */
   readonly clientAddress: string;
   readonly serverAddress: string;

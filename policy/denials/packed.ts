@@ -78,7 +78,9 @@ const packedDenial = object<PackedDenial>({
   server: natural,
   protocol: text(LIMIT.word),
   port: integer(0, 65_535),
-  declared: maybe(object<NonNullable<Denial["declared"]>>({ name: maybe(name), isDynamic: flag })),
+  declared: maybe(
+    object<NonNullable<Denial["declared"]>>({ name: maybe(name), isDynamic: flag, isPublished: maybe(flag) }),
+  ),
   clientAddress: ipText,
   serverAddress: ipText,
   policies: list(name, POLICY_LIMIT.policies),

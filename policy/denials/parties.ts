@@ -69,7 +69,14 @@ export class PartyResolver {
     const serving = published?.workload ?? this.#holderAt(server, at);
     const port = published?.port ?? counted.port;
     const own = serving?.ports.find((each) => each.protocol === protocol && each.container === port);
-    const declared = own && { ...(own.name !== undefined && { name: own.name }), isDynamic: own.host === port };
+    const isPublished = serving?.ports.some(
+      (each) => each.protocol === protocol && each.container === port && each.host,
+    );
+    const declared = own && {
+      ...(own.name !== undefined && { name: own.name }),
+      isDynamic: own.host === port,
+      ...(isPublished && { isPublished }),
+    };
     return {
       outcome,
       direction,

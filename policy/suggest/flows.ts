@@ -12,7 +12,8 @@ export interface Flow {
   readonly denial: Denial;
   /** The service that needs a rule. Its selector matches only workloads that were audited. */
   readonly subject: Service;
-  readonly peer: Peer;
+  /** Undefined for any client. */
+  readonly peer: Peer | undefined;
   readonly port: PortRule;
 }
 
@@ -57,7 +58,8 @@ export function* listFlows(
     if (objector !== undefined) return `a test of policy ${objector.name} expects a refusal`;
     if (isInEphemeralRange(denial) && !isServicePort(denial.port, highPorts.get(pairKey(denial))))
       return "the port looks ephemeral; if a service listens on it, declare the port or add a rule";
-    const peers = peerOf(denial).kind === "external" ? (externalPeers.get(listenerKey(denial))?.size ?? 0) : 0;
+    const isCounted = peerOf(denial).kind === "external" && !isVisitor(denial);
+    const peers = isCounted ? (externalPeers.get(listenerKey(denial))?.size ?? 0) : 0;
     if (peers <= MAX_EXTERNAL_ADDRESSES) return undefined;
     return `the port has more than ${MAX_EXTERNAL_ADDRESSES} external peers; add a rule with their prefix`;
   };
@@ -107,7 +109,17 @@ function toFlow(denial: Denial, scope: Policy): Flow | OmittedTraffic {
     if (!(error instanceof PolicyError)) throw error;
     return { denial, reason: "a selector cannot express the name of one of the tasks" };
   }
-  return { denial, subject: { title: service.title, selector }, peer, port: rule };
+  return {
+    denial,
+    subject: { title: service.title, selector },
+    peer: isVisitor(denial) ? undefined : peer,
+    port: rule,
+  };
+}
+
+/** The audit cannot have seen every future visitor of a published port. */
+function isVisitor({ direction, client, declared }: Denial): boolean {
+  return direction === "ingress" && client.kind === "external" && declared?.isPublished === true;
 }
 
 function toPeer(party: Party): Peer | undefined {

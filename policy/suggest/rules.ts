@@ -6,7 +6,8 @@ import { exactly } from "./service.ts";
 
 export interface SuggestedRule {
   readonly direction: Direction;
-  readonly peers: readonly Peer[];
+  /** Undefined for any peer. */
+  readonly peers: readonly Peer[] | undefined;
   readonly ports: readonly PortRule[];
 }
 
@@ -15,9 +16,19 @@ const MAX_PEERS = 16;
 const MAX_PORTS = 32;
 /** Stands for the tasks that no rule mentions. */
 const STRANGER: TestEnd = { kind: "task", selector: { framework: exactly("unlisted") } };
+/** Stands for any external client. The address is reserved for documentation (RFC 5737). */
+const VISITOR: TestEnd = { kind: "address", address: "203.0.113.1" };
 
 /** Returns rules that allow exactly the flows of one subject. Peers that use the same ports share a rule. */
 export function buildRules(flows: readonly Flow[]): SuggestedRule[] {
+  const openPorts = mergePorts(flows.flatMap(({ peer, port }) => (peer === undefined ? port : [])));
+  const open = chunk(openPorts, MAX_PORTS).map((ports) => ({ direction: "ingress" as const, peers: undefined, ports }));
+  // Other clients of an open port keep their rules, so that removing the open rule closes only the published port.
+  const limited = flows.flatMap(({ peer, ...flow }) => (peer === undefined ? [] : { ...flow, peer }));
+  return [...open, ...buildPeerRules(limited)];
+}
+
+function buildPeerRules(flows: readonly (Flow & { readonly peer: Peer })[]): SuggestedRule[] {
   const byPeer = groupSorted(flows, ({ denial, peer }) => `${denial.direction} ${JSON.stringify(peer)}`).map(
     (group) => ({
       direction: group[0].denial.direction,
@@ -40,6 +51,7 @@ export function buildTests({ direction, peers, ports: [first] }: SuggestedRule):
   const port = formatPortRule(first.kind === "range" ? { ...first, last: first.first } : first);
   const test = (end: TestEnd, expect: PolicyTest["expect"]): PolicyTest =>
     direction === "ingress" ? { from: end, port, expect } : { to: end, port, expect };
+  if (peers === undefined) return [test(VISITOR, "allowed")];
   return [...peers.map((peer) => test(toTestEnd(peer), "allowed")), test(STRANGER, "refused")];
 }
 

@@ -79,7 +79,7 @@ function addRule(policy: Policy, rule: SuggestedRule): Policy {
   const tests = buildTests(rule).filter((test) => !policy.tests.some((other) => Bun.deepEquals(test, other)));
   return {
     ...policy,
-    [direction]: [...(policy[direction] ?? []), { peers, ports }],
+    [direction]: [...(policy[direction] ?? []), { ...(peers && { peers }), ports }],
     tests: [...policy.tests, ...tests],
   };
 }
