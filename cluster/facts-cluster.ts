@@ -9,6 +9,7 @@ import { buildCluster, type NodeAddresses } from "./allocation/cluster-view.ts";
 import { dcosNodeAddress } from "./allocation/dcos-id.ts";
 import { assignmentFromBody, networkFromBody } from "./allocation/fact-body.ts";
 import type { Cluster } from "./networks/cluster.ts";
+import { addOtherAddresses } from "./other-addresses.ts";
 import { affectsStaticAddresses, locateStaticAddresses } from "./static-addresses.ts";
 
 /**
@@ -33,7 +34,7 @@ export function clusterFromFacts(
   const network = own && networkFromBody(own);
   if (own?.vtep === undefined || network === undefined) return undefined;
   const before = new Map(previous?.nodes.map((node) => [node.name, node]));
-  const cluster = buildCluster({
+  const built = buildCluster({
     networks: [network],
     assignments: view.assignments.values().map(({ body }) => parseAssignment(body)),
     addressesOf: (id) => addressesIn(view, id) ?? before.get(id) ?? dcosNodeAddress(id),
@@ -41,6 +42,7 @@ export function clusterFromFacts(
     port: own.vtep.port,
     overlayMtu,
   });
+  const cluster = built && addOtherAddresses(built, view.nodes, before);
   if (!cluster?.overlays.some((overlay) => overlay.static !== undefined)) return cluster;
   return { ...cluster, staticNodes: locateStaticAddresses(view, cluster.overlays, self) };
 }
@@ -49,7 +51,11 @@ export function clusterFromFacts(
 export function affectsOverlay(delta: ViewDelta, current?: Cluster): boolean {
   const { nodes, assignments } = delta;
   if (affectsStaticAddresses(delta, current?.overlays ?? [])) return true;
-  const overlayInputs = ({ fact: { body } }: NodeView) => [body.addresses, body.speaks.overlayEpoch];
+  const overlayInputs = ({ fact: { body } }: NodeView) => [
+    body.addresses,
+    body.speaks.overlayEpoch,
+    body.encryption?.otherAddresses,
+  ];
   const changed = nodes.changed.filter(
     ({ before, after }) => !Bun.deepEquals(overlayInputs(before), overlayInputs(after)),
   );

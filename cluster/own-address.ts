@@ -141,6 +141,14 @@ export function usableAddresses(kernel: Kernel): LinkAddress[] {
   });
 }
 
+/** Lists the addresses at which other hosts may reach this host, and from which it may send to them. Sorted. */
+export function listHostAddresses(kernel: Kernel): string[] {
+  // A host that gets its routes from a routing daemon often has its address on the loopback interface.
+  const onLoopback = kernel.addresses("lo").filter(({ scope }) => scope === "global");
+  const usable = [...usableAddresses(kernel), ...onLoopback].filter(({ dev }) => !isGuestBridge(kernel, dev));
+  return [...new Set(usable.map(({ address }) => formatIp(address.ip)))].sort();
+}
+
 function findAddress(present: readonly LinkAddress[], text: string): LinkAddress | undefined {
   const ip = tryParseIp(text);
   return ip && present.find(({ address }) => equalIp(address.ip, ip));

@@ -50,6 +50,8 @@ export interface ClusterNode {
   readonly address: Ip;
   /** An additional IPv6 address. */
   readonly address6: Ip | undefined;
+  /** Further addresses of the host, which containers reach through the tunnel. Absent without encryption. */
+  readonly otherAddresses?: readonly Ip[];
   readonly vtep: Vtep;
   /** By overlay name. */
   readonly subnets: ReadonlyMap<string, NodeSubnets>;

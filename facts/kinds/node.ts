@@ -92,6 +92,8 @@ export interface NodeEncryption {
   readonly problem?: string;
   /** IDs of up to 64 live peers that can encrypt, but that the node does not reach through WireGuard. */
   readonly unencrypted?: readonly string[];
+  /** The host's addresses that the node does not advertise. Absent if it has none, and in older releases. */
+  readonly otherAddresses?: readonly string[];
 }
 
 /** The state of a host that was migrated from DC/OS. Values are plain text, so that later releases can add more. */
@@ -233,6 +235,7 @@ const nodeBody = object<NodeBody>({
       implementation: maybe(label),
       problem: maybe(text(LIMIT.sentence)),
       unencrypted: maybe(textSet(label, LIMIT.unencryptedPeers)),
+      otherAddresses: maybe(list(ipText, LIMIT.addresses)),
     }),
   ),
   l7: maybe(

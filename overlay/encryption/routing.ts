@@ -41,9 +41,9 @@ export function listTunnelAddresses({ vtep: { ip, ip6 } }: ClusterNode, v6 = tru
 }
 
 /** Returns the node's underlay addresses as host prefixes. */
-export function listUnderlayAddresses({ address, address6 }: ClusterNode, v6 = true): Prefix[] {
-  const addresses = address.family === 4 && address6 !== undefined ? [address, address6] : [address];
-  return addresses.filter(({ family }) => v6 || family === 4).map(hostPrefix);
+export function listUnderlayAddresses({ address, address6, otherAddresses = [] }: ClusterNode, v6 = true): Prefix[] {
+  const advertised = address.family === 4 && address6 !== undefined ? [address, address6] : [address];
+  return [...advertised, ...otherAddresses].filter(({ family }) => v6 || family === 4).map(hostPrefix);
 }
 
 /** Returns the ranges from which all nodes have their tunnel addresses. */

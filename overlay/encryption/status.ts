@@ -59,6 +59,18 @@ export interface EncryptionStatus {
   /** The reason why this node cannot encrypt. */
   readonly problem?: { readonly cause: string; readonly remedy: string };
   readonly nodes: readonly NodeEncryptionStatus[];
+  /** Absent in the mode `off`. */
+  readonly unencrypted?: Unencrypted;
+}
+
+/** The destinations in the cluster that the tunnel does not cover. The lists are truncated, but the counts are not. */
+export interface Unencrypted {
+  /** The services that have ports but no overlay address. Other hosts and their load balancers use the host's address. */
+  readonly services: readonly { readonly name: string; readonly framework: string; readonly tasks: number }[];
+  readonly serviceCount: number;
+  /** The node addresses that containers reach outside the tunnel. */
+  readonly addresses: readonly { readonly address: string; readonly node: string }[];
+  readonly addressCount: number;
 }
 
 /** Returns the state of each peer by node ID. */

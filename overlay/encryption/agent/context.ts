@@ -4,7 +4,7 @@ import type { ChangeSource } from "../../../cluster/change-support.ts";
 import type { ClusterSource } from "../../../cluster/source.ts";
 
 export interface EncryptionContext
-  extends Pick<FeatureContext, "files" | "log" | "clock" | "retries" | "notifyStateChanged"> {
+  extends Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries" | "notifyStateChanged"> {
   readonly config: Pick<Config, "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port">;
   readonly source: ChangeSource & Pick<ClusterSource, "tunnelKeys" | "publishFields">;
 }

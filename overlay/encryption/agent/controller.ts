@@ -15,6 +15,7 @@ import type { EncryptionContext } from "./context.ts";
 import { OwnKey } from "./own-key.ts";
 import { ROTATE_KEY, requestRotation, rotateOwnKey } from "./rotation.ts";
 import { buildEncryptionStatus } from "./status.ts";
+import { listUnencrypted } from "./unencrypted.ts";
 
 /** A join, a restart or a change of the mode leaves a peer unencrypted for a few seconds, which is not a finding. */
 const SETTLE_MS = 10_000;
@@ -25,6 +26,7 @@ export interface ControllerInputs {
   readonly report: () => EncryptionReport | undefined;
   /** Returns true if the host is returning to a release without encryption. */
   readonly isRollingBack: () => boolean;
+  readonly hostAddresses: () => readonly string[];
 }
 
 /** Supplies the data path with the mode and the verified keys, and publishes the result in the node fact. */
@@ -91,12 +93,12 @@ export class EncryptionController {
   /** Like `describe`, but throws a NetError on a node that cannot take part while encryption is off. */
   inspect(): EncryptionStatus {
     if (this.#isIdle()) requireSupportedCluster(this.#context, "use tunnel encryption");
-    return this.describe();
+    return this.#describeFully();
   }
 
   async setMode(request: ModeRequest): Promise<EncryptionStatus> {
     await changeMode(this.#context, this.describe(), request);
-    return this.describe();
+    return this.#describeFully();
   }
 
   rotate(request: KeyRotationRequest): Promise<KeyRotation> {
@@ -107,6 +109,15 @@ export class EncryptionController {
     this.#isStopped = true;
     for (const cancel of this.#cancels) cancel();
     await this.#ownKey?.stop();
+  }
+
+  /** Unlike `describe`, reads all tasks. */
+  #describeFully(): EncryptionStatus {
+    const status = this.describe();
+    const { source } = this.#context;
+    const cluster = source.current()?.cluster;
+    if (status.mode === "off" || cluster === undefined) return status;
+    return { ...status, unencrypted: listUnencrypted(source.facts.view.snapshot(), cluster) };
   }
 
   #isIdle(): boolean {
@@ -196,12 +207,15 @@ export class EncryptionController {
         ? id
         : [];
     });
+    const isUsed = this.#inputs.setting().mode !== "off" && !this.#isWithdrawing();
+    const others = isUsed ? this.#inputs.hostAddresses().filter((each) => !source.self.addresses.includes(each)) : [];
     return {
       ...ownKey.signed,
       mode: this.#isWithdrawing() ? "standby" : (report?.mode ?? "off"),
       ...(report?.implementation && { implementation: report.implementation }),
       ...(problem && { problem }),
       ...(unencrypted.length > 0 && { unencrypted: unencrypted.sort().slice(0, LIMIT.unencryptedPeers) }),
+      ...(others.length > 0 && { otherAddresses: others.slice(0, LIMIT.addresses) }),
     };
   }
 }

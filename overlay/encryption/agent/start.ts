@@ -9,8 +9,10 @@ import {
 } from "../../../cluster/definition/kinds/encryption.ts";
 import { anonymousRecord } from "../../../cluster/definition/record.ts";
 import { readSavedEncryption, saveEncryption } from "../../../cluster/encryption/saved-mode.ts";
+import { listHostAddresses } from "../../../cluster/own-address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
+import { memoUntilChange } from "../../../lib/memo.ts";
 import { isBefore } from "../../../lib/releases.ts";
 import { ENCRYPTION_STATE } from "../api/encryption.ts";
 import type { EncryptionInput, EncryptionReport } from "../model.ts";
@@ -71,6 +73,11 @@ export class RunningEncryption implements RunningFeature {
     this.#controller?.update();
   }
 
+  /** A pass follows every change of the host's addresses. */
+  overlayApplied(): void {
+    this.#controller?.update();
+  }
+
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#unsubscribe();
@@ -128,6 +135,7 @@ export class RunningEncryption implements RunningFeature {
         setting: () => this.#setting(),
         report: () => this.#readReport(),
         isRollingBack: () => this.#isRollingBack,
+        hostAddresses: memoUntilChange(this.#context.kernel, () => listHostAddresses(this.#context.kernel)),
       });
       return this.#controller;
     });

@@ -8,10 +8,11 @@ import { ENCRYPTION_MODES, type EncryptionMode } from "../../../cluster/definiti
 import { systemClock } from "../../../lib/clock.ts";
 import { NetError } from "../../../lib/error.ts";
 import type { KeyRotation } from "../api/encryption.ts";
-import { type EncryptionStatus, formatPeerState, summarizeEncryption } from "../status.ts";
+import { type EncryptionStatus, formatPeerState, summarizeEncryption, type Unencrypted } from "../status.ts";
 import { changeEncryption, describeExceptions } from "./encryption-stages.ts";
 
 const DEFAULT_TIMEOUT_MS = 120_000;
+const MAX_NAMES_SHOWN = 10;
 
 interface SetOptions extends ApiOptions {
   readonly port?: number;
@@ -116,5 +117,22 @@ export function formatEncryption(status: EncryptionStatus): string[] {
     `${summary}; UDP port ${port}`,
     ...table(["NODE", "STATUS", "MODE", "IMPLEMENTATION", "TUNNEL", "PUBLIC KEY"], rows),
     ...problems.map(({ cause, remedy }) => `! ${cause}; ${remedy}`),
+    ...(status.unencrypted === undefined ? [] : formatUnencrypted(status.unencrypted)),
+  ];
+}
+
+function formatUnencrypted({ services, serviceCount, addresses, addressCount }: Unencrypted): string[] {
+  const describe = (what: string, names: readonly string[], count: number): string[] => {
+    const shown = names.slice(0, MAX_NAMES_SHOWN);
+    const rest = count > shown.length ? `, and ${count - shown.length} more` : "";
+    return count === 0 ? [] : [`  ${what}: ${shown.join(", ")}${rest}`];
+  };
+  const serviceNames = services.map(({ name, framework }) => `${name}.${framework}`);
+  const addressNames = addresses.map(({ address, node }) => `${address} (${node})`);
+  return [
+    "Not encrypted:",
+    "  traffic between the hosts' own addresses, including published ports, and with machines outside the cluster",
+    ...describe("hosts and load balancers to services without an overlay address", serviceNames, serviceCount),
+    ...describe("containers to addresses that nodes share or do not announce", addressNames, addressCount),
   ];
 }
