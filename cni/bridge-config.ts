@@ -101,7 +101,11 @@ export function readBridgeConfig(config: ConfigObject, request: RuntimeRequest, 
 export function readGuard(config: ConfigObject): NetworkGuard | undefined {
   const section = optional(child(config, "dcosNet"), "guard", asObject);
   if (section === undefined) return undefined;
+  const identities = optional(section, "identities", asObject);
   return {
+    ...(identities && {
+      identities: { table: required(identities, "table", asText), pidFile: required(identities, "pidFile", asText) },
+    }),
     tables: readList(section, "tables", asText),
     bindAddresses: optional(section, "bindAddresses", asFlag) ?? false,
     bridgeNetfilter: optional(section, "bridgeNetfilter", asFlag) ?? false,

@@ -133,7 +133,7 @@ function attach(
 function allocateAddresses(
   call: Call,
   host: Host,
-  { ipam }: BridgeConfig,
+  { ipam, guard }: BridgeConfig,
   undo: RollbackSteps,
   preferred?: readonly Ip[],
 ): Result {
@@ -142,9 +142,12 @@ function allocateAddresses(
     return EMPTY_RESULT;
   }
   const leased = ipamAdd(call, host, ipam.type, preferred);
-  undo.push(() => ipamDel(call, host, ipam.type));
+  const release = () => ipamDel(call, host, ipam.type);
+  undo.push(release);
   checkConvertible(call.version, leased.ips);
-  return leased;
+  if (guard?.identities === undefined) return leased;
+  const allocate = () => ipamAdd(call, host, ipam.type);
+  return loadRare().avoidStaleIdentity(call, host, guard.identities, leased, { allocate, release });
 }
 
 function configureGateway(call: Call, kernel: Kernel, config: BridgeConfig, { ips }: Result): void {

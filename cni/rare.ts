@@ -20,3 +20,4 @@ export { withMesosTaskDns } from "./mesos-task-dns.ts";
 export { findNamedContainer, releaseNames } from "./named-container.ts";
 export { createPortMapperPlugin } from "./port-mapper.ts";
 export { createPortmapPlugin } from "./portmap.ts";
+export { avoidStaleIdentity } from "./stale-identity.ts";

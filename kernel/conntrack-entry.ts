@@ -19,7 +19,7 @@ export const CONNTRACK_STATUS = {
   fixedTimeout: 0x400,
   flowtable: 0x4000,
 } as const;
-export const TCP_FLAG = { liberal: 0x08, unacknowledged: 0x10, maxAckSet: 0x20 } as const;
+export const TCP_FLAG = { windowScale: 0x01, liberal: 0x08, unacknowledged: 0x10, maxAckSet: 0x20 } as const;
 /** Indexed by the kernel's state number, and named like the `nf_conntrack_tcp_timeout_*` sysctls. */
 const TCP_STATES = [
   "close",

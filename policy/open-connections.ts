@@ -1,20 +1,84 @@
 import { adoptConnections, type OpenConnection } from "../kernel/conntrack-adopt.ts";
+import { type ConntrackEntry, openConntrackEntries, TCP_FLAG } from "../kernel/conntrack-entry.ts";
+import type { Tuple } from "../kernel/conntrack-linux.ts";
 import type { Kernel } from "../kernel/kernel.ts";
 import type { OpenNetns } from "../kernel/link.ts";
 import { inNetns } from "../kernel/netns.ts";
 import { openAllNetns } from "../kernel/netns-list.ts";
 import { type Destination, SocketDiag } from "../kernel/socket-diag.ts";
-import { contains, type Prefix } from "../lib/address.ts";
+import { contains, FAMILIES, type Prefix } from "../lib/address.ts";
+import { PROTOCOL_NUMBER } from "./table/keys.ts";
+
+// Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen from
+// the start, only the containers' sockets know the real direction. The generators yield between small steps.
+
+/** Adds the connections within each of `bridges`, which conntrack does not see until bridge netfilter is enabled. */
+export function* adoptBridgedConnections(kernel: Kernel, bridges: readonly string[]): Generator<void, number> {
+  const subnets = listSubnets(kernel, bridges);
+  const connections = yield* listConnections(subnets);
+  const bridged = connections.filter(({ client, server }) =>
+    subnets.some((subnet) => isContainer(subnet, client) && isContainer(subnet, server)),
+  );
+  return bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
+}
 
 /**
- * Adds the open connections between the containers on `bridges` to conntrack, and returns their number. Conntrack does
- * not see those connections until bridge netfilter is enabled, and would then take the end that sends first for the
- * client. Yields after each network namespace.
+ * Restores the direction of the containers' TCP connections after conntrack has lost them, and returns their number.
+ * A reversed entry would hide a connection from the rules that revoke it. A missing entry stalls a connection whose
+ * server may not connect to its client. Connections that leave `overlays` may need NAT, so only their client's next
+ * packet can restore a missing entry.
  */
-export function* adoptBridgedConnections(kernel: Kernel, bridges: readonly string[]): Generator<void, number> {
+export function* restoreDirections(
+  kernel: Kernel,
+  bridges: readonly string[],
+  overlays: readonly Prefix[],
+): Generator<void, number> {
+  const connections = yield* listConnections(listSubnets(kernel, bridges));
+  const isOnOverlay = ({ ip }: Destination) => overlays.some((range) => contains(range, ip));
+  const [reversed, wrong] = [new Set<string>(), [] as OpenConnection[]];
+  const entries = openConntrackEntries((action) => kernel.enter(action));
+  try {
+    for (const connection of connections.filter(({ protocol }) => protocol === "tcp")) {
+      const { client, server } = connection;
+      const reply = toTuple(server, client);
+      const entry = entries.get(reply) ?? entries.get(toTuple(client, server));
+      const isReversed = entry !== undefined && isPickedUp(entry) && tupleKey(entry.original) === tupleKey(reply);
+      if (isReversed) reversed.add(tupleKey(reply));
+      if (isReversed || (entry === undefined && isOnOverlay(client) && isOnOverlay(server))) wrong.push(connection);
+      yield;
+    }
+  } finally {
+    entries.close();
+  }
+  if (wrong.length === 0) return 0;
+  if (reversed.size > 0)
+    for (const family of FAMILIES) kernel.conntrack.delete(family, (flow) => reversed.has(tupleKey(flow)));
+  return kernel.enter(() => adoptConnections(wrong));
+}
+
+/** Only a handshake reveals the window scale. */
+function isPickedUp({ tcp }: ConntrackEntry): boolean {
+  return ((tcp?.flags[0] ?? 0) & (TCP_FLAG.liberal | TCP_FLAG.windowScale)) === TCP_FLAG.liberal;
+}
+
+function toTuple(from: Destination, to: Destination): Tuple {
+  const [source, destination] = [from.ip, to.ip];
+  return { protocol: PROTOCOL_NUMBER.tcp, source, destination, sourcePort: from.port, destinationPort: to.port };
+}
+
+function tupleKey({ protocol, source, sourcePort, destination, destinationPort }: Tuple): string {
+  return `${protocol} ${source.value} ${sourcePort} ${destination.value} ${destinationPort}`;
+}
+
+/** Returns the bridges' own addresses with the lengths of their subnets. */
+function listSubnets(kernel: Kernel, bridges: readonly string[]): Prefix[] {
   const names = new Set(bridges);
-  const subnets = kernel.addresses().flatMap(({ dev, address }) => (names.has(dev) ? address : []));
-  if (subnets.length === 0) return 0;
+  return kernel.addresses().flatMap(({ dev, address }) => (names.has(dev) ? address : []));
+}
+
+/** Lists the connections that have a socket in a container in one of `subnets`. */
+function* listConnections(subnets: readonly Prefix[]): Generator<void, OpenConnection[]> {
+  if (subnets.length === 0) return [];
   const connections = new Map<string, OpenConnection>();
   const namespaces = openAllNetns();
   try {
@@ -25,29 +89,29 @@ export function* adoptBridgedConnections(kernel: Kernel, bridges: readonly strin
   } finally {
     for (const netns of namespaces) netns.close();
   }
-  return kernel.enter(() => adoptConnections([...connections.values()]));
+  return [...connections.values()];
 }
 
-/** The server is the end that listens on its port. If neither end does, it is the end with the lower port. */
+/**
+ * The server is the end that listens on its port. If neither end does, it is the end with the lower port. An end on
+ * another host is assumed to listen.
+ */
 function collectConnections(netns: OpenNetns, subnets: readonly Prefix[], found: Map<string, OpenConnection>): void {
   using sockets = inNetns(netns, () => SocketDiag.open());
-  const bridged = sockets
-    .established()
-    .filter(({ local, peer }) => subnets.some((subnet) => isBetweenContainers(subnet, local, peer)));
-  if (bridged.length === 0) return;
+  const isLocal = (end: Destination) => subnets.some((subnet) => isContainer(subnet, end));
+  const open = sockets.established().filter(({ local, peer }) => isLocal(local) && local.ip.value !== peer.ip.value);
+  if (open.length === 0) return;
   const listening = new Set(sockets.listening().map(({ protocol, port }) => `${protocol} ${port}`));
-  for (const { protocol, local, peer } of bridged) {
+  for (const { protocol, local, peer } of open) {
     const key = [protocol, ...[local, peer].map(({ ip, port }) => `${ip.value} ${port}`).sort()].join();
     const isListening = listening.has(`${protocol} ${local.port}`);
     if (!isListening && found.has(key)) continue;
-    const [client, server] = isListening || local.port < peer.port ? [peer, local] : [local, peer];
+    const isServer = isListening || (isLocal(peer) && local.port < peer.port);
+    const [client, server] = isServer ? [peer, local] : [local, peer];
     found.set(key, { protocol, client, server });
   }
 }
 
-/** `gateway` is the bridge's own address with the length of its subnet. */
-function isBetweenContainers(gateway: Prefix, ...ends: readonly [Destination, Destination]): boolean {
-  const [one, other] = ends;
-  const isContainer = ({ ip }: Destination) => contains(gateway, ip) && ip.value !== gateway.ip.value;
-  return one.ip.value !== other.ip.value && ends.every(isContainer);
+function isContainer(gateway: Prefix, { ip }: Destination): boolean {
+  return contains(gateway, ip) && ip.value !== gateway.ip.value;
 }

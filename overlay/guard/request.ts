@@ -1,6 +1,6 @@
 import type { LocalNetwork } from "../../cluster/networks/applied.ts";
 import type { Overlay } from "../../cluster/networks/cluster.ts";
-import type { NetworkGuard } from "../../lib/network-guard.ts";
+import type { IdentityGuard, NetworkGuard } from "../../lib/network-guard.ts";
 import { ISOLATION_TABLE } from "../filter-commands.ts";
 
 /** The protection that a feature needs for the containers of some overlays. */
@@ -13,6 +13,8 @@ export interface GuardRequest {
   readonly bindAddresses?: boolean;
   /** Passes traffic between the containers on one bridge through the IP firewall. */
   readonly bridgeNetfilter?: boolean;
+  /** Keeps new containers from the addresses of ended ones while this table is outdated. */
+  readonly identities?: IdentityGuard;
 }
 
 /** Returns the names of the overlays that depend on the isolation table. */
@@ -30,10 +32,12 @@ export function computeGuards(
     const all = requests.filter(({ networks }) => networks === "all" || networks.includes(name));
     if (isolated || closed === true) all.push({ networks: [name], table: ISOLATION_TABLE, bindAddresses: isolated });
     if (all.length === 0) continue;
+    const identities = all.find((request) => request.identities)?.identities;
     guards.set(name, {
       tables: [...new Set(all.flatMap(({ table }) => table ?? []))].sort(),
       ...(all.some(({ bindAddresses }) => bindAddresses) && { bindAddresses: true }),
       ...(all.some(({ bridgeNetfilter }) => bridgeNetfilter) && { bridgeNetfilter: true }),
+      ...(identities && { identities }),
     });
   }
   return guards;

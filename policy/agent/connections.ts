@@ -4,14 +4,18 @@ import { messageOf } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import type { Policy } from "../model.ts";
-import { adoptBridgedConnections } from "../open-connections.ts";
+import { adoptBridgedConnections, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
 import { StaleFlows } from "../stale-flows.ts";
+import { POLICY_TABLE } from "../table/objects.ts";
+import { PICKED_UP } from "../table/sets.ts";
 import type { Site } from "../table/site.ts";
 import type { WorkloadDelta } from "../workload-holders.ts";
 
 /** Each deletion reads all tracked connections, and in a large cluster tasks end constantly. */
 const DELETION_GAP_MS = 5000;
+/** Each restoration reads the sockets of all containers, and any container can cause one. */
+const RESTORATION_GAP_MS = 3000;
 const IDLE_MS = 3_600_000;
 /** By this time, the overlay's next pass has enabled bridge netfilter. */
 const SECOND_ADOPTION_MS = 3000;
@@ -22,6 +26,8 @@ export class ConnectionTracker {
   readonly #self: string;
   readonly #staleFlows: StaleFlows;
   readonly #deletions: Loop;
+  readonly #restorations: Loop;
+  #pickups = 0;
   #last: { readonly site: Site; readonly policies: readonly Policy[]; readonly bridges: Set<string> } | undefined;
   #cancelAdoption: Cancel | undefined;
 
@@ -40,6 +46,25 @@ export class ConnectionTracker {
       backoff: { first: DELETION_GAP_MS, max: DELETION_GAP_MS },
       onFailure: (error) => retries.note(operation, messageOf(error)),
     });
+    const restoration = "restore the direction of open connections";
+    this.#restorations = startLoop({
+      run: () => this.#restoreDirections().then(() => retries.note(restoration, undefined)),
+      clock,
+      random,
+      minGapMs: RESTORATION_GAP_MS,
+      maxGapMs: IDLE_MS,
+      backoff: { first: RESTORATION_GAP_MS, max: DELETION_GAP_MS },
+      onFailure: (error) => retries.note(restoration, messageOf(error), "a policy change may not end them"),
+    });
+  }
+
+  /** Checks whether conntrack has lost open connections, for example to `conntrack -F`. */
+  poll(): void {
+    if (this.#last === undefined) return;
+    const [element] = this.#context.kernel.nftables.rawElements("inet", POLICY_TABLE, PICKED_UP.name) ?? [];
+    const pickups = element?.packets ?? 0;
+    if (pickups !== this.#pickups && pickups > 0) this.#restorations.request();
+    this.#pickups = pickups;
   }
 
   /** This node enforces the ingress rules of the next holder of a local address, so those flows cannot wait. */
@@ -66,7 +91,15 @@ export class ConnectionTracker {
 
   async stop(): Promise<void> {
     this.#cancelAdoption?.();
-    await this.#deletions.stop();
+    await Promise.all([this.#deletions.stop(), this.#restorations.stop()]);
+  }
+
+  async #restoreDirections(): Promise<void> {
+    const { kernel, clock, log } = this.#context;
+    if (this.#last === undefined || this.#pickups === 0) return;
+    const ranges = this.#last.site.networks.flatMap((network) => network.ranges);
+    const count = await runSliced(restoreDirections(kernel, [...this.#last.bridges], ranges), clock);
+    if (count > 0) log.info("tracked connections restored", { count });
   }
 
   /** A failure must not delay enforcement. Without adoption, a connection can stall until its client sends. */

@@ -6,7 +6,10 @@ import { POLICY_TABLE } from "../table/objects.ts";
  * Returns the guards that the policies need, by the name of the request. An audit must not change which containers can
  * start or which addresses they can use, so it only makes the traffic within a bridge visible.
  */
-export function listGuardRequests(policies: readonly Policy[]): Record<string, GuardRequest | undefined> {
+export function listGuardRequests(
+  policies: readonly Policy[],
+  runDir: string,
+): Record<string, GuardRequest | undefined> {
   const enforced = policies.filter(({ mode }) => mode === "enforce");
   const subjects = enforced.map(({ tasks }) => tasks);
   const peers = enforced
@@ -14,10 +17,11 @@ export function listGuardRequests(policies: readonly Policy[]): Record<string, G
     .flatMap((rule) => rule.peers ?? [])
     .flatMap((peer) => (peer.kind === "tasks" ? peer.selector : []));
   const all = policies.map(({ tasks }) => tasks);
+  const identities = { table: POLICY_TABLE, pidFile: policyPidPath(runDir) };
   return {
     "policy filter": buildRequest(all, { bridgeNetfilter: true }),
     "policy gate": buildRequest(subjects, { table: POLICY_TABLE }),
-    "policy binding": buildRequest([...subjects, ...peers], { bindAddresses: true }),
+    "policy binding": buildRequest([...subjects, ...peers], { bindAddresses: true, identities }),
   };
 }
 
@@ -26,4 +30,9 @@ function buildRequest(selectors: readonly Selector[], guard: Omit<GuardRequest, 
   if (selectors.length === 0) return undefined;
   if (selectors.some(({ network }) => network === undefined || network.negated)) return { networks: "all", ...guard };
   return { networks: [...new Set(selectors.flatMap(({ network }) => network?.values ?? []))].sort(), ...guard };
+}
+
+/** The file exists while the agent follows the containers with the policy table. */
+export function policyPidPath(runDir: string): string {
+  return `${runDir}/policy.pid`;
 }

@@ -12,6 +12,7 @@ import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { formatList } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { writeIfPossible } from "../../lib/storage.ts";
 import { overlayFeature } from "../../overlay/agent/feature.ts";
 import { guardFeature } from "../../overlay/guard/agent/feature.ts";
 import { BRIDGE_NETFILTER_SYSCTL } from "../../overlay/guard/agent/ports.ts";
@@ -20,7 +21,7 @@ import type { Policy, PolicySet, Workload } from "../model.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
-import { listGuardRequests } from "./guards.ts";
+import { listGuardRequests, policyPidPath } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
 import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
 import type { SharedWorkloads, WorkloadLease } from "./workloads.ts";
@@ -62,6 +63,8 @@ export class PolicyReconciler {
   /** True while the kernel has the table of the agent's previous run. */
   #isInherited: boolean;
   #isWaiting = true;
+  /** Undefined at first, because a crashed agent leaves its file behind. */
+  #isFollowing: boolean | undefined;
   /** The policies for which the guards were last requested. */
   #guarded: readonly Policy[] | undefined;
   /** True until the overlay's next pass has applied the requested guards. */
@@ -106,6 +109,7 @@ export class PolicyReconciler {
       this.request();
     });
     this.#cancels = [unsubscribe, every(clock, config.kernel_poll_ms, () => this.#poll())];
+    this.#setFollowing(false);
     // The overlay's first pass would otherwise remove the guards of the previous run.
     if (this.#isAgentStarting) this.#requestGuards(policies.current().policies);
   }
@@ -128,12 +132,14 @@ export class PolicyReconciler {
   async stop(): Promise<void> {
     for (const cancel of this.#cancels) cancel();
     await Promise.all([this.#loop.stop(), this.#connections.stop()]);
+    this.#setFollowing(false);
     this.#lease.release();
     await this.#table.release();
   }
 
   #poll(): void {
     try {
+      this.#connections.poll();
       const hasIpvsChanged = detectIpvs(this.#options.context.kernel) !== this.#topology?.site.hasIpvs;
       if (this.#isWaiting || hasIpvsChanged || this.#table.hasDrift()) this.request();
     } catch {
@@ -162,6 +168,7 @@ export class PolicyReconciler {
     const input = { policies, workloads: this.#workloads, nodes: topology.nodes, proxiedPorts: this.#proxiedPorts };
     const { isRepair } = await this.#table.apply(topology.site, input);
     this.#isInherited = false;
+    this.#setFollowing(true);
     this.#requestGuards(policies);
     if (isRepair) context.log.warn("foreign change repaired", { count: 1, objects: [`table inet ${POLICY_TABLE}`] });
     context.retries.note(OPERATION, undefined);
@@ -170,6 +177,18 @@ export class PolicyReconciler {
     const hasBridgeNetfilter = context.kernel.sysctl(BRIDGE_NETFILTER_SYSCTL) !== undefined;
     const problem = hasBridgeNetfilter ? describeUnenforced(this.#table.listUnenforced()) : NO_BRIDGE_NETFILTER;
     this.#report({ revision, ...(problem && { problem }) });
+  }
+
+  /** Tells the CNI plugin whether the table will notice that an address has a new container. */
+  #setFollowing(isFollowing: boolean): void {
+    if (isFollowing === this.#isFollowing) return;
+    const { files, config } = this.#options.context;
+    const path = policyPidPath(config.run_dir);
+    writeIfPossible(() => {
+      if (isFollowing) files.replace(path, `${process.pid}\n`, 0o644);
+      else files.remove(path);
+      this.#isFollowing = isFollowing;
+    });
   }
 
   #listProxiedPorts(): readonly ProxiedPort[] {
@@ -182,8 +201,8 @@ export class PolicyReconciler {
     this.#guarded = isUnknown ? undefined : policies;
     const guard = this.#options.context.get(guardFeature);
     const before = guard.requests();
-    for (const [owner, request] of Object.entries(listGuardRequests(isUnknown ? [ANY_POLICY] : policies)))
-      guard.request(owner, request);
+    const requests = listGuardRequests(isUnknown ? [ANY_POLICY] : policies, this.#options.context.config.run_dir);
+    for (const [owner, request] of Object.entries(requests)) guard.request(owner, request);
     this.#areGuardsPending ||= guard.requests() !== before;
   }
 
@@ -228,6 +247,7 @@ export class PolicyReconciler {
 
   #reportFailure(error: unknown): void {
     const cause = messageOf(error);
+    this.#setFollowing(false);
     this.#options.context.retries.note(OPERATION, cause, "changes of policies and tasks do not take effect");
     const remedy = "check that the node's kernel supports nftables with connection tracking and NAT";
     this.#report({ revision: this.#enforcement.revision, problem: { cause, remedy } });

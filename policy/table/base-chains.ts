@@ -12,6 +12,7 @@ import {
   KNOWN,
   LOCAL,
   NODES,
+  PICKED_UP,
   REMOTE,
   REMOTE_HOST_PORTS,
   RESTRICTED,
@@ -21,6 +22,7 @@ import {
   accept,
   between,
   CLIENT,
+  count,
   DESTINATION,
   DESTINATION_PORT,
   dispatch,
@@ -94,8 +96,14 @@ export function buildBaseChains(
     site.tunnels.map((tunnel) => [hasDirection(direction), isLink(link, tunnel), accept]);
   const bridges = site.networks.flatMap((network) => network.bridges);
   const prefixes = [...new Set(bridges.map((bridge) => bridge.slice(0, BRIDGE_PREFIX_LENGTH)))];
+  // The agent then restores the direction from the containers' sockets.
+  const notePickup: Chain = {
+    name: "note_pickup",
+    rules: [INPUT_LINK, OUTPUT_LINK].map((link) => [inSet([link], BRIDGES), count([PROTOCOL], PICKED_UP)]),
+  };
   return [
     hooked("forward_egress", "forward", FILTER_PRIORITY, [
+      [hasState("new"), ...isSyn(false), jump(notePickup)],
       ...acceptTunnel("reply", OUTPUT_LINK),
       ...acceptTunnel("original", INPUT_LINK),
       ...egress.rules,

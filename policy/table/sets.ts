@@ -45,6 +45,9 @@ export const RESTRICTED = perDirection((direction) => defineLinkSet(`restricted_
 /** The guarded bridges of both directions. A container waits to attach to a guarded bridge until it is listed. */
 export const READY = defineLinkSet(READY_SET);
 
+/** Counts the TCP packets of containers that conntrack has picked up in mid-stream. */
+export const PICKED_UP: TableSet = { name: "picked_up", kind: "dynamic", type: "inet_proto" };
+
 export const NODES = defineSets("nodes", "set", "ADDRESS");
 export const DNS = defineSets("dns", "set", "ADDRESS");
 /** Pairs each local address with itself, because nftables cannot compare two fields. */
