@@ -40,6 +40,7 @@ import { egressFeature } from "../overlay/agent/egress/feature.ts";
 import { overlayFeature } from "../overlay/agent/feature.ts";
 import { hostFirewallFeature } from "../overlay/agent/host-firewall/feature.ts";
 import { networkFeature } from "../overlay/agent/networks/feature.ts";
+import { trackingFeature } from "../overlay/agent/tracking/feature.ts";
 import { directFeature, staleDirectRoutesFeature } from "../overlay/direct/agent/feature.ts";
 import { encryptionFeature } from "../overlay/encryption/agent/feature.ts";
 import { bootBarrierFeature } from "../overlay/encryption/agent/wireguard/boot-barrier.ts";
@@ -84,6 +85,7 @@ export const FEATURES: readonly Feature[] = [
   policyEngineFeature,
   policyFeature,
   egressFeature,
+  trackingFeature,
   overlayFeature,
   cniPluginsFeature,
   cniServerFeature,

@@ -1,12 +1,14 @@
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import { listRanges } from "../cluster/networks/ranges.ts";
-import { FAMILIES, formatPrefix } from "../lib/address.ts";
+import { FAMILIES, type Family, formatPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/address-runs.ts";
 import { forAddressFamily } from "./filter-commands.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
 
 export const EGRESS_TABLE = "dcos_egress";
+/** Follows the masquerading of virtual IPs (90), and precedes that of host ports (99) and containers (100). */
+const PRIORITY = 95;
 
 type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed">;
 
@@ -16,8 +18,11 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  * A container's own masquerade rules exempt the whole overlay ranges, so that they stay valid while the cluster grows.
  * This table masquerades the traffic to external addresses in those ranges. It exempts destinations that have their own
  * route, such as another cluster, and the tunnel, so that an outdated table cannot affect a new node.
+ *
+ * With `keepsSource`, containers also keep their address when they connect to another node through the tunnel. That
+ * node would otherwise take them for this node, which its policies may admit.
  */
-export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput): string[] {
+export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, keepsSource: boolean): string[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
   const subnets = [...(cluster.nodes.find(({ name }) => name === node)?.subnets.values() ?? [])];
   const sources = subnets.flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat());
@@ -25,22 +30,31 @@ export function buildEgressCommands({ cluster, node, claimed, routes }: EgressIn
     .filter(({ dst, protocol }) => protocol !== ROUTE_PROTOCOL && ranges.some((range) => covers(range, dst)))
     .map(({ dst }) => dst);
   const rules = FAMILIES.flatMap((family) => {
-    const [from, to, except] = [sources, ranges, [...claimed, ...routed]].map((prefixes) =>
-      mergePrefixes(prefixes.filter(({ ip }) => ip.family === family))
-        .map(formatPrefix)
-        .join(", "),
-    );
+    const [from, to, except] = [sources, ranges, [...claimed, ...routed]].map((each) => formatFamily(each, family));
     if (!from || !to || !except) return [];
     return forAddressFamily(`IP daddr { ${to} } IP daddr != { ${except} } IP saddr { ${from} } masquerade`, family);
   });
-  if (rules.length === 0) return [];
+  // Translating the source to itself keeps later chains from masquerading the connection.
+  const tunneled = FAMILIES.flatMap((family) => {
+    const from = formatFamily(sources, family);
+    return keepsSource && from ? forAddressFamily(`IP saddr { ${from} } snat IP to IP saddr`, family) : [];
+  });
+  if (rules.length + tunneled.length === 0) return [];
   const table = `inet ${EGRESS_TABLE}`;
-  const exemptions = listTunnelDevices(cluster.vni).map((name) => `oifname "${name}" return`);
+  const toTunnel = listTunnelDevices(cluster.vni).map((name) => `oifname "${name}" goto tunnel`);
   return [
     `add table ${table}`,
     `delete table ${table}`,
     `add table ${table}`,
-    `add chain ${table} postrouting { type nat hook postrouting priority 101 ; }`,
-    ...[...exemptions, ...rules].map((rule) => `add rule ${table} postrouting ${rule}`),
+    `add chain ${table} tunnel`,
+    ...tunneled.map((rule) => `add rule ${table} tunnel ${rule}`),
+    `add chain ${table} postrouting { type nat hook postrouting priority ${PRIORITY} ; }`,
+    ...[...toTunnel, ...rules].map((rule) => `add rule ${table} postrouting ${rule}`),
   ];
+}
+
+function formatFamily(prefixes: readonly Prefix[], family: Family): string {
+  return mergePrefixes(prefixes.filter(({ ip }) => ip.family === family))
+    .map(formatPrefix)
+    .join(", ");
 }

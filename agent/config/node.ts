@@ -64,7 +64,7 @@ export const NODE_SETTINGS = {
   }),
   ...since("0.3.0", {
     protect_tables: choice(["on", "off"], "on", {
-      doc: "Keep other programs from changing or flushing the isolation rules while the agent runs. Needs Linux 6.9.",
+      doc: "Keep open connections (Linux 5.12) and the isolation rules (Linux 6.9) through firewall reloads.",
       reload: "live",
     }),
   }),

@@ -1,3 +1,4 @@
+import type { Cancel } from "../../lib/clock.ts";
 import type { Request } from "../netlink.ts";
 
 /** Access to nftables in one namespace. Commands use nft(8) syntax. */
@@ -23,6 +24,17 @@ export interface Nftables {
    * Lists a table's chain names, or returns undefined if the table is missing. The cost is independent of set sizes.
    */
   chains(family: string, table: string): string[] | undefined;
+  /**
+   * The kernel tracks and translates open connections only while some table has rules that need it. Adds a table that
+   * keeps both enabled through `flush ruleset`, until it is canceled or the process ends. Returns undefined before
+   * Linux 5.12.
+   */
+  anchorNat(): Cancel | undefined;
+  /**
+   * Names a chain with a rule that tells new packets from untracked ones, in another program's table that filters the
+   * host's own packets.
+   */
+  findNewStateRule(isOwnTable: (name: string) => boolean): string | undefined;
   /** Returns the output of `nft list table`, or undefined if the table is missing. */
   table(family: string, table: string): string | undefined;
   /**

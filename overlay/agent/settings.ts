@@ -18,6 +18,15 @@ export const OVERLAY_SETTINGS = {
       doc: "With open, containers reach the port of mesos_agent despite isolation, internal networks and policies.",
       reload: "live",
     }),
+    tunnel_masquerade: choice(["off", "on"], "off", {
+      doc: "Without policies, show containers with their node's tunnel address when they connect to another node.",
+      reload: "live",
+      inherited: {
+        value: "on",
+        keeps: "containers reach other nodes from their node's tunnel address",
+        alsoFrom: "0.3.0",
+      },
+    }),
     isolation_reject: choice(["reset", "icmp"], "reset", {
       doc: "How isolated overlays refuse new TCP connections: reset, or icmp for an ICMP error.",
       reload: "live",

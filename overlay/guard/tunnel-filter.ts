@@ -1,5 +1,5 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
-import { FAMILIES, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
+import { FAMILIES, formatIp, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { ADDRESS_TYPE } from "../filter-commands.ts";
 
 export const TUNNEL_TABLE = "dcos_tunnel";
@@ -17,6 +17,10 @@ export interface TunnelFilter {
   readonly vni: number;
   /** The accepted source addresses. They may overlap. */
   readonly sources: readonly Prefix[];
+  /** Also checks packets after NAT, which costs every packet of the host two more chains. */
+  readonly isStrict: boolean;
+  /** This node's addresses, if the members' packets from and to them are exempt from connection tracking. */
+  readonly untracked?: readonly Ip[] | undefined;
 }
 
 export interface TunnelSourceInput {
@@ -48,12 +52,26 @@ export function chooseTunnelSources(input: TunnelSourceInput): Prefix[] | undefi
 }
 
 /** Returns the contents of the table that drops the tunnel's packets from other sources. Needs no conntrack. */
-export function buildTunnelFilter({ port, vni, sources }: TunnelFilter): string[] {
+export function buildTunnelFilter({ port, vni, sources, isStrict, untracked }: TunnelFilter): string[] {
   const table = `inet ${TUNNEL_TABLE}`;
-  const chain = (name: string, rules: readonly string[], hook?: string) => [
-    `add chain ${table} ${name}${hook ? ` { type filter hook ${hook} priority filter - 10 ; policy accept ; }` : ""}`,
+  const chain = (name: string, rules: readonly string[], body = "") => [
+    `add chain ${table} ${name}${body}`,
     ...rules.map((rule) => `add rule ${table} ${name} ${rule}`),
   ];
+  // Every packet passes a base chain, so each has a single rule.
+  const hook = (name: string, priority: string, target: string) =>
+    chain(
+      name,
+      [`udp dport ${port} goto ${target}`],
+      ` { type filter hook ${name} priority ${priority} ; policy accept ; }`,
+    );
+  const exempt = (ownEnd: "saddr" | "daddr", peerEnd: "saddr" | "daddr") =>
+    FAMILIES.flatMap((family) => {
+      const own = [...new Set(untracked?.filter((ip) => ip.family === family).map(formatIp))].sort();
+      const [header, members] = [HEADER[family], SOURCE_SETS[family]];
+      const match = `${header} ${ownEnd} { ${own.join(", ")} } ${header} ${peerEnd} @${members} ${VNI} ${vni}`;
+      return own.length === 0 ? [] : `${match} notrack accept`;
+    });
   const sets = FAMILIES.flatMap((family) => {
     const type = `type ${ADDRESS_TYPE[family]}`;
     const elements = [...new Set(sources.filter(({ ip }) => ip.family === family).map(formatPrefix))].sort();
@@ -74,13 +92,16 @@ export function buildTunnelFilter({ port, vni, sources }: TunnelFilter): string[
       ...FAMILIES.map((family) => `update @${DROPPED_SETS[family]} { ${HEADER[family]} saddr }`),
       "drop",
     ]),
-    ...chain("input", [`udp dport ${port} goto vxlan`], "input"),
     // After masquerading, a local container's packets would look like this member's own.
     ...chain(
       "forwarded",
       FAMILIES.map((family) => `${HEADER[family]} daddr @${SOURCE_SETS[family]} goto vxlan`),
     ),
-    // Every container packet passes this hook, so the chain has a single rule.
-    ...chain("forward", [`udp dport ${port} goto forwarded`], "forward"),
+    ...chain("arriving", [...exempt("daddr", "saddr"), "fib daddr type != unicast goto vxlan", "goto forwarded"]),
+    ...(isStrict ? [...hook("input", "filter - 10", "vxlan"), ...hook("forward", "filter - 10", "forwarded")] : []),
+    ...(isStrict && untracked === undefined ? [] : hook("prerouting", "raw", "arriving")),
+    ...(untracked === undefined
+      ? []
+      : [...chain("leaving", exempt("saddr", "daddr")), ...hook("output", "raw", "leaving")]),
   ];
 }

@@ -111,7 +111,12 @@ function listContainers(network: NamespaceLab): [Container, Container, Container
 /** Adds the tables that an agent with the default settings creates with and without a policy. */
 export function addDefaultTables(network: NamespaceLab): void {
   const { port, vni, nodes } = getCluster(network);
-  const filter = buildTunnelFilter({ port, vni, sources: nodes.map(({ address }) => hostPrefix(address)) });
+  const filter = buildTunnelFilter({
+    port,
+    vni,
+    isStrict: true,
+    sources: nodes.map(({ address }) => hostPrefix(address)),
+  });
   for (const number of [1, 2]) {
     const { kernel } = getNode(network, number);
     kernel.nftables.run([`add table inet ${TUNNEL_TABLE}`, ...filter]);

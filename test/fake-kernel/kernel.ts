@@ -110,6 +110,8 @@ export class FakeKernel implements Kernel {
       rawElements: (family, table, set) => stack.nftables.rawElements(family, table, set),
       rawElementsAsync: async (family, table, set) => stack.nftables.rawElements(family, table, set),
       waitForPackets() {},
+      findNewStateRule: () => undefined,
+      anchorNat: () => undefined,
       watch: (family, table) => stack.nftables.watch(family, table),
       generation: () => stack.nftables.generation,
       digest: (family, table) => stack.nftables.digest(family, table),

@@ -13,8 +13,10 @@ const ADDRESSES = {
   6: { node: "fd00::1", member: "fd00::2", stranger: "fd00::9", container: "fd30::2", gateway: "fd30::1" },
 } as const;
 
-for (const family of [4, 6] as const) {
-  describe(`the VXLAN filter over IPv${family}`, () => {
+const CASES = ([4, 6] as const).flatMap((family) => [true, false].map((isStrict) => ({ family, isStrict })));
+
+for (const { family, isStrict } of CASES) {
+  describe(`the ${isStrict ? "strict" : "default"} VXLAN filter over IPv${family}`, () => {
     const addresses = ADDRESSES[family];
     let network: OverlayNetwork;
     let stranger: TestNamespace;
@@ -44,7 +46,13 @@ for (const family of [4, 6] as const) {
       const sources = ["10.0.0.1/32", "10.0.0.2/32", "10.0.0.0/30", "fd00::1/128", "fd00::2/128"].map(parsePrefix);
       node.kernel.nftables.run([
         `add table inet ${TUNNEL_TABLE}`,
-        ...buildTunnelFilter({ port: PORT, vni: VNI, sources }),
+        ...buildTunnelFilter({
+          port: PORT,
+          vni: VNI,
+          sources,
+          isStrict,
+          untracked: isStrict ? undefined : [parseIp(addresses.node)],
+        }),
         "add table inet nat",
         "add chain inet nat out { type nat hook postrouting priority srcnat ; }",
         'add rule inet nat out iifname "local0" masquerade',
@@ -75,6 +83,17 @@ for (const family of [4, 6] as const) {
     type Datagram = readonly [text: string, port: number, vni: number];
 
     it("accepts a member", () => expectArrival(network.node(2), addresses.node, ["member", PORT, VNI]));
+
+    it(`${isStrict ? "tracks" : "does not track"} the members' packets, and tracks other VXLAN traffic`, async () => {
+      const { kernel } = network.node(1);
+      const countFlows = () => kernel.conntrack.list(family).filter((flow) => flow.destinationPort === PORT).length;
+      const before = countFlows();
+      await expectArrival(network.node(2), addresses.node, ["inbound", PORT, VNI]);
+      await expectArrival(network.node(1), addresses.member, ["outbound", PORT, VNI]);
+      expect(countFlows() - before).to.equal(isStrict ? 2 : 0);
+      await expectArrival(network.node(2), addresses.node, ["another overlay", PORT, VNI + 1]);
+      expect(countFlows() - before).to.equal(isStrict ? 3 : 1);
+    });
 
     it("drops and names a stranger, but passes its other VXLAN traffic", async () => {
       await expectArrival(stranger, addresses.node, ["other port", PORT + 1, VNI]);

@@ -1,16 +1,14 @@
-import { readTableOutline } from "../../../agent/cleanup/feature-tables.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
-import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
 import { every } from "../../../lib/every.ts";
 import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
-import { NAT_USERS } from "../inputs.ts";
+import { usesNat } from "../tracking/nat-use.ts";
 
 const DRIFT_CHECK_INTERVAL_MS = 2000;
 const OPERATION = "masquerade traffic to external addresses in the overlay ranges";
 
-type Dependencies = Pick<FeatureContext, "kernel" | "clock" | "retries" | "state">;
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "clock" | "retries" | "state">;
 
 /** Keeps the table of overlay/egress.ts in sync. */
 export class EgressReconciler implements RunningFeature {
@@ -26,7 +24,7 @@ export class EgressReconciler implements RunningFeature {
   }
 
   overlayApplied(overlay: AppliedOverlay): void {
-    this.#commands = buildEgressCommands(overlay);
+    this.#commands = buildEgressCommands(overlay, this.#dependencies.config.tunnel_masquerade === "off");
     this.#reconcile();
   }
 
@@ -34,13 +32,7 @@ export class EgressReconciler implements RunningFeature {
     const { retries } = this.#dependencies;
     const commands = this.#commands;
     if (commands === undefined) return;
-    retries.track(OPERATION, () => this.#table.put(commands.length > 0 && this.#usesNat() ? commands : []));
-  }
-
-  /** A masquerade rule enables connection tracking, which this table must not be the first to do. */
-  #usesNat(): boolean {
-    const { kernel, state } = this.#dependencies;
-    if (NAT_USERS.list(state.features).some((usesNat) => usesNat(state))) return true;
-    return Object.values(MASQUERADE).some(({ family, name }) => readTableOutline(kernel, family, name) !== undefined);
+    // NAT rules enable connection tracking, which this table must not be the first to do.
+    retries.track(OPERATION, () => this.#table.put(commands.length > 0 && usesNat(this.#dependencies) ? commands : []));
   }
 }

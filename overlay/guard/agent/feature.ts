@@ -6,16 +6,29 @@ import { TUNNEL_TABLE } from "../tunnel-filter.ts";
 import { DROPPED_SOURCES_STATE, TUNNEL_FILTER_RULES, type TunnelFilterObservations } from "./rules.ts";
 import type { RunningGuard } from "./start.ts";
 
-const SETTINGS = since("0.3.0", {
-  vxlan_filter: choice(["auto", "on", "off"], "auto", {
-    doc: "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
-    scope: "cluster-default",
+const SETTINGS = {
+  ...since("0.3.0", {
+    vxlan_filter: choice(["auto", "on", "off"], "auto", {
+      doc: "Accept VXLAN only from members. auto filters if a network is isolated or all members announce their addresses.",
+      scope: "cluster-default",
+    }),
+    vxlan_extra_sources: subnetList({
+      doc: "Subnets from which VXLAN is accepted in addition to the members' addresses.",
+      scope: "cluster-default",
+    }),
   }),
-  vxlan_extra_sources: subnetList({
-    doc: "Subnets from which VXLAN is accepted in addition to the members' addresses.",
-    scope: "cluster-default",
+  ...since("0.4.0", {
+    vxlan_notrack: choice(["auto", "off"], "auto", {
+      doc: "Exempt VXLAN packets from connection tracking, unless the host's firewall may need their state.",
+      reload: "live",
+      inherited: {
+        value: "off",
+        keeps: "firewall and NAT rules see the tunnel's packets as tracked",
+        alsoFrom: "0.3.0",
+      },
+    }),
   }),
-});
+};
 
 declare module "../../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}

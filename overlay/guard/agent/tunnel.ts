@@ -1,7 +1,7 @@
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { overlayScopeOf } from "../../../cluster/networks/scope.ts";
-import { isGuestBridge, usableAddresses } from "../../../cluster/own-address.ts";
+import { listHostAddresses } from "../../../cluster/own-address.ts";
 import type { ClusterSource, KnownCluster } from "../../../cluster/source.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -12,8 +12,16 @@ import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
+import { memoLast } from "../../../lib/memo.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
-import { buildTunnelFilter, chooseTunnelSources, DROPPED_SETS, TUNNEL_TABLE } from "../tunnel-filter.ts";
+import {
+  buildTunnelFilter,
+  chooseTunnelSources,
+  DROPPED_SETS,
+  TUNNEL_TABLE,
+  type TunnelFilter,
+} from "../tunnel-filter.ts";
+import { findTrackingNeed } from "../untracked-tunnel.ts";
 
 const OPERATION = "accept VXLAN from members only";
 /** Shares the wake-up of the agent's other polls. */
@@ -37,6 +45,9 @@ export class TunnelGuard {
   readonly #table: ManagedTable;
   readonly #loop: Loop;
   readonly #cancellations: readonly Cancel[];
+  readonly #findTrackingNeedAt = memoLast((_generation: number) => findTrackingNeed(this.#dependencies.kernel));
+  #trackingNeed: string | undefined;
+  #filter: TunnelFilter | undefined;
   #hasFilter = false;
   #hasTenants = false;
   /** The number of polls since the filter changed or had dropped sources. */
@@ -100,11 +111,8 @@ export class TunnelGuard {
     const key = addresses.map(({ dev, address, tentative }) => `${dev} ${address.ip.value} ${tentative}`).join();
     if (key === this.#seenAddresses) return;
     this.#seenAddresses = key;
-    // A host that gets its routes from a routing daemon often has its address on the loopback interface.
-    const candidates = [...usableAddresses(kernel), ...addresses.filter(({ dev }) => dev === "lo")];
     const { family } = parseIp(source.self.addresses[0] ?? "0.0.0.0");
-    const usable = candidates.filter(({ dev, address }) => address.ip.family === family && !isGuestBridge(kernel, dev));
-    const sources = [...new Set(usable.map(({ address }) => formatIp(address.ip)))].sort();
+    const sources = listHostAddresses(kernel).filter((address) => parseIp(address).family === family);
     source.publishFields({ tunnelSources: sources.length > LIMIT.addresses ? undefined : sources });
   }
 
@@ -115,9 +123,11 @@ export class TunnelGuard {
   async stop(): Promise<void> {
     for (const cancel of this.#cancellations) cancel();
     await this.#loop.stop();
-    if (!this.#hasFilter) return;
-    if (this.#isRequired()) this.#table.release();
-    else this.#table.remove();
+    if (this.#filter === undefined || !this.#hasFilter) return;
+    if (!this.#isRequired()) return this.#table.remove();
+    // Without the agent, nothing would notice a new firewall rule that needs tracking.
+    this.#table.put(buildTunnelFilter({ ...this.#filter, untracked: undefined }));
+    this.#table.release();
   }
 
   #reconcile(): void {
@@ -127,16 +137,36 @@ export class TunnelGuard {
     const { cluster, isComplete } = known;
     const guards = [...computeGuards(cluster.overlays, this.#requests()).values()];
     this.#hasTenants = guards.some(({ bindAddresses }) => bindAddresses);
+    const announced = listAnnouncedSources(source.facts.view.snapshot());
     const sources = chooseTunnelSources({
       cluster,
       mode: config.vxlan_filter,
       extraSources: parseNetworkPool(config.vxlan_extra_sources) ?? [],
-      announced: listAnnouncedSources(source.facts.view.snapshot()),
+      announced,
       isComplete: isComplete && !overlayScopeOf(config).isShared,
       hasTenants: this.#hasTenants,
     });
-    this.#apply(sources === undefined ? [] : buildTunnelFilter({ port: cluster.port, vni: cluster.vni, sources }));
+    const isUntracked = sources !== undefined && this.#mayUntrack();
+    const own = [...source.self.addresses.map(parseIp), ...(announced.get(source.self.id) ?? [])];
+    const { port, vni } = cluster;
+    this.#filter = sources && {
+      port,
+      vni,
+      sources,
+      isStrict: this.#isRequired(),
+      untracked: isUntracked ? own : undefined,
+    };
+    this.#apply(this.#filter === undefined ? [] : buildTunnelFilter(this.#filter));
     retries.note(OPERATION, undefined);
+  }
+
+  #mayUntrack(): boolean {
+    const { config, kernel, log } = this.#dependencies;
+    if (config.vxlan_notrack === "off") return false;
+    const reason = this.#findTrackingNeedAt(kernel.nftables.generation());
+    if (reason !== undefined && reason !== this.#trackingNeed) log.info("VXLAN packets stay tracked", { reason });
+    this.#trackingNeed = reason;
+    return reason === undefined;
   }
 
   #isRequired(): boolean {
@@ -166,6 +196,7 @@ export class TunnelGuard {
     try {
       if (this.#table.hasDrift()) this.request();
       if (!this.#hasFilter) return;
+      if (this.#mayUntrack() !== (this.#filter?.untracked !== undefined)) this.request();
       this.#quietPolls += 1;
       if (this.#quietPolls > POLLS_PER_QUIET_READ && this.#quietPolls % POLLS_PER_QUIET_READ !== 0) return;
       this.droppedSources = readDroppedSources(this.#dependencies.kernel);

@@ -72,6 +72,8 @@ function failingNftables(nftables: Nftables, decide: Decide): Nftables {
     changeElements: (...change) => withFailure(decide, () => nftables.changeElements(...change)),
     rawElements: (...set) => withFailure(decide, () => nftables.rawElements(...set)),
     rawElementsAsync: async (...set) => withFailure(decide, () => nftables.rawElementsAsync(...set)),
+    anchorNat: () => nftables.anchorNat(),
+    findNewStateRule: (isOwnTable) => nftables.findNewStateRule(isOwnTable),
     waitForPackets: () => nftables.waitForPackets(),
     watch: (...table) => nftables.watch(...table),
     generation: () => nftables.generation(),

@@ -1,0 +1,61 @@
+import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
+import type { Cancel } from "../../../lib/clock.ts";
+import { messageOf, tryOr } from "../../../lib/error.ts";
+import { every } from "../../../lib/every.ts";
+import { memoLast } from "../../../lib/memo.ts";
+import { usesNat } from "./nat-use.ts";
+
+const POLL_INTERVAL_MS = 500;
+/** A client that has closed its sending side loses the reply after this many seconds of silence. */
+const HALF_CLOSED = { path: "net/netfilter/nf_conntrack_tcp_timeout_close_wait", kernelDefault: "60", value: "3600" };
+
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "clock" | "log" | "retries" | "state">;
+
+/** Does nothing until dcos-net uses NAT, so that it is never the first to enable connection tracking. */
+export class TrackingKeeper implements RunningFeature {
+  readonly #dependencies: Dependencies;
+  #usesNat = false;
+  #releaseAnchor: Cancel | undefined;
+
+  constructor(dependencies: Dependencies) {
+    const { kernel, clock } = dependencies;
+    this.#dependencies = dependencies;
+    const usesNatAt = memoLast((_generation: number) => usesNat(dependencies));
+    const stopWaiting = every(clock, POLL_INTERVAL_MS, () => {
+      // This is never reset, because the rules are also missing during a firewall reload.
+      this.#usesNat = tryOr(() => usesNatAt(kernel.nftables.generation()), false);
+      if (!this.#usesNat) return;
+      this.#syncAnchor();
+      this.#keepHalfClosedConnections();
+      stopWaiting();
+    });
+  }
+
+  reload(): void {
+    this.#dependencies.retries.track("keep connections open through firewall reloads", () => this.#syncAnchor());
+  }
+
+  stop(): void {
+    this.#releaseAnchor?.();
+    this.#releaseAnchor = undefined;
+  }
+
+  #syncAnchor(): void {
+    const { config, kernel } = this.#dependencies;
+    if (this.#usesNat && config.protect_tables === "on") this.#releaseAnchor ??= kernel.nftables.anchorNat();
+    else this.stop();
+  }
+
+  /** Any value other than the default is the operator's choice. */
+  #keepHalfClosedConnections(): void {
+    const { kernel, log } = this.#dependencies;
+    const { path, kernelDefault, value } = HALF_CLOSED;
+    try {
+      if (kernel.sysctl(path) !== kernelDefault) return;
+      kernel.setSysctl(path, value);
+      log.info("sysctl changed", { path, from: kernelDefault, to: value });
+    } catch (error) {
+      log.warn("cannot extend the tracking of half-closed connections", { problem: messageOf(error) });
+    }
+  }
+}
