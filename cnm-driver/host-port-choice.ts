@@ -9,6 +9,8 @@ import type { PortRequest } from "./request.ts";
 /** The kernel's default ephemeral port range. */
 const DEFAULT_RANGE = [32768, 60999] as const;
 const RANGE_SYSCTL = "net/ipv4/ip_local_port_range";
+/** These programs may already hold a port for the same container. */
+const DOCKER_PROGRAM = /^(docker-proxy|dockerd) /;
 
 /** A listening socket of the host. */
 export interface HostListener extends ListeningSocket {
@@ -53,9 +55,18 @@ export function chooseHostPorts(
   });
 }
 
-/** Describes the requests of a container whose host ports Docker binds, and chooses where the request is open. */
-export function describeDockerPorts(requests: readonly PortRequest[]): GatewayRecord {
-  const ports = requests.filter(isFixed).map((request) => toRecordedPort(request, request.hostPort));
+/**
+ * Describes the requests of a container whose host ports Docker binds, and chooses where the request is open. Throws
+ * `conflict` if another program listens on one of the ports, because Docker binds none beside a macvlan network.
+ */
+export function describeDockerPorts(context: HostPortContext, requests: readonly PortRequest[]): GatewayRecord {
+  const fixed = requests.filter(isFixed);
+  const foreign = (fixed.length === 0 ? [] : (context.listeners?.() ?? [])).filter(({ ip, port }) => {
+    const holder = fixed.some(({ hostPort }) => hostPort === port) && context.portHolder?.(formatIp(ip), port);
+    return typeof holder === "string" && !DOCKER_PROGRAM.test(holder);
+  });
+  for (const request of fixed) rejectListenerConflict(context, request, foreign);
+  const ports = fixed.map((request) => toRecordedPort(request, request.hostPort));
   return { ports, ...(ports.length < requests.length && { hasUnknownPorts: true }) };
 }
 

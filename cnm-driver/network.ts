@@ -238,7 +238,10 @@ export class NetworkDriver {
     if (awaited.guard !== undefined) await awaitGuard(kernel, clock, awaited);
     const sandbox = readSandbox(body);
     const wantsGatewayLink = sandbox && this.#requireNetwork(request).reportsPorts && hasExposedPorts(body);
-    const gateway = wantsGatewayLink && (await awaitGatewayNetwork()) && describeDockerPorts(readPortRequests(body));
+    const gateway =
+      wantsGatewayLink &&
+      (await awaitGatewayNetwork()) &&
+      describeDockerPorts(this.#dependencies, readPortRequests(body));
     const network = this.#requireNetwork(request);
     const endpoint = this.#requireEndpoint(request);
     const overlay = resolveOverlay(overlays, network);

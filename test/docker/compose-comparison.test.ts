@@ -6,6 +6,7 @@ import {
   HOST,
   outputOf,
   VISITOR,
+  whoServer,
   whoService,
 } from "../support/compose-host.ts";
 import { restAtFullLevel } from "../support/level.ts";
@@ -240,6 +241,20 @@ describeComposePrograms("a prepared project compared with plain Docker", (progra
 
     it("keeps its ports beside a macvlan network, and is warned that Docker cannot report them", () =>
       expectWarningBeside("--driver macvlan --opt parent=lan0"));
+
+    it("leaves a port to the host's program beside a macvlan network", async () => {
+      await write(...(await createOutside("z_outside", "--driver macvlan --opt parent=lan0")));
+      await lab.manage("prepare");
+      const server = await lab.host.machine.start(["sh", "-c", `echo starts; ${whoServer("host", "8080")}`]);
+      try {
+        const askHost = () => outputOf(lab.visitor, ask(`${HOST[4]}:8080`, PROBE_SECONDS));
+        await retry(async () => expect(await askHost()).to.equal(`host ${VISITOR[4]}`));
+        expect(await lab.compose(UP).catch(String)).to.match(/address already in use: busybox/);
+        expect(await askHost()).to.equal(`host ${VISITOR[4]}`);
+      } finally {
+        await server.stop();
+      }
+    });
 
     it("is warned about ports that Docker cannot report", async () => {
       await write(SERVICES, {
