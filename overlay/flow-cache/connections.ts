@@ -105,6 +105,11 @@ export class Connections {
       yield;
     }
     for (const link of broken) this.#links.detach(link);
+    this.#links.detachIdle();
+  }
+
+  get needsSweeps(): boolean {
+    return this.size > 0 || this.#links.hasIdle;
   }
 
   *releaseAll(): Generator<void> {

@@ -119,7 +119,7 @@ export class Controller {
   #followConnections(): void {
     const { clock, onActivityChange } = this.#options;
     const isActive = this.#connections.size > 0;
-    if (isActive) this.#cancelSweeps ??= every(clock, SWEEP_INTERVAL_MS, () => void this.#sweep());
+    if (this.#connections.needsSweeps) this.#cancelSweeps ??= every(clock, SWEEP_INTERVAL_MS, () => void this.#sweep());
     else {
       this.#cancelSweeps?.();
       this.#cancelSweeps = undefined;

@@ -4,15 +4,21 @@ import type { Datapath, LinkRole } from "./kernel/datapath.ts";
 
 const REFUSAL_MS = 10_000;
 const MAX_CHECKS_PER_SWEEP = 32;
+/** Spares a link whose flows come in bursts from constant changes. */
+export const IDLE_LINK_MS = 20_000;
+/** Each detachment blocks until the kernel's readers have left the program. */
+const MAX_DETACHMENTS_PER_SWEEP = 2;
 
 interface Attachment {
   readonly role: LinkRole;
   connections: number;
+  /** Monotonic time. Undefined while the link has connections, and if it keeps its programs. */
+  detachAt: number | undefined;
 }
 
 /**
- * The containers and uplinks that have the programs. A link gets them with its first cached connection and keeps
- * them, because kernels before 6.6 drop the link's output for a moment during each change.
+ * The containers and uplinks that have the programs. A link gets them with its first cached connection. They slow down
+ * its other traffic, so an idle link loses them again, unless that would drop its packets for a moment.
  */
 export class Links {
   readonly #datapath: Datapath;
@@ -37,14 +43,30 @@ export class Links {
     for (const [refused, at] of this.#refusedAt) if (now - at >= REFUSAL_MS) this.#refusedAt.delete(refused);
     if (this.#refusedAt.has(link)) return false;
     const isAttached = this.#tryAttach(link, role);
-    if (isAttached) this.#attached.set(link, { role, connections: 0 });
+    if (isAttached) this.#attached.set(link, { role, connections: 0, detachAt: now + IDLE_LINK_MS });
     else this.#refusedAt.set(link, now);
     return isAttached;
   }
 
   count(link: number, change: 1 | -1): void {
     const attachment = this.#attached.get(link);
-    if (attachment !== undefined) attachment.connections += change;
+    if (attachment === undefined) return;
+    attachment.connections += change;
+    attachment.detachAt = attachment.connections === 0 ? this.#clock.monotonic() + IDLE_LINK_MS : undefined;
+  }
+
+  /** True while {@link detachIdle} has work ahead. */
+  get hasIdle(): boolean {
+    return this.#attached.values().some(({ detachAt }) => detachAt !== undefined);
+  }
+
+  detachIdle(): void {
+    const now = this.#clock.monotonic();
+    const due = [...this.#attached].filter(([, { detachAt }]) => detachAt !== undefined && detachAt <= now);
+    for (const [link, attachment] of due.slice(0, MAX_DETACHMENTS_PER_SWEEP)) {
+      attachment.detachAt = undefined;
+      if (this.#datapath.canDetachFreely(link)) this.detach(link);
+    }
   }
 
   /** Checks some of the links in turn. Returns the links that have disappeared or lost a filter. */

@@ -16,6 +16,7 @@ import {
   hasForeignTrafficControl,
   type LinkPrograms,
   type LoadedProgram,
+  usesQdisc,
 } from "./filters.ts";
 import { ENTRY, MAPS, type MapDescriptors, type MapName } from "./layout.ts";
 import { assembleLearn } from "./learn.ts";
@@ -101,6 +102,10 @@ export class BpfDatapath implements Datapath {
     if (!hasFilters(this.#kernel, index, this.programsFor(role))) return false;
     const tunnel = role === "tunnel" ? this.#kernel.linkAt(index) : undefined;
     return tunnel === undefined || this.#canBypass(tunnel);
+  }
+
+  canDetachFreely(index: number): boolean {
+    return !usesQdisc(this.#kernel, index);
   }
 
   detach(index: number): void {

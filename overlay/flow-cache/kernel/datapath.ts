@@ -63,6 +63,8 @@ export interface Datapath {
   attach(link: number, role: LinkRole): boolean;
   /** Returns false if the link or one of its filters has gone, or if {@link attach} would now refuse the link. */
   isAttached(link: number, role: LinkRole): boolean;
+  /** Returns true if neither {@link detach} nor a later {@link attach} disturbs the link's traffic. */
+  canDetachFreely(link: number): boolean;
   /** Removes our filters, and the qdisc if we added it and it is empty. Ignores missing links and filters. */
   detach(link: number): void;
 

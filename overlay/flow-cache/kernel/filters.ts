@@ -84,6 +84,11 @@ export function hasForeignTrafficControl(kernel: Kernel, link: LinkId): boolean 
   });
 }
 
+/** Returns true if the link's programs are tc filters. Before Linux 6.6, removing them drops packets for a moment. */
+export function usesQdisc(kernel: Kernel, index: number): boolean {
+  return withRouteSocket(kernel, (socket) => listAllFilters(socket, identify(index)).some(isOurs));
+}
+
 export function detachFilters(kernel: Kernel, index: number): void {
   const link = identify(index);
   detachTcxPrograms(kernel, link);

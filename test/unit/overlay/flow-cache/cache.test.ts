@@ -4,6 +4,7 @@ import { type FlowCache, RETRY_MS } from "../../../../overlay/flow-cache/cache.t
 import { DEADLINE_MS, IDLE_MS } from "../../../../overlay/flow-cache/connections.ts";
 import { SWEEP_INTERVAL_MS } from "../../../../overlay/flow-cache/controller.ts";
 import { MAX_CONNECTIONS } from "../../../../overlay/flow-cache/kernel/datapath.ts";
+import { IDLE_LINK_MS } from "../../../../overlay/flow-cache/links.ts";
 import { formatFlowCacheReport } from "../../../../overlay/flow-cache/report.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 import { seededRandom } from "../../../support/random.ts";
@@ -61,6 +62,15 @@ describe("the flow cache's controller", () => {
     await admit(entry);
     expect([status(), host.trials]).to.deep.equal(["active, 1 connection", 1]);
     await advance(RELEASE_MS);
+    expect([status(), host.detachments]).to.deep.equal(["idle", 0]);
+    await advance(IDLE_LINK_MS);
+    expect([[...host.filters.keys()], host.clock.pending()]).to.deep.equal([[TUNNEL], 0]);
+  });
+
+  it("keeps the programs of idle links if their removal would drop packets", async () => {
+    host.hasTcx = false;
+    await admit();
+    await advance(RELEASE_MS + IDLE_LINK_MS);
     expect([status(), host.detachments, host.clock.pending()]).to.deep.equal(["idle", 0, 0]);
   });
 

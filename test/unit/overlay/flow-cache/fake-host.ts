@@ -78,6 +78,7 @@ export class FakeHost {
   target: Target = { tunnel: TUNNEL };
   uplink: number | undefined = UPLINK;
   hasIpsec = false;
+  hasTcx = true;
   isInstalled = false;
   trialResult: string | undefined;
   saved: Connection[] = [];
@@ -214,6 +215,7 @@ export class FakeHost {
     return {
       attach: (link, role) => !this.unsuitable.has(link) && this.filters.set(link, role).has(link),
       isAttached: (link, role) => this.filters.get(link) === role,
+      canDetachFreely: () => this.hasTcx,
       detach: (link) => this.#detach(link),
       insert: (id, { original, reply }) => {
         this.#fail("insert");
