@@ -1,9 +1,8 @@
 import type { Kernel } from "../kernel/kernel.ts";
 import { formatIp, type Ip, ipBytes } from "../lib/address.ts";
-import { NetError } from "../lib/error.ts";
+import { NetError, tryOr } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { IDENTITY_MAPS, type IdentityGuard } from "../lib/network-guard.ts";
-import { readText } from "../lib/text-file.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
@@ -43,9 +42,10 @@ export function avoidStaleIdentity(
 }
 
 function isRunning(files: Files, pidFile: string): boolean {
-  const pid = Number(new TextDecoder().decode(files.read(pidFile)));
+  const read = (path: string): string => new TextDecoder().decode(tryOr(() => files.read(path), undefined));
+  const pid = Number(read(pidFile));
   // The state follows the parenthesized name. T is a stopped process, and Z one that has ended (proc(5)).
-  const state = readText(`/proc/${pid}/stat`)?.split(") ").at(-1)?.[0];
+  const state = read(`/proc/${pid}/stat`).split(") ").at(-1)?.[0];
   return state !== undefined && !"TtZ".includes(state);
 }
 

@@ -1,7 +1,8 @@
 import type { AppliedOverlay } from "../cluster/networks/applied.ts";
 import { listRanges } from "../cluster/networks/ranges.ts";
-import { FAMILIES, type Family, formatPrefix, type Prefix } from "../lib/address.ts";
+import { FAMILIES, type Family, formatIp, formatPrefix, type Prefix } from "../lib/address.ts";
 import { covers, mergePrefixes } from "../lib/address-runs.ts";
+import { placeCanary } from "./canary.ts";
 import { forAddressFamily } from "./filter-commands.ts";
 import { ROUTE_PROTOCOL } from "./table.ts";
 import { listTunnelDevices } from "./tunnel-devices.ts";
@@ -24,7 +25,8 @@ type EgressInput = Pick<AppliedOverlay, "cluster" | "node" | "routes" | "claimed
  */
 export function buildEgressCommands({ cluster, node, claimed, routes }: EgressInput, keepsSource: boolean): string[] {
   const ranges = listRanges(cluster.overlays).filter((range) => !claimed.some((prefix) => covers(prefix, range)));
-  const subnets = [...(cluster.nodes.find(({ name }) => name === node)?.subnets.values() ?? [])];
+  const self = cluster.nodes.find(({ name }) => name === node);
+  const subnets = [...(self?.subnets.values() ?? [])];
   const sources = subnets.flatMap(({ v4, v6 }) => [v4 ?? [], v6 ?? []].flat());
   const routed = routes
     .filter(({ dst, protocol }) => protocol !== ROUTE_PROTOCOL && ranges.some((range) => covers(range, dst)))
@@ -39,6 +41,9 @@ export function buildEgressCommands({ cluster, node, claimed, routes }: EgressIn
     const from = formatFamily(sources, family);
     return keepsSource && from ? forAddressFamily(`IP saddr { ${from} } snat IP to IP saddr`, family) : [];
   });
+  // The canary checks the containers' masquerading with a connection to another node.
+  const canary = tunneled.length > 0 && self !== undefined ? placeCanary(cluster, self)?.v4 : undefined;
+  if (canary !== undefined) tunneled.unshift(`ip saddr ${formatIp(canary)} accept`);
   if (rules.length + tunneled.length === 0) return [];
   const table = `inet ${EGRESS_TABLE}`;
   const toTunnel = listTunnelDevices(cluster.vni).map((name) => `oifname "${name}" goto tunnel`);

@@ -9,8 +9,8 @@ import { type Destination, SocketDiag } from "../kernel/socket-diag.ts";
 import { contains, FAMILIES, type Prefix } from "../lib/address.ts";
 import { PROTOCOL_NUMBER } from "./table/keys.ts";
 
-// Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen from
-// the start, only the containers' sockets know the real direction. The generators yield between small steps.
+// Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
+// from the start, only the containers' sockets know the real direction. The generators yield between small steps.
 
 /** Adds the connections within each of `bridges`, which conntrack does not see until bridge netfilter is enabled. */
 export function* adoptBridgedConnections(kernel: Kernel, bridges: readonly string[]): Generator<void, number> {

@@ -65,7 +65,7 @@ export interface EncryptionStatus {
 
 /** The destinations in the cluster that the tunnel does not cover. The lists are truncated, but the counts are not. */
 export interface Unencrypted {
-  /** The services that have ports but no overlay address. Other hosts and their load balancers use the host's address. */
+  /** The services that have ports but no overlay address. Other hosts reach them at the host's address. */
   readonly services: readonly { readonly name: string; readonly framework: string; readonly tasks: number }[];
   readonly serviceCount: number;
   /** The node addresses that containers reach outside the tunnel. */

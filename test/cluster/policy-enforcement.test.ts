@@ -158,6 +158,39 @@ describeLab("network policy with real agents", function () {
 
   restAtFullLevel();
 
+  it("keeps allowed connections through a flush of conntrack, and can still revoke them", async () => {
+    await enforcePolicies(lab, [FROM_A, { name: "clients", tasks: { name: "b" }, ingress: [] }]);
+    const open = await converse("tcp", "x/b", "z/b");
+    for (const node of NODES) for (const family of [4, 6] as const) lab.host(node).conntrack.delete(family, () => true);
+    await expectCarried(open, true);
+    await enforcePolicies(lab, [FROM_A]);
+    const { node } = container("x/a");
+    for (const family of [4, 6] as const) lab.host(node).conntrack.delete(family, () => true);
+    await expectCarried(open, true);
+    await enforcePolicies(lab, [CLOSED]);
+    await retry(() => expectCarried(open, false));
+    await enforcePolicies(lab, [FROM_A]);
+  });
+
+  it("gives no container the address of an ended one while the agent is absent", async () => {
+    const { node } = container("x/a");
+    const ended = await attachContainer(lab, node);
+    const [address = ""] = ended.addresses;
+    lab.setTasks(node, "ended", [{ name: "ended", addresses: ended.addresses }]);
+    await retry(() =>
+      expect(`${nft(node, `list map inet ${POLICY_TABLE} local_ingress4`).stdout}`).to.include(address),
+    );
+    await lab.signal(node, "SIGTERM");
+    await ended.detach();
+    lab.setTasks(node, "ended", []);
+    const refusal = await attachContainer(lab, node, [address]).catch((error: Error) => error.message);
+    expect(refusal).to.include(`still treat ${address} as its previous container`);
+    await (await attachContainer(lab, node)).detach();
+    await lab.start(node);
+    await waitForRevision(lab);
+    await (await attachContainer(lab, node, [address])).detach();
+  });
+
   it("admits no container after a reboot until the rules exist, even without the other node", async () => {
     const { node } = container("x/a");
     const other = container("z/b").node;

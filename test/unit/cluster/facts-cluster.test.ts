@@ -48,6 +48,24 @@ describe("a cluster built from facts", () => {
     return view;
   };
 
+  it("routes the other addresses of encrypting nodes through the tunnel, unless they are ambiguous", () => {
+    const announced: Record<string, string[]> = {
+      n1: ["10.0.2.15"],
+      n2: ["10.0.2.15", "192.168.0.2", "2001:db8::2", "10.0.0.3", "9.0.7.7"],
+    };
+    const all = facts(1).map((fact): Fact => {
+      const otherAddresses = announced[fact.owner];
+      if (fact.kind !== "node" || otherAddresses === undefined) return fact;
+      return { ...fact, body: { ...fact.body, encryption: { mode: "required", otherAddresses } } };
+    });
+    const cluster = clusterFromFacts(viewOf(all).snapshot(), "n1", undefined);
+    const expected = [undefined, ["192.168.0.2", "2001:db8::2"], undefined];
+    expect(cluster?.nodes.map((each) => each.otherAddresses?.map(formatIp))).to.deep.equal(expected);
+    const withoutNodeFacts = viewOf(all.filter(({ kind }) => kind !== "node")).snapshot();
+    const restarted = clusterFromFacts(withoutNodeFacts, "n1", undefined, cluster);
+    expect(restarted?.nodes.map((each) => each.otherAddresses?.map(formatIp))).to.deep.equal(expected);
+  });
+
   it("combines each node's advertised addresses with its assigned subnets", () => {
     const cluster = clusterFromFacts(viewOf(facts(1)).snapshot(), "n2", 1400);
     expect(cluster).to.include({ vni: 1024, port: 64_000, overlayMtu: 1400 });

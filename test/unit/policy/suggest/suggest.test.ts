@@ -114,6 +114,19 @@ describe("policy suggestions", () => {
     expect(suggest(denials).documents[0]).to.have.deep.nested.property("ingress[0].ports", ports);
   });
 
+  it("opens a published port to future visitors, however many the audit has seen", () => {
+    const declared = { isDynamic: false, isPublished: true };
+    for (const length of [1, 65]) {
+      const visits = Array.from({ length }, (_, n) => denial({ ...external(`192.0.2.${n}`), port: 80, declared }));
+      const { documents, reasons } = suggest([...visits, denial({ ...external("192.0.2.1"), port: 22 })]);
+      expect(reasons).to.deep.equal([]);
+      expect(documents[0]).to.have.deep.property("ingress", [
+        { ports: ["tcp/80"] },
+        { from: [{ addresses: "192.0.2.1/32" }], ports: ["tcp/22"] },
+      ]);
+    }
+  });
+
   it("allows a high port that is declared or used repeatedly", () => {
     const denials = [denial({ port: 50_051, count: 9 }), denial({ port: 40_000, declared: { isDynamic: false } })];
     expect(suggest(denials).reasons).to.deep.equal([]);

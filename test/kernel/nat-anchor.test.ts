@@ -1,0 +1,50 @@
+import { expect } from "chai";
+import { NamespaceLab } from "../support/namespace-lab.ts";
+import { needsRoot, skipBecause } from "../support/needs-root.ts";
+import { getTraffic } from "../support/policy-traffic.ts";
+import { Ruleset } from "../support/ruleset.ts";
+
+const REDIRECT = `table inet published {
+  chain output { type nat hook output priority -100; tcp dport 8080 redirect to :80; }
+}`;
+
+describe("the NAT anchor", () => {
+  let lab: NamespaceLab;
+  before(needsRoot);
+  beforeEach(() => {
+    lab = new NamespaceLab();
+  });
+  afterEach(() => lab?.close());
+
+  function setUp(test: Mocha.Context) {
+    const { kernel } = lab.open("host");
+    kernel.apply([{ do: "link.set", dev: "lo", set: { up: true } }]);
+    const ruleset = new Ruleset(kernel);
+    ruleset.load(REDIRECT);
+    const release = kernel.nftables.anchorNat() ?? skipBecause(test, "owned nftables tables need Linux 5.12");
+    return { kernel, ruleset, release };
+  }
+
+  for (const address of ["127.0.0.1", "::1"]) {
+    it(`keeps a connection to ${address} translated after a flush, until it is released`, async function () {
+      const { kernel, ruleset, release } = setUp(this);
+      const host = { kernel, addresses: [address] };
+      const open = await getTraffic(lab).converse("tcp", host, { kernel, address, port: 80 }, { address, port: 8080 });
+      ruleset.load("flush ruleset");
+      for (const end of ["server", "client"] as const) expect(await open.carries(end, true), end).to.equal(true);
+      release();
+      expect(lab.run("host", "nft list tables")).to.equal("");
+      expect(await open.carries("client", false)).to.equal(false);
+    });
+  }
+
+  it("does not keep a saved ruleset from loading, and leaves no copy behind", function () {
+    const { ruleset, release } = setUp(this);
+    const saved = ruleset.save();
+    expect(saved).to.include("dcos_nat");
+    ruleset.load(saved);
+    release();
+    ruleset.load(saved);
+    expect(lab.run("host", "nft list tables").trim()).to.equal("table inet published");
+  });
+});
