@@ -10,13 +10,16 @@ import type { Revised } from "../lib/memo.ts";
  */
 export class DirectoryChanges implements Revised {
   readonly #files: Pick<Files, "stat">;
-  readonly #clock: Pick<Clock, "monotonic">;
+  readonly #clock: Pick<Clock, "monotonic" | "rest">;
   readonly #path: string;
   #watched: { readonly inode: bigint | undefined; readonly until: number; readonly stop: Cancel } | undefined;
   #hasEvent = false;
   #revision = 0;
 
-  constructor({ files, clock }: { files: Pick<Files, "stat">; clock: Pick<Clock, "monotonic"> }, path: string) {
+  constructor(
+    { files, clock }: { files: Pick<Files, "stat">; clock: Pick<Clock, "monotonic" | "rest"> },
+    path: string,
+  ) {
     this.#files = files;
     this.#clock = clock;
     this.#path = path;
@@ -48,5 +51,6 @@ export class DirectoryChanges implements Revised {
 
   readonly #recordEvent = (): void => {
     this.#hasEvent = true;
+    this.#clock.rest?.stir();
   };
 }

@@ -8,6 +8,7 @@ export function createFeatureClock(parent: Clock, feature: string, retries: Retr
     now: () => parent.now(),
     monotonic: () => parent.monotonic(),
     schedule: (delayMs, action) => parent.schedule(delayMs, action),
+    ...(parent.rest && { rest: parent.rest }),
     scope: {
       parent,
       signal,

@@ -6,6 +6,7 @@ import { errorsFeature } from "../agent/errors/feature.ts";
 import type { Feature } from "../agent/feature.ts";
 import { listenersFeature } from "../agent/listeners/feature.ts";
 import { memoryFeature } from "../agent/memory/feature.ts";
+import { restFeature } from "../agent/rest/feature.ts";
 import { settingsFeature } from "../agent/settings/feature.ts";
 import { statusFeature } from "../agent/status/feature.ts";
 import { cniServerFeature } from "../containers/cni-server/feature.ts";
@@ -99,6 +100,7 @@ export const FEATURES: readonly Feature[] = [
   serviceMapFeature,
   composeFeature,
   memoryFeature,
+  restFeature,
   // These features report on the features above.
   listenersFeature,
   canaryFeature,

@@ -6,6 +6,7 @@ import { formatIp } from "../lib/address.ts";
 import type { Cancel, Clock } from "../lib/clock.ts";
 import { every } from "../lib/every.ts";
 import type { FileLock } from "../lib/files.ts";
+import { REST_MS, WATCHFUL_REST_MS } from "../lib/rest.ts";
 import type { Services } from "../lib/services.ts";
 import { VERSION } from "../lib/version.ts";
 import { explainAssignment } from "./assignment-problem.ts";
@@ -13,37 +14,32 @@ import { isSynced } from "./change-support.ts";
 import { ContainerCounter } from "./containers.ts";
 import { needsStandby } from "./dcos/coordinator.ts";
 import { DcosCluster, type DcosClusterOptions } from "./dcos/dcos-cluster.ts";
-import { isDiscovered } from "./dcos/discovery.ts";
-import { DcosMasterList, type MasterListOptions } from "./dcos/master-list.ts";
-import { hasLeft } from "./definition/contacts.ts";
-import { ClusterDefinition } from "./definition/definition.ts";
-import { contactKind } from "./definition/kinds/contact.ts";
+import type { DcosMasterList, MasterListOptions } from "./dcos/master-list.ts";
+import type { ClusterDefinition } from "./definition/definition.ts";
 import { earlyHostKind } from "./definition/kinds/dcos.ts";
 import { Replicator } from "./definition/replicator.ts";
 import { Drains } from "./drains.ts";
 import { affectsOverlay, clusterFromFacts, hasUsableAssignments } from "./facts-cluster.ts";
 import { type HostFacts, HostWatch } from "./host-watch.ts";
 import { InitialSync } from "./initial-sync.ts";
-import { createJoinServer } from "./join/response.ts";
 import { Masters } from "./masters/masters.ts";
-import { ClusterMember, type KnownMember } from "./member.ts";
-import { checkMesosUrls } from "./mesos-sources.ts";
+import type { ClusterMember, KnownMember } from "./member.ts";
 import type { Cluster } from "./networks/cluster.ts";
 import { listNodeFeatures } from "./node-features.ts";
 import { buildL7Field } from "./node-l7.ts";
 import type { OwnAddresses } from "./own-address.ts";
 import { OwnFacts } from "./own-facts.ts";
 import { OwnSubnets } from "./own-subnets.ts";
-import { PeerServices } from "./peer-services.ts";
+import type { PeerServices } from "./peer-services.ts";
 import { PoolDocuments } from "./pool-documents.ts";
-import { addressCriteria, advertisedEndpoint, lockStateDir, prepare, type StartupParameters } from "./prepare.ts";
-import { discardPreviousBootTasks, type PreviousBoot } from "./previous-boot.ts";
+import { addressCriteria, advertisedEndpoint, type StartupParameters } from "./prepare.ts";
+import type { PreviousBoot } from "./previous-boot.ts";
 import type { LegacyRpc } from "./rpc/legacy.ts";
 import type { Rpc } from "./rpc/rpc.ts";
-import { type HostLookup, SeedWatch } from "./seed-watch.ts";
+import type { HostLookup, SeedWatch } from "./seed-watch.ts";
 import { parseSeeds } from "./seeds.ts";
-import { hasDcosMasters, type MemberSettings } from "./settings.ts";
-import { loadPreviousState, SnapshotWriter } from "./snapshot-writer.ts";
+import type { MemberSettings } from "./settings.ts";
+import { SnapshotWriter } from "./snapshot-writer.ts";
 import type {
   ClusterSource,
   ClusterSummary,
@@ -58,7 +54,6 @@ import type {
 import { createTaskSources } from "./sources.ts";
 import { snapshotPath } from "./state-paths.ts";
 import { PROBE_CALLER, probeCaller } from "./stopped-original.ts";
-import { validateStore } from "./store.ts";
 import type { SourceReport, TaskAuthority, TaskSources } from "./task-sources.ts";
 import type { NodeTrust } from "./trust/node-trust.ts";
 import { probeNode } from "./tunnel-probe.ts";
@@ -98,101 +93,6 @@ interface ClusterModeDependencies extends ClusterModeOptions {
   readonly peers: PeerServices;
   /** Lock on the state directory, released on stop. */
   readonly lock: FileLock;
-}
-
-/**
- * Starts this node as a gossip member: restores the snapshot, joins the cluster and publishes the local facts. A master
- * also runs for overlay leader. Throws a NetError if a setting, a file or the gossip port is unusable.
- */
-export async function startClusterMode(options: ClusterModeOptions): Promise<ClusterMode> {
-  // The task sources are created only after the first background work has started.
-  checkMesosUrls(options.config);
-  const { clock, name, config, kernel, files, log } = options;
-  const masterList = hasDcosMasters(config) ? new DcosMasterList(options) : undefined;
-  const lock = lockStateDir(config, files);
-  try {
-    const saved = loadPreviousState(files, snapshotPath(config.state_dir), log);
-    const isExcluded = (seed: string): boolean => isDiscovered(seed, masterList?.addresses ?? []);
-    const seedOptions = { ...options, isExcluded };
-    const seedWatch = new SeedWatch(parseSeeds(config.join, config.gossip_port), seedOptions);
-    await Promise.all([seedWatch.resolveAtStartup(), masterList?.start()]);
-    const prepared = await prepare({
-      name,
-      config,
-      kernel,
-      files,
-      seeds: seedWatch.endpoints,
-      state: saved,
-      clock,
-      log,
-      retries: options.retries,
-    });
-    const { id, endpoint: address, listen, seeds, keyring, identityKey } = prepared;
-    const { state, previousBoot } = discardPreviousBootTasks(saved, { id, bootId: options.bootId }, log);
-    const definition = new ClusterDefinition({ self: id, stateDir: config.state_dir, files, clock, log });
-    validateStore(config.overlay_store);
-    let onChange = () => {};
-    let mode: ClusterMode | undefined;
-    const joinServer = createJoinServer({
-      config,
-      files,
-      log,
-      definition,
-      member: () => member,
-      cluster: () => mode?.current(),
-      currentSecret: () => peers.trust.commands.secretForJoin(),
-    });
-    const member = await ClusterMember.start({
-      id,
-      address,
-      listen,
-      seeds,
-      keys: keyring.keys(),
-      state,
-      log,
-      clock,
-      random: Math.random,
-      contacts: () => definition.list(contactKind),
-      hasLeft: (node) => hasLeft(definition, node),
-      onChange: () => onChange(),
-      visit: (from, wire, slot) => peers.accept(from, wire, slot),
-    });
-    const peers: PeerServices = new PeerServices({
-      ...options,
-      member,
-      definition,
-      keyring,
-      identityKey,
-      stateDir: config.state_dir,
-      acceptJoin: (from, wire) => joinServer.accept(from, wire),
-      host: () => mode,
-    });
-    const { rpc } = peers;
-    try {
-      const created = new ClusterMode({
-        ...options,
-        prepared,
-        previousBoot,
-        seedWatch,
-        masterList,
-        member,
-        definition,
-        rpc,
-        peers,
-        lock,
-      });
-      mode = created;
-      onChange = () => created.onChange();
-      return created;
-    } catch (error) {
-      member.stop(false);
-      throw error;
-    }
-  } catch (error) {
-    await masterList?.stop();
-    lock.release();
-    throw error;
-  }
 }
 
 /** The cluster source for nodes that use gossip. */
@@ -300,8 +200,8 @@ export class ClusterMode implements ClusterSource {
     });
     this.#sources.start();
     this.#cancels.push(
-      every(this.#clock, CONTAINERS_POLL_MS, () => this.#ownFacts.publishStatuses()),
-      every(this.#clock, HOST_POLL_MS, () => void this.#host.poll()),
+      every(this.#clock, [CONTAINERS_POLL_MS, REST_MS], () => this.#ownFacts.publishStatuses()),
+      every(this.#clock, [HOST_POLL_MS, WATCHFUL_REST_MS], () => void this.#host.poll()),
       options.seedWatch.watch(member),
       rpc.handle(PROBE_CALLER, ({ endpoint }, caller) => probeCaller(this, caller, endpoint)),
       definition.subscribe(earlyHostKind, () => this.onChange()),

@@ -1,6 +1,7 @@
 import type { Kernel, LinkAddress } from "../kernel/kernel.ts";
 import { equalIp, formatIp, type Ip, tryParseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
+import { memoLast } from "../lib/memo.ts";
 
 /** This node's underlay addresses. */
 export interface OwnAddresses {
@@ -141,8 +142,18 @@ export function usableAddresses(kernel: Kernel): LinkAddress[] {
   });
 }
 
-/** Lists the addresses at which other hosts may reach this host, and from which it may send to them. Sorted. */
-export function listHostAddresses(kernel: Kernel): string[] {
+/**
+ * Returns a function that lists the addresses at which other hosts may reach this host, and from which it may send to
+ * them. It takes all addresses of the host, and returns the same sorted list until they change.
+ */
+export function createHostAddressLister(kernel: Kernel): (all: readonly LinkAddress[]) => readonly string[] {
+  const list = memoLast((_key: string) => listHostAddresses(kernel));
+  const describe = ({ scope, dev, address, tentative }: LinkAddress) =>
+    scope === "global" ? `${dev} ${address.ip.value} ${tentative}` : [];
+  return (all) => list(all.flatMap(describe).join());
+}
+
+function listHostAddresses(kernel: Kernel): string[] {
   // A host that gets its routes from a routing daemon often has its address on the loopback interface.
   const onLoopback = kernel.addresses("lo").filter(({ scope }) => scope === "global");
   const usable = [...usableAddresses(kernel), ...onLoopback].filter(({ dev }) => !isGuestBridge(kernel, dev));

@@ -12,6 +12,7 @@ import type { Cancel } from "../lib/clock.ts";
 import type { NetError } from "../lib/error.ts";
 import { every } from "../lib/every.ts";
 import { ProblemRegistry } from "../lib/problems.ts";
+import { WATCHFUL_REST_MS } from "../lib/rest.ts";
 import type { Services } from "../lib/services.ts";
 import { MesosAuthority } from "./mesos-authority.ts";
 import type { NodeFacts } from "./node-facts.ts";
@@ -99,7 +100,7 @@ export class TaskSources {
     const { member, clock } = this.#options;
     this.#cancels.push(
       member.view.subscribe((delta) => this.#pollIfMasterIsAhead(delta)),
-      every(clock, RETRY_MS, () => this.#retry()),
+      every(clock, [RETRY_MS, WATCHFUL_REST_MS], () => this.#retry()),
       every(clock, AUDIT_MS, () => {
         for (const running of this.#running) running.audit();
       }),

@@ -1,3 +1,4 @@
+import type { RestState } from "../lib/clock.ts";
 import { isPresent, type MemberRecord } from "./member.ts";
 import type { Members } from "./members.ts";
 import type { Message } from "./message.ts";
@@ -12,6 +13,7 @@ export interface DetectorOptions {
   readonly members: Members;
   readonly settings: GossipSettings;
   readonly random: () => number;
+  readonly rest?: Pick<RestState, "isResting" | "stir"> | undefined;
   readonly root: () => Root;
   readonly send: (to: string, message: Message) => void;
   /** Called when both the direct and the indirect probes of a member fail. */
@@ -40,6 +42,9 @@ interface Relay {
 const MAX_HEALTH_SCORE = 8;
 /** Limits concurrent relayed pings, so that a peer cannot use this node to flood another node. */
 const MAX_RELAYS = 512;
+const REST_INTERVAL_MS = 1000;
+/** Up to this size, the tunnel probes reach every node each second, and end the rest if one does not answer. */
+const MAX_RESTING_MEMBERS = 17;
 
 /**
  * The SWIM failure detector. It probes each member in turn, first directly and then through helper nodes. If the
@@ -65,6 +70,17 @@ export class Detector {
     return 1 + this.#healthScore;
   }
 
+  /** True while the probes slow down, and share the wake-ups of the other resting work. */
+  get isResting(): boolean {
+    const { rest, members } = this.#options;
+    return rest?.isResting === true && members.present <= MAX_RESTING_MEMBERS;
+  }
+
+  /** Sends the next probe at `now`, because a rest has ended. */
+  hurry(now: number): void {
+    this.#nextProbeAt = Math.min(this.#nextProbeAt, now);
+  }
+
   /** Lowers local health, for example after this node stalled or had to refute a suspicion. */
   degradeHealth(): void {
     this.#healthScore = Math.min(MAX_HEALTH_SCORE, this.#healthScore + 1);
@@ -83,6 +99,7 @@ export class Detector {
     for (const relay of [...this.#relays]) this.#advanceRelay(relay, now);
     if (now < this.#nextProbeAt) return;
     this.#nextProbeAt = now + this.#options.settings.probeIntervalMs * this.slowness;
+    if (this.isResting) this.#nextProbeAt = Math.ceil(this.#nextProbeAt / REST_INTERVAL_MS) * REST_INTERVAL_MS;
     const target = this.#nextTarget();
     if (target !== undefined) this.probe(target, now);
   }
@@ -150,6 +167,7 @@ export class Detector {
     }
     if (now < probe.indirectProbeAt) return;
     probe.indirectProbeAt = Number.POSITIVE_INFINITY;
+    this.#options.rest?.stir();
     this.#probeIndirectly(probe);
   }
 

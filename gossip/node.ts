@@ -37,7 +37,7 @@ export interface NodeOptions extends Pick<MembershipOptions, "isInUse"> {
   readonly seeds: readonly string[];
   /** Returns the last known address of each node by name, so that partitions heal even after `forgetAfterMs`. */
   readonly contacts?: (() => ReadonlyMap<string, string>) | undefined;
-  readonly clock: Pick<Clock, "now" | "monotonic">;
+  readonly clock: Pick<Clock, "now" | "monotonic" | "rest">;
   /** Returns a number in [0, 1). */
   readonly random: () => number;
   readonly emit: (event: GossipEvent) => void;
@@ -137,7 +137,8 @@ export class GossipNode {
     const members = this.#members;
     const replica = this.#replica;
     const onFailure = (record: MemberRecord): void => this.#membership.suspect(record);
-    this.#detector = new Detector({ self, names, members, settings, random, root, send, onFailure }, now());
+    const { rest } = clock;
+    this.#detector = new Detector({ self, names, members, settings, random, root, send, onFailure, rest }, now());
     this.#reconciler = new Reconciler({
       self,
       names,
@@ -201,14 +202,17 @@ export class GossipNode {
   /** Returns the monotonic time at which {@link tick} is next due. */
   nextWake(): number {
     if (this.#isDisplaced) return Number.POSITIVE_INFINITY;
-    return Math.min(
-      this.#detector.due(),
-      this.#membership.due(),
-      this.#flushAt,
-      this.#reconnectAt,
-      this.#joinAt,
-      this.#housekeepingAt,
-    );
+    const urgent = Math.min(this.#detector.due(), this.#membership.due(), this.#flushAt, this.#joinAt);
+    // At rest, the other timers run with the next probe.
+    return this.#detector.isResting ? urgent : Math.min(urgent, this.#reconnectAt, this.#housekeepingAt);
+  }
+
+  /** Returns to the usual timing after a rest. The timers that the rest has delayed are no sign of a stall. */
+  wake(): void {
+    const now = this.#options.clock.monotonic();
+    this.#detector.hurry(now);
+    this.#reconnectAt = Math.max(this.#reconnectAt, now);
+    this.#housekeepingAt = Math.max(this.#housekeepingAt, now);
   }
 
   /** Runs all expired timers. */

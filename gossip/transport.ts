@@ -12,7 +12,7 @@ import { DatagramOpener, DatagramSealer, SESSION_BYTES } from "./seal.ts";
 import { type Role, STREAM_NONCE_BYTES, StreamSeal } from "./stream-seal.ts";
 
 export interface TransportOptions extends Pick<Services, "log" | "clock"> {
-  readonly node: Pick<GossipNode, "receive" | "tick" | "nextWake" | "leave">;
+  readonly node: Pick<GossipNode, "receive" | "tick" | "nextWake" | "leave"> & Partial<Pick<GossipNode, "wake">>;
   /** UDP and TCP listen address, such as `0.0.0.0:62501`. */
   readonly listen: string;
   readonly keys: KeyRing;
@@ -139,6 +139,7 @@ class SocketTransport implements Transport {
   #cancel: Cancel | undefined;
   #wakeAt = Number.POSITIVE_INFINITY;
   #isStopped = false;
+  #unsubscribe: Cancel | undefined;
 
   constructor(options: TransportOptions) {
     this.#options = options;
@@ -165,6 +166,11 @@ class SocketTransport implements Transport {
     // Bun's type declarations omit the listener's descriptor.
     this.#options.configureListener?.(Reflect.get(this.#tcp, "fd"));
     this.#scheduleTick();
+    const { clock, node } = this.#options;
+    this.#unsubscribe = clock.rest?.subscribe(() => {
+      if (!clock.rest?.isResting) node.wake?.();
+      this.#scheduleTick();
+    });
   }
 
   send(outgoing: readonly Outgoing[]): void {
@@ -194,6 +200,7 @@ class SocketTransport implements Transport {
   stop(announceLeave: boolean): void {
     if (announceLeave && !this.#isStopped) this.#sendAll(this.#options.node.leave());
     this.#isStopped = true;
+    this.#unsubscribe?.();
     this.#cancel?.();
     this.closeStreams();
     this.#tcp?.stop(true);

@@ -341,5 +341,10 @@ export interface Kernel extends Disposable {
    * forwarding or rp_filter sysctl. It can also increase without a change. See `memoUntilChange`.
    */
   revision(): number;
+  /**
+   * Counts the changes that the kernel has announced. Unlike {@link revision}, the counts stay the same while nothing
+   * happens. `routes` covers routes and tunnel neighbors, except the routes that every new link gets.
+   */
+  notifications(): { readonly all: number; readonly routes: number };
   close(): void;
 }

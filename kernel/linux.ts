@@ -258,6 +258,10 @@ class LinuxKernel implements Kernel {
     return this.changeWatch.changed();
   }
 
+  notifications(): ReturnType<Kernel["notifications"]> {
+    return this.changeWatch.notifications();
+  }
+
   revision(): number {
     return this.changeWatch.revision();
   }

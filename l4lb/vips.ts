@@ -11,6 +11,7 @@ import { truncateList } from "../lib/log.ts";
 import { type Loop, startLoop } from "../lib/loop.ts";
 import { memoLast } from "../lib/memo.ts";
 import { ProblemRegistry } from "../lib/problems.ts";
+import { REST_MS } from "../lib/rest.ts";
 import type { Services } from "../lib/services.ts";
 import { waitAtMost } from "../lib/time-limit.ts";
 import { runSliced } from "../lib/time-slice.ts";
@@ -135,7 +136,7 @@ export class Vips implements VipReport {
       this.#tick();
       if (!this.#wasComplete) return;
       cancelTicks();
-      cancelTicks = every(clock, WAKE_UP_MS, () => this.#tick());
+      cancelTicks = every(clock, [WAKE_UP_MS, REST_MS], () => this.#tick());
     });
     this.#cancels = [
       view.subscribe((delta) => {
@@ -150,6 +151,7 @@ export class Vips implements VipReport {
       random,
       minGapMs: MIN_GAP_MS,
       maxGapMs: 3_600_000,
+      restGapMs: REST_MS,
       backoff: BACKOFF_MS,
       onFailure: (error) => this.#handleFailure(error),
     });
@@ -458,8 +460,12 @@ export class Vips implements VipReport {
    * the next check.
    */
   #scheduleNextPass(idleCheckMs: number): void {
+    const { clock, chosen } = this.#options;
+    // IPVS and eBPF announce no changes.
+    if (clock.rest?.isResting && chosen.dataplane.kind === "nftables") return;
     const gap = Math.max(DRIFT_CHECK_MS, IDLE_GAP_FACTOR * idleCheckMs);
-    this.#cancelNextPass = scheduleWithin(this.#options.clock, gap, () => this.#loop.request());
+    this.#cancelNextPass?.();
+    this.#cancelNextPass = scheduleWithin(clock, gap, () => this.#loop.request());
   }
 
   #handleFailure(error: unknown): void {
@@ -470,6 +476,7 @@ export class Vips implements VipReport {
   }
 
   #tick(): void {
+    if (this.#table.draining > 0 || this.#hasDeferredCreation) this.#options.clock.rest?.stir();
     if (this.#table.draining > 0) this.#queueChanges(this.#table.tick());
     if (this.#hasDeferredCreation && this.#options.allowsCreation()) {
       this.#hasDeferredCreation = false;

@@ -11,6 +11,25 @@ export interface Clock {
   schedule(delayMs: number, action: () => void): Cancel;
   /** Owns the work of `every` and `startLoop`. Single timers outlive it, because they are deadlines of open operations. */
   readonly scope?: ClockScope;
+  /** Selects the interval of periodic work that has a `Pace`. Without it, the work is always active. */
+  readonly rest?: RestState;
+}
+
+/** See `Rest`, which implements this interface. */
+export interface RestState {
+  readonly isResting: boolean;
+  /** Ends or postpones the rest. */
+  readonly stir: () => void;
+  /** Calls `listener` when a rest begins or ends. */
+  subscribe(listener: () => void): Cancel;
+  /** Stirs whenever `read` returns another value or throws. It must be cheap, because it runs every second. */
+  watch(read: () => unknown): Cancel;
+  /** Reads the watched values, and begins a rest after a quiet period. Without these calls, the process never rests. */
+  poll(): void;
+  /** Registers a check in progress, for {@link whenChecked}. */
+  track(check: Promise<unknown>): void;
+  /** Resolves when the checks that the end of a rest has started have their results. */
+  whenChecked(): Promise<void>;
 }
 
 export interface ClockScope {

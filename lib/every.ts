@@ -1,5 +1,6 @@
 import type { Cancel, Clock, ClockScope } from "./clock.ts";
 import { messageOf } from "./error.ts";
+import type { Pace } from "./rest.ts";
 
 interface WakeUp {
   readonly actions: Set<() => void>;
@@ -42,14 +43,17 @@ function startWakeUp(clock: Clock, pending: Map<number, WakeUp>, due: number): W
 }
 
 /**
- * Runs `action` every `gapMs` until canceled, passing the delay of each run in milliseconds. Runs are aligned to
+ * Runs `action` periodically until canceled, passing the delay of each run in milliseconds. Runs are aligned to
  * multiples of the interval, so that an idle process wakes once for all its timers. The first run occurs within one
- * interval.
+ * interval. With a `Pace`, `action` also runs as soon as a rest ends.
  */
-export function every(clock: Clock, gapMs: number, action: (lateMs: number) => void): Cancel {
-  if (clock.scope !== undefined) return everyInScope(clock.scope, gapMs, action);
+export function every(clock: Clock, gap: number | Pace, action: (lateMs: number) => void): Cancel {
+  if (clock.scope !== undefined) return everyInScope(clock.scope, gap, action);
+  const [activeMs, restMs] = typeof gap === "number" ? [gap, gap] : gap;
+  const rest = restMs > activeMs ? clock.rest : undefined;
   let due = 0;
   const scheduleNext = (now: number): Cancel => {
+    const gapMs = rest?.isResting ? restMs : activeMs;
     due = (Math.floor(Math.max(now, due) / gapMs) + 1) * gapMs;
     return scheduleShared(clock, due, tick);
   };
@@ -60,11 +64,20 @@ export function every(clock: Clock, gapMs: number, action: (lateMs: number) => v
     action(lateMs);
   };
   let cancel = scheduleNext(clock.monotonic());
-  return () => cancel();
+  const unsubscribe = rest?.subscribe(() => {
+    if (rest.isResting) return;
+    cancel();
+    due = Math.floor(clock.monotonic());
+    cancel = scheduleShared(clock, due, tick);
+  });
+  return () => {
+    unsubscribe?.();
+    cancel();
+  };
 }
 
-function everyInScope(scope: ClockScope, gapMs: number, action: (lateMs: number) => void): Cancel {
-  const stopTimer = every(scope.parent, gapMs, (lateMs) => runInScope(scope, cancel, () => action(lateMs)));
+function everyInScope(scope: ClockScope, gap: number | Pace, action: (lateMs: number) => void): Cancel {
+  const stopTimer = every(scope.parent, gap, (lateMs) => runInScope(scope, cancel, () => action(lateMs)));
   const cancel = (): void => {
     stopTimer();
     scope.report(cancel, undefined);

@@ -10,6 +10,8 @@ export interface LoopOptions extends Pick<Services, "clock" | "random"> {
   readonly minGapMs: number;
   /** Maximum idle time between passes. */
   readonly maxGapMs: number;
+  /** Replaces `maxGapMs` while the clock rests. A pass then also starts as soon as the rest ends. */
+  readonly restGapMs?: number | undefined;
   /** The retry delays. By default, they grow from `minGapMs` to `maxGapMs`. */
   readonly backoff?: Backoff;
   /** Called after each failed pass with the delay until the retry. */
@@ -55,6 +57,7 @@ class Runner implements Loop {
   readonly #options: LoopOptions;
   #cancel: Cancel | undefined;
   #current: Promise<void> | undefined;
+  readonly #unsubscribe: Cancel | undefined;
   #requested = false;
   #stopped = false;
   #startedAt = Number.NEGATIVE_INFINITY;
@@ -69,6 +72,10 @@ class Runner implements Loop {
   constructor(options: LoopOptions) {
     this.#options = options;
     this.#wakeIn(0);
+    const { rest, scope } = options.clock;
+    if (options.restGapMs === undefined || rest === undefined) return;
+    this.#unsubscribe = rest.subscribe(() => void (rest.isResting || this.request()));
+    scope?.signal.addEventListener("abort", this.#unsubscribe);
   }
 
   request(): void {
@@ -85,6 +92,7 @@ class Runner implements Loop {
 
   async stop(): Promise<void> {
     this.#stopped = true;
+    this.#unsubscribe?.();
     this.#cancel?.();
     await this.#current;
   }
@@ -102,11 +110,13 @@ class Runner implements Loop {
 
   /** Schedules the next pass. */
   #scheduleNextPass(): void {
-    const { clock, minGapMs, maxGapMs } = this.#options;
+    const { clock, minGapMs, maxGapMs, restGapMs } = this.#options;
     const now = clock.monotonic();
     const earliest = Math.max(this.#startedAt + minGapMs, this.#notBefore);
     const retrying = this.#failuresInARow > 0;
     if (this.#requested || retrying) this.#wakeIn(Math.max(0, earliest - now));
+    // Resting loops run together, at multiples of their interval.
+    else if (restGapMs !== undefined && clock.rest?.isResting) this.#wakeIn(restGapMs - (now % restGapMs) + 1, true);
     else this.#wakeIn(Math.max(maxGapMs, earliest - now), maxGapMs - WAKE_UP_MS >= earliest - now);
   }
 

@@ -4,7 +4,9 @@ import { EXCLUSIVE_SCOPE, type OverlayScope } from "../cluster/networks/scope.ts
 import { type CniFileChanges, planCniFileChanges, removeCniFiles, writeCniFiles } from "../cni/managed-files.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
+import { MAIN_TABLE } from "../kernel/object-keys.ts";
 import type { Prefix } from "../lib/address.ts";
+import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast, type Revised } from "../lib/memo.ts";
@@ -18,9 +20,10 @@ import { occupiedRouteConflict } from "./host-routes.ts";
 import type { IsolationOptions } from "./isolated.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
-import { type HostNetworkState, observe, readHostNetwork } from "./observe.ts";
+import { type HostNetworkState, observe, observeLocally, readHostLinks } from "./observe.ts";
 import { type KernelState, type Plan, planOverlay } from "./plan.ts";
 import { SERVICE_SETS, type ServiceSets } from "./service-sets.ts";
+import { readRouteVersion, SyncedPeers } from "./synced-peers.ts";
 import { SysctlDrift } from "./sysctl-drift.ts";
 import { computeDesiredState, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
@@ -36,6 +39,7 @@ interface CniDirectories {
 export interface OverlayOptions {
   readonly kernel: Kernel;
   readonly files: Files;
+  readonly clock?: Pick<Clock, "monotonic">;
   readonly metrics: OverlayMetrics;
   /** The CNI configuration and lease directories. If undefined, no files are written. */
   readonly cni: CniDirectories | undefined;
@@ -65,7 +69,7 @@ export interface OverlayReport {
   readonly desired: DesiredState;
   /** The applied steps. Empty if the kernel was in sync. */
   readonly plan: Plan;
-  /** The links, addresses and routes before the pass. */
+  /** The links, addresses and routes before the pass. The managed routes may be missing. */
   readonly routes: HostNetworkState["routes"];
   readonly links: HostNetworkState["links"];
   readonly addresses: HostNetworkState["addresses"];
@@ -105,6 +109,7 @@ export class OverlayReconciler {
   /** The inputs of the last drift check that found the CNI files in sync. */
   #syncedFileInputs: readonly unknown[] = [];
   readonly #sysctlDrift: SysctlDrift;
+  #syncedPeers: SyncedPeers | undefined;
 
   constructor(options: OverlayOptions) {
     this.#options = options;
@@ -157,14 +162,7 @@ export class OverlayReconciler {
 
   #runPass(cluster: Cluster, self: string, removing: boolean): OverlayReport {
     const { kernel, metrics } = this.#options;
-    const hostNetwork = readHostNetwork(kernel);
-    const desired = this.#getDesiredState(cluster, self, hostNetwork);
-    const foreign = [...findLinkConflicts(cluster, self, desired, hostNetwork), ...this.#foreignLeases(desired)];
-    if (foreign.length > 0) {
-      metrics.conflicts = foreign.length;
-      throw foreignNetworkError(foreign);
-    }
-    const fullPlan = planOverlay(desired, observe(kernel, hostNetwork, desired, this.#isolationState(desired)));
+    const { hostNetwork, desired, plan: fullPlan } = this.#plan(cluster, self);
     const intended = removing ? fullPlan : withoutRemovals(fullPlan, desired, hostNetwork);
     const failedSteps: FailedStep[] = [];
     const changes = attempt(failedSteps, "read CNI configuration", () => this.#planFileChanges(desired));
@@ -197,6 +195,28 @@ export class OverlayReconciler {
       conflicts,
       misplacedBridges: desired.scope.isTunnelOnly ? findMisplacedBridges(cluster, self, hostNetwork) : [],
     };
+  }
+
+  #plan(cluster: Cluster, self: string): { hostNetwork: HostNetworkState; desired: DesiredState; plan: Plan } {
+    const { kernel, metrics, clock = systemClock } = this.#options;
+    const version = readRouteVersion(kernel, clock.monotonic());
+    const links = readHostLinks(kernel);
+    const synced = this.#syncedPeers?.holds(version, links) ? this.#syncedPeers : undefined;
+    const readRoutes = () => kernel.routes({ table: MAIN_TABLE });
+    const known = { ...links, routes: synced?.hostRoutes ?? readRoutes() };
+    const desired = this.#getDesiredState(cluster, self, known);
+    const foreign = [...findLinkConflicts(cluster, self, desired, known), ...this.#foreignLeases(desired)];
+    if (foreign.length > 0) {
+      metrics.conflicts = foreign.length;
+      throw foreignNetworkError(foreign);
+    }
+    const isolation = this.#isolationState(desired);
+    const localPlan = synced?.planLocally(desired, () => observeLocally(kernel, known, isolation));
+    if (localPlan !== undefined) return { hostNetwork: known, desired, plan: localPlan };
+    const hostNetwork = synced === undefined ? known : { ...links, routes: readRoutes() };
+    const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolation));
+    this.#syncedPeers = plan.peers.length === 0 ? new SyncedPeers(version, desired, hostNetwork, plan) : undefined;
+    return { hostNetwork, desired, plan };
   }
 
   #getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): DesiredState {

@@ -13,10 +13,13 @@ export interface HostNetworkState {
 }
 
 export function readHostNetwork(kernel: Kernel): HostNetworkState {
+  return { ...readHostLinks(kernel), routes: kernel.routes({ table: MAIN_TABLE }) };
+}
+
+export function readHostLinks(kernel: Kernel): Omit<HostNetworkState, "routes"> {
   return {
     links: kernel.links(),
     addresses: kernel.addresses(),
-    routes: kernel.routes({ table: MAIN_TABLE }),
     ipv6: kernel.sysctl("net/ipv6/conf/all/forwarding") !== undefined,
   };
 }
@@ -30,15 +33,21 @@ export function observe(
 ): KernelState {
   const vtep = hostNetwork.links.find((link) => link.name === desired.vtep?.name);
   return {
-    links: hostNetwork.links,
-    addresses: hostNetwork.addresses,
+    ...observeLocally(kernel, hostNetwork, isolation),
     routes: [...hostNetwork.routes, ...kernel.routes({ table: AGENT_TABLE }), ...listUnreachableRoutes(kernel)],
-    rules: [...kernel.rules(4), ...(hostNetwork.ipv6 ? kernel.rules(6) : [])],
     neighbors: vtep === undefined ? [] : kernel.neighbors(vtep.name),
     fdb: vtep?.kind === "vxlan" ? kernel.fdb(vtep.name) : [],
-    sysctl: (path) => kernel.sysctl(path),
-    isolation,
   };
+}
+
+/** Like {@link observe}, without the objects whose number grows with the cluster. */
+export function observeLocally(
+  kernel: Kernel,
+  { links, addresses, routes, ipv6 }: HostNetworkState,
+  isolation: KernelState["isolation"],
+): KernelState {
+  const rules = [...kernel.rules(4), ...(ipv6 ? kernel.rules(6) : [])];
+  return { links, addresses, routes, rules, neighbors: [], fdb: [], sysctl: (path) => kernel.sysctl(path), isolation };
 }
 
 /** Lists the managed unreachable routes. */

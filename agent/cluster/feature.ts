@@ -47,7 +47,7 @@ async function openSource(context: FeatureContext): Promise<ClusterSource> {
     const { StaticCluster } = await import("../../cluster/static-cluster.ts");
     return new StaticCluster({ ...options, clock, random });
   }
-  const { startClusterMode } = await import("../../cluster/cluster-mode.ts");
+  const { startClusterMode } = await import("../../cluster/start.ts");
   const lookUpHost = (host: string) => resolveHost(context, host);
   const reachesAny = (endpoints: readonly string[]) => probePeers(kernel, clock, endpoints);
   const readExhibitor = async (url: string) => (await import("./exhibitor.ts")).readExhibitorMasters(url, lookUpHost);

@@ -68,6 +68,7 @@ export class Events {
   readonly #watchedPaths = new Map<string, WatchedPath>();
   readonly #streams = new Set<Stream>();
   readonly #changes: ChangedKinds;
+  readonly #unwatch: Cancel | undefined;
   #routes: readonly Route[] = [];
   #timer: Cancel | undefined;
   #isPolling = false;
@@ -77,6 +78,8 @@ export class Events {
     this.#state = state;
     this.#clock = clock;
     this.#changes = new ChangedKinds(state);
+    // Someone who watches expects current results.
+    this.#unwatch = clock.rest?.watch(() => this.#streams.size > 0 && clock.monotonic());
   }
 
   /** The number of open streams. */
@@ -113,6 +116,7 @@ export class Events {
   stop(): void {
     for (const stream of this.#streams) stream.end();
     this.#timer?.();
+    this.#unwatch?.();
   }
 
   #open(paths: readonly string[]): ReadableStream<Uint8Array> {
@@ -125,6 +129,7 @@ export class Events {
       end: () => {},
     };
     this.#streams.add(stream);
+    this.#clock.rest?.stir();
     this.#schedulePoll(0);
     return new ReadableStream(
       {

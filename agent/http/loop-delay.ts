@@ -12,5 +12,5 @@ export function createLoopDelayHistogram(): Histogram {
 
 /** Samples the event loop delay until canceled. Any stall longer than the wake-up interval is detected. */
 export function watchLoop(clock: Clock, delays: Histogram): Cancel {
-  return every(clock, WAKE_UP_MS, (lateMs) => delays.observe(lateMs / 1000));
+  return every(clock, [WAKE_UP_MS, 2 * WAKE_UP_MS], (lateMs) => delays.observe(lateMs / 1000));
 }

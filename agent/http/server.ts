@@ -1,4 +1,3 @@
-import { systemClock } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import type { Services } from "../../lib/services.ts";
 import type { Access } from "./access.ts";
@@ -56,7 +55,7 @@ export async function startApi({ state, extensions, address, port, access, clock
     port,
     application({ routes: all, traffic, access, clock, log }),
   );
-  const unwatch = watchLoop(systemClock, delays);
+  const unwatch = watchLoop(clock, delays);
   log.info("API listens", { address, port: bound });
   return {
     port: bound,

@@ -27,6 +27,8 @@ export interface AgentStatus {
   readonly writtenAt: string;
   /** The write time in seconds since boot, which clock changes do not affect. Older releases omit it. */
   readonly uptime?: number;
+  /** Set while the agent's checks run less often, and until they have caught up afterward. See wake.ts. */
+  readonly isResting?: true;
   /** The end of the last successful reconciliation pass. */
   readonly lastSuccess?: string;
   /** The error message if the last pass failed. */

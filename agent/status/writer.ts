@@ -4,9 +4,12 @@ import { Deferred } from "../../lib/deferred.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { ProblemRegistry } from "../../lib/problems.ts";
+import { CATCH_UP_MS, WATCHFUL_REST_MS } from "../../lib/rest.ts";
+import { waitAtMost } from "../../lib/time-limit.ts";
 import { buildSettingsStatus } from "../config/settings-status.ts";
 import type { FeatureContext, RunningFeature } from "../feature.ts";
 import { identifyProcess, type ProcessId } from "../host/process.ts";
+import { FINDINGS_STATE } from "../http/state.ts";
 import { StateSlot } from "../http/state-slot.ts";
 import { type AgentStatus, writeStatus } from "./status-file.ts";
 
@@ -36,6 +39,9 @@ export class StatusWriter implements RunningFeature {
   readonly #process: ProcessId;
   readonly #startedAt: string;
   #cancelHeartbeat: Cancel | undefined;
+  #unsubscribe: Cancel | undefined;
+  /** Stays set after a rest until the checks have caught up. */
+  #isResting = false;
   readonly #pendingWrite = new Deferred(() => this.#write());
   readonly #problem = new ProblemRegistry();
   #written: { readonly text: string; readonly at: number } | undefined;
@@ -49,7 +55,8 @@ export class StatusWriter implements RunningFeature {
   }
 
   ready(): void {
-    this.#cancelHeartbeat = every(this.#options.clock, POLL_MS, () => this.#write());
+    this.#cancelHeartbeat = every(this.#options.clock, [POLL_MS, WATCHFUL_REST_MS], () => this.#write());
+    this.#unsubscribe = this.#options.clock.rest?.subscribe(() => void this.#followRest());
     this.#write();
   }
 
@@ -63,7 +70,21 @@ export class StatusWriter implements RunningFeature {
 
   stop(): void {
     this.#cancelHeartbeat?.();
+    this.#cancelHeartbeat = undefined;
+    this.#unsubscribe?.();
     this.#pendingWrite.cancel();
+  }
+
+  async #followRest(): Promise<void> {
+    const { clock, state } = this.#options;
+    const { rest } = clock;
+    if (rest === undefined) return;
+    if (!rest.isResting) {
+      await waitAtMost(CATCH_UP_MS, rest.whenChecked(), clock);
+      FINDINGS_STATE.read(state)?.expire?.();
+    }
+    this.#isResting = rest.isResting;
+    this.#write();
   }
 
   #write(): void {
@@ -94,6 +115,7 @@ export class StatusWriter implements RunningFeature {
       node: source.self.id,
       origin: source.origin,
       startedAt: this.#startedAt,
+      ...(this.#isResting && { isResting: true }),
       ...reconciliation,
       ...(clusterProblem !== undefined && { clusterProblem }),
       ...(cluster && { cluster }),

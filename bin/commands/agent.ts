@@ -14,6 +14,7 @@ import { undoRollback } from "../../agent/rollback/undo.ts";
 import { failOverHost, readUsableSettings } from "../../dns/cli/dns-failover.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { NetError } from "../../lib/error.ts";
+import { Rest } from "../../lib/rest.ts";
 import { Retries } from "../../lib/retries.ts";
 
 /** EX_CONFIG in sysexits.h. systemd does not restart the agent after this status (`RestartPreventExitStatus`). */
@@ -91,7 +92,7 @@ async function run(app: App, options: Options): Promise<void> {
       kernel,
       files,
       log,
-      clock: systemClock,
+      clock: { ...systemClock, rest: new Rest(systemClock) },
       random: Math.random,
       retries: new Retries(systemClock, log),
       isStatic,

@@ -7,7 +7,8 @@ import type { App, Feature } from "../../agent/feature.ts";
 import { type Finding, formatFinding, isApplicationFailure, isNetworkFailure } from "../../agent/health/finding.ts";
 import { hasUnfinishedLeave } from "../../agent/host/membership-files.ts";
 import { isRunDirLocked } from "../../agent/run-dir.ts";
-import { type AgentStatus, formatRepairs, readStatus } from "../../agent/status/status-file.ts";
+import { type AgentStatus, formatRepairs } from "../../agent/status/status-file.ts";
+import { readCurrentStatus } from "../../agent/status/wake.ts";
 import type { ClusterSummary } from "../../cluster/source.ts";
 import { findUnwritableDirectories, readDescriptorUsage } from "../../diagnosis/agent/host.ts";
 import { type AgentHealth, assessHealth } from "../../diagnosis/assess.ts";
@@ -37,11 +38,11 @@ export function addStatus(program: Command, app: App): void {
     .option("--network", "judge only the network; failing applications are listed but do not count")
     .option("--run-dir <dir>", "directory of the agent's status file (overrides the run_dir setting)")
     .option("--json", "print JSON")
-    .action(({ runDir, json = false, network = false }: StatusOptions) => {
+    .action(async ({ runDir, json = false, network = false }: StatusOptions) => {
       // The settings may belong to another agent than the one that `--run-dir` selects.
       const settings = runDir === undefined ? readTolerantSettings(app) : undefined;
       const directory = settings?.config.run_dir ?? resolve(runDir ?? "");
-      const agent = readStatus(app.files, directory);
+      const agent = await readCurrentStatus(app.files, directory);
       // The command checks disk space and file descriptors itself. An agent that has run out of either resource cannot
       // write its status file to report the problem.
       const descriptors = agent && readDescriptorUsage(agent.process.pid);

@@ -52,7 +52,7 @@ export interface AppliedOverlay {
   readonly networks: readonly LocalNetwork[];
   /** The host's addresses. A pass follows every change of them. */
   readonly addresses: readonly LinkAddress[];
-  /** The routes in the main table before the pass. */
+  /** The routes in the main table before the pass. The overlay's own routes may be missing. */
   readonly routes: readonly Route[];
   /** The overlay addresses that never follow the default route. */
   readonly claimed: readonly Prefix[];

@@ -6,6 +6,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { WATCHFUL_REST_MS } from "../../lib/rest.ts";
 import type { Retries } from "../../lib/retries.ts";
 import type { ClusterDefinition } from "../definition/definition.ts";
 import { contactKind } from "../definition/kinds/contact.ts";
@@ -114,7 +115,7 @@ export class NodeTrust {
         if (nodes.includes(member.id)) this.identities.clearRejection();
         loop.request();
       }),
-      every(clock, POLL_INTERVAL_MS, () => this.#poll()),
+      every(clock, [POLL_INTERVAL_MS, WATCHFUL_REST_MS], () => this.#poll()),
     );
   }
 
@@ -172,7 +173,10 @@ export class NodeTrust {
 
   #poll(): void {
     const { log, onProblem } = this.#options;
-    if (this.#pendingSince !== undefined) this.#loop?.request();
+    if (this.#pendingSince !== undefined) {
+      this.#options.clock.rest?.stir();
+      this.#loop?.request();
+    }
     if (this.identities.ownVerdict() !== "removed") this.#catchUp.poll();
     const problem = this.problem();
     if (problem === this.#reportedProblem) return;

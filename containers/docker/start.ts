@@ -23,6 +23,7 @@ import type { Files } from "../../lib/files.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { memoUntilChange } from "../../lib/memo.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import type { Retries } from "../../lib/retries.ts";
 import { ContainerMtus } from "../../overlay/agent/container-mtu.ts";
 import { CONTAINER_ENGINE, type ContainerEngine } from "../../overlay/agent/inputs.ts";
@@ -244,6 +245,7 @@ function startReconcileLoop(
     random: Math.random,
     minGapMs: MIN_GAP_MS,
     maxGapMs: MAX_GAP_MS,
+    restGapMs: REST_MS,
     backoff: BACKOFF_MS,
     onFailure: (error) => retries.note(what, messageOf(error)),
   });

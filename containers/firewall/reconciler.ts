@@ -12,6 +12,7 @@ import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
+import { REST_MS } from "../../lib/rest.ts";
 
 const POLL_INTERVAL_MS = 500;
 /**
@@ -46,7 +47,7 @@ export class ContainerFirewallReconciler implements RunningFeature {
     const manage = ({ name, family }: FirewallTable) =>
       new ManagedTable(dependencies.kernel.nftables, name, { family });
     this.#tables = new Map(CONTAINER_TABLES.map((table) => [table, manage(table)]));
-    this.stop = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
+    this.stop = every(dependencies.clock, [POLL_INTERVAL_MS, REST_MS], () => this.#poll());
     this.#poll();
   }
 

@@ -45,14 +45,16 @@ export class ContainerInspector {
       const inspections = (await mapSliced(inspectContainers(this.#kernel, bridges), (batch) => batch)).flat();
       this.#known = inspections.map((inspection) => ({ inspection }));
       // A container's first process can start after its link has been attached.
-      scan.isComplete = scan.ports > this.#maxAlwaysInspected && inspections.length === scan.ports;
+      scan.isComplete = inspections.length === scan.ports;
     }
     return this.#known.map(({ inspection }) => inspection);
   }
 
   /** Inspects the active containers again. Returns false if one of them is no longer found through its process. */
   async #refresh(): Promise<boolean> {
-    const refreshed = await mapSliced(this.#known, (known) => {
+    const refreshed = await mapSliced(this.#known, (known): Known[] => {
+      if (this.#known.length <= this.#maxAlwaysInspected)
+        return reinspectContainer(this.#kernel, known.inspection).map((inspection) => ({ inspection }));
       const activity = readActivity(known.inspection.pid);
       if (activity === undefined) return [];
       if (activity === known.activity) return [known];

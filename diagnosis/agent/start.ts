@@ -20,6 +20,7 @@ import { formatIp, type Ip, parseIp, tryParseIp } from "../../lib/address.ts";
 import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { memoLast, memoUntilChange } from "../../lib/memo.ts";
+import { WATCHFUL_REST_MS } from "../../lib/rest.ts";
 import { isStorageError } from "../../lib/storage.ts";
 import { readText } from "../../lib/text-file.ts";
 import { withAgentUnit } from "../migrated-remedies.ts";
@@ -101,6 +102,7 @@ export class RunningDiagnosis {
   readonly #inspectFirewall;
   readonly #startRouteRound;
   #pollCount = 0;
+  #wasResting = false;
   /** Number of consecutive polls in which each node was misrouted. */
   #misroutedPolls = new Map<string, number>();
   #isInspectingContainers = false;
@@ -138,7 +140,7 @@ export class RunningDiagnosis {
       collectDiagnosisRules(features),
     );
     this.#runCheck("host", () => this.#inspectHost());
-    every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll(state));
+    every(clock, [POLL_INTERVAL_MS, WATCHFUL_REST_MS], () => this.#poll(state));
   }
 
   /** Returns the current findings, most severe first. */
@@ -189,9 +191,10 @@ export class RunningDiagnosis {
   }
 
   #poll(state: ApiState): void {
-    const { source, kernel, config, probes } = this.#dependencies;
+    const { source, kernel, config, probes, clock } = this.#dependencies;
     const cluster = source.current()?.cluster;
-    const isSlowCheckDue = this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
+    const isSlowCheckDue = this.#wasResting || this.#pollCount % POLLS_PER_SLOW_CHECK === 0;
+    this.#wasResting = clock.rest?.isResting === true;
     this.#pollCount += 1;
     const isTroubled = !probes.arePathsHealthy || listMissingMembers(state).length > 0;
     this.#runCheck("own address", () => this.#inspectUplink(state.self.address));
@@ -203,7 +206,8 @@ export class RunningDiagnosis {
     if (isSlowCheckDue || hasFailedWrites) this.#runCheck("host", () => this.#inspectHost());
     if (isSlowCheckDue) this.#inspectCapacity(cluster, source.self.id);
     if (cluster !== undefined) {
-      if (isSlowCheckDue) void this.#inspectContainers(cluster, state);
+      const inspection = isSlowCheckDue && this.#inspectContainers(cluster, state);
+      if (inspection) clock.rest?.track(inspection);
       this.#pathMtus.retain(cluster.nodes);
       this.#runCheck("peer addresses", () => {
         const nameOf = createNameLookup(state.facts());
@@ -218,7 +222,11 @@ export class RunningDiagnosis {
         this.#inspectFirewall(cluster, gossip, this.#dependencies.encryption?.(), kernel.nftables.generation());
       });
     }
-    source.publishProblems(problemsToPublish(this.findings()));
+    const findings = this.findings();
+    source.publishProblems(problemsToPublish(findings));
+    // The end of a problem often has no notification.
+    const hasProblem = this.#hasContainerProblems || findings.some(({ severity }) => severity !== "notice");
+    if (hasProblem || this.#misroutedPolls.size > 0) clock.rest?.stir();
   }
 
   #readUplink(address: string): void {
@@ -314,6 +322,7 @@ export class RunningDiagnosis {
         this.#hasContainerProblems,
       );
       this.#hasContainerProblems = Object.values(problems).some((list) => list.length > 0);
+      if (this.#hasContainerProblems) this.#dependencies.clock.rest?.stir();
       this.#record(problems);
     } catch (error) {
       this.#logFailure("containers", error);

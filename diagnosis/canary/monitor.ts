@@ -2,6 +2,7 @@ import type { Clock } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
 import { formatList } from "../../lib/log.ts";
 import { sleep } from "../../lib/poll.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import type { Explanation } from "../evidence/model.ts";
 import { type CanaryFailure, CHECK_KINDS, type CheckKind, type CheckReport, type CheckTarget } from "./report.ts";
 
@@ -17,7 +18,7 @@ const UNREPORTED_RECAPTURE_MS = 600_000;
 const MAX_SUSPECTS_PER_KIND = 8;
 const MAX_REMEMBERED = 4096;
 /** An older success does not count as verified. */
-const FRESH_MS = 30_000;
+const FRESH_MS = { active: 30_000, resting: 2.5 * REST_MS };
 const MAX_LISTED = 3;
 
 export interface Check extends CheckTarget {
@@ -66,7 +67,10 @@ export class CanaryMonitor {
     if (this.#running.has(check.name)) return;
     this.#running.set(check.name, check);
     try {
-      await this.#examine(check);
+      const examined = this.#examine(check);
+      // A target that has never responded fails in every round.
+      if (this.#isExpected(check)) this.#clock.rest?.track(examined);
+      await examined;
     } catch (error) {
       if (this.#isCurrent(check)) this.#dismiss(check, messageOf(error));
     } finally {
@@ -116,15 +120,20 @@ export class CanaryMonitor {
 
   report(): CheckReport[] {
     const failures = this.failures();
+    const freshMs = this.#clock.rest?.isResting ? FRESH_MS.resting : FRESH_MS.active;
     return CHECK_KINDS.map((kind): CheckReport => {
       const verified = this.#verified.get(kind);
       const last = verified && { verifiedAt: new Date(verified.at).toISOString() };
       const names = failures.flatMap((failure) => (failure.kind === kind ? failure.name : []));
       if (names.length > 0) return { kind, state: "failing", ...last, detail: formatList(names, MAX_LISTED) };
-      if (verified && this.#clock.monotonic() - verified.monotonic <= FRESH_MS)
+      if (verified && this.#clock.monotonic() - verified.monotonic <= freshMs)
         return { kind, state: "verified", ...last };
       return { kind, state: "not-checked", ...last, detail: this.#reasons.get(kind) ?? "no recent result" };
     });
+  }
+
+  #isExpected({ name, provesFault }: Check): boolean {
+    return provesFault === undefined || this.#responded.has(name);
   }
 
   async #examine(check: Check): Promise<void> {
@@ -160,6 +169,7 @@ export class CanaryMonitor {
     if (!this.#isCurrent(check)) return undefined;
     const counts = this.attempts.get(check.kind);
     if (counts !== undefined) counts[symptom === undefined ? "passed" : "failed"] += 1;
+    if (symptom !== undefined && this.#isExpected(check)) this.#clock.rest?.stir();
     if (symptom !== undefined) return symptom;
     this.#suspects.delete(check.name);
     this.#reasons.delete(check.kind);

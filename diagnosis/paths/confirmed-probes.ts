@@ -57,6 +57,10 @@ export class ConfirmedProbes {
     return this.#pings?.prober.isHealthy ?? true;
   }
 
+  awaitsReplies(): boolean {
+    return this.#pings?.prober.awaitsReplies() ?? false;
+  }
+
   isProbed(node: string): boolean {
     return this.#pings?.prober.pathTo(node) !== undefined;
   }

@@ -61,6 +61,11 @@ export class HostProbes {
     return this.#watched;
   }
 
+  /** Returns true if a host is watched, or has not answered the last round. */
+  isUncertain(): boolean {
+    return this.#watched.size > 0 || this.tunnel.awaitsReplies() || this.#underlay.awaitsReplies();
+  }
+
   stateOf(node: string): HostState | undefined {
     return this.#states.get(node);
   }

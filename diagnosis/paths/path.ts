@@ -77,6 +77,10 @@ export class Path {
     return this.#missedRounds;
   }
 
+  get isAwaited(): boolean {
+    return this.#isAwaited;
+  }
+
   /** True if the last round with probes had a reply. */
   get isAnswering(): boolean {
     return this.#hasReplied && this.#missedRounds === 0;

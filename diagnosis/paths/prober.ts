@@ -9,6 +9,8 @@ import { Rotation } from "./rotation.ts";
 
 /** The interval between calls of {@link PathProber.tick}. */
 export const TICK_MS = 500;
+/** At rest, a tick sends the probes of two. */
+export const REST_TICK_MS = 2 * TICK_MS;
 /** Each peer gets a small probe (120 bytes on the wire) at least once in this many ticks, within the limits below. */
 export const ROUND_TICKS = 4;
 /** The maximum number of peers of each class that get a small probe in one tick. */
@@ -144,6 +146,12 @@ export class PathProber {
     }));
   }
 
+  /** Returns true if a probe of the current round has no reply yet, or if a path has losses. */
+  awaitsReplies(): boolean {
+    this.#receive();
+    return this.#lossyTargets.size > 0 || this.#activeTargets.values().some(({ path }) => path.isAwaited);
+  }
+
   /** Ends a round of probes and starts the next. The `doubted` nodes are probed in every round, within the limits. */
   tick(doubted: Iterable<string> = []): void {
     this.#receive();
@@ -172,7 +180,10 @@ export class PathProber {
     const isSilent = ({ path }: ProbeTarget): boolean => path.missedRounds >= SILENT_ROUNDS.usual;
     const unanswered = [...this.#lossyTargets].filter(({ path }) => path.missedRounds > 0);
     const doubted = [...doubtedNodes].flatMap((node) => this.#byNode.get(node) ?? []).filter((each) => !isSilent(each));
-    const regularCount = Math.min(MAX_PEERS.regular, Math.ceil(this.#targets.length / ROUND_TICKS));
+    // Resting gossip notices a failure later, so these probes then cover as many peers as the rate allows.
+    const regularCount = this.#options.clock.rest?.isResting
+      ? (MAX_PEERS.regular * REST_TICK_MS) / TICK_MS
+      : Math.min(MAX_PEERS.regular, Math.ceil(this.#targets.length / ROUND_TICKS));
     return new Set([
       ...this.#turns.regular.take(this.#targets, regularCount),
       ...this.#turns.doubted.take(doubted, MAX_PEERS.doubted),

@@ -8,6 +8,7 @@ import { messageOf } from "../../lib/error.ts";
 import type { Log } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { ProblemRegistry } from "../../lib/problems.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import type { Services } from "../../lib/services.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import { type Alias, resolveLocalRecords } from "../answer.ts";
@@ -154,6 +155,7 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
       random: Math.random,
       minGapMs: FIRST_RETRY_MS,
       maxGapMs: POLL_INTERVAL_MS,
+      restGapMs: REST_MS,
       backoff: { first: FIRST_RETRY_MS, max: MAX_RETRY_MS },
       onFailure: () => {},
     });

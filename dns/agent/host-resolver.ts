@@ -1,8 +1,11 @@
+import { statSync } from "node:fs";
 import type { Host } from "../../agent/cleanup/host.ts";
 import { lookUpSourceAddress } from "../../cluster/own-address.ts";
 import { formatIp, type Ip } from "../../lib/address.ts";
+import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { WATCHFUL_REST_MS } from "../../lib/rest.ts";
 import type { Services } from "../../lib/services.ts";
 import { DEVICE_ALIAS } from "../device.ts";
 import { RESOLVER_PORT, renderResolvConf, selectUpstreams } from "../resolv-conf.ts";
@@ -35,6 +38,7 @@ export class HostResolver {
   readonly #loops: Loop[] = [];
   #isUnregistered = false;
   #isStopped = false;
+  #unwatch: Cancel | undefined;
 
   constructor(options: HostResolverOptions) {
     this.#options = options;
@@ -47,6 +51,9 @@ export class HostResolver {
    * original resolv.conf.
    */
   async start(): Promise<void> {
+    const { clock, settings } = this.#options;
+    // The file names the upstreams, and other programs replace it.
+    this.#unwatch = clock.rest?.watch(() => statSync(settings.resolvConf.path, { throwIfNoEntry: false })?.ctimeMs);
     await this.#startLoop("systemd-resolved", RESOLVED_INTERVAL_MS, () => this.#syncResolved());
     if (this.#options.settings.resolvConf.isEnabled)
       await this.#startLoop("resolv.conf", FILE_INTERVAL_MS, () => this.#syncFile());
@@ -64,6 +71,7 @@ export class HostResolver {
 
   async stop(): Promise<void> {
     this.#isStopped = true;
+    this.#unwatch?.();
     await Promise.all(this.#loops.map((loop) => loop.stop()));
   }
 
@@ -80,6 +88,7 @@ export class HostResolver {
       random: Math.random,
       minGapMs: FIRST_RETRY_MS,
       maxGapMs: intervalMs,
+      restGapMs: WATCHFUL_REST_MS,
       onFailure: (error) => dns.noteFailure(operation, error),
     });
     this.#loops.push(loop);

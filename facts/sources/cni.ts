@@ -8,6 +8,7 @@ import {
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 import type { FileStat } from "../../lib/files.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import type { Services } from "../../lib/services.ts";
 import { ipText, list, matching, maybe, object, text } from "../../lib/shape.ts";
 import type { Endpoint } from "../fact.ts";
@@ -87,6 +88,8 @@ export class CniSource implements Source {
       random,
       minGapMs: 5,
       maxGapMs: POLL_INTERVAL_MS,
+      // A container that ends takes its link with it, which ends the rest.
+      restGapMs: REST_MS,
       backoff: { first: 100, max: POLL_INTERVAL_MS },
       onFailure: (cause) => {
         const remedy = "check that the directory is writable and that inotify watches are available";

@@ -2,6 +2,7 @@ import type { Cancel } from "../../lib/clock.ts";
 import { messageOf, NetError } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import type { Services } from "../../lib/services.ts";
 import { ShapeError } from "../../lib/shape.ts";
 import type { Endpoint } from "../fact.ts";
@@ -146,7 +147,7 @@ export class DockerSource implements Source {
     for (const id of this.#containers.keys()) this.#update(id, undefined);
     this.#problems.clearAll();
     this.#reportOnce();
-    this.#cancelPoll = every(this.#options.clock, INSTALLATION_POLL_MS, () => this.#loop?.request());
+    this.#cancelPoll = every(this.#options.clock, [INSTALLATION_POLL_MS, REST_MS], () => this.#loop?.request());
   }
 
   async #listen(): Promise<void> {

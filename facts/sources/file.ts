@@ -2,6 +2,7 @@ import { formatTextPosition } from "../../lib/encoding.ts";
 import { NetError } from "../../lib/error.ts";
 import type { FileStat } from "../../lib/files.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import type { Services } from "../../lib/services.ts";
 import type { Task } from "../task.ts";
 import type { LocalAgent } from "./agent.ts";
@@ -69,6 +70,7 @@ export class FileSource implements Source {
       random,
       minGapMs: 5,
       maxGapMs: pollIntervalMs,
+      restGapMs: REST_MS,
       backoff: { first: 100, max: pollIntervalMs },
       onFailure: (error) => this.#problems.note("directory", this.#toNetError(error)),
     });

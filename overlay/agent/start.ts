@@ -15,6 +15,7 @@ import { messageOf } from "../../lib/error.ts";
 import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
+import { WATCHFUL_REST_MS } from "../../lib/rest.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
 import { OverlayReconciler, type OverlayReport } from "../apply.ts";
 import type { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
@@ -104,6 +105,7 @@ export class RunningOverlay implements RunningFeature {
   #repairs = 0;
   readonly #cniChanges: DirectoryChanges;
   #polls = 0;
+  #wasResting = false;
   #savedAllocated: readonly Prefix[];
 
   constructor(dependencies: OverlayOptions) {
@@ -118,6 +120,7 @@ export class RunningOverlay implements RunningFeature {
     this.#reconciler = new OverlayReconciler({
       kernel,
       files,
+      clock,
       metrics: this.#metrics,
       cni,
       services,
@@ -137,7 +140,7 @@ export class RunningOverlay implements RunningFeature {
       }),
       protectsTable: () => config.protect_tables === "on",
     });
-    this.#stopPolling = every(clock, config.kernel_poll_ms, () => this.#pollKernel());
+    this.#stopPolling = every(clock, [config.kernel_poll_ms, WATCHFUL_REST_MS], () => this.#pollKernel());
     this.stateChanged();
   }
 
@@ -328,9 +331,10 @@ export class RunningOverlay implements RunningFeature {
   }
 
   #pollKernel(): void {
-    const { config, kernel, log } = this.#dependencies;
+    const { config, kernel, log, clock } = this.#dependencies;
     try {
-      const isDriftCheckDue = ++this.#polls * config.kernel_poll_ms >= DRIFT_CHECK_INTERVAL_MS;
+      const isDriftCheckDue = this.#wasResting || ++this.#polls * config.kernel_poll_ms >= DRIFT_CHECK_INTERVAL_MS;
+      this.#wasResting = clock.rest?.isResting === true;
       if (isDriftCheckDue) this.#polls = 0;
       if (kernel.changed() || (isDriftCheckDue && this.#reconciler.hasDrift())) this.#loop?.request();
     } catch (error) {

@@ -9,7 +9,7 @@ import { dockerFeature } from "../../containers/docker/feature.ts";
 import type { Enforcement } from "../../facts/kinds/node.ts";
 import type { Cancel } from "../../lib/clock.ts";
 import { messageOf } from "../../lib/error.ts";
-import { every } from "../../lib/every.ts";
+import { every, WAKE_UP_MS } from "../../lib/every.ts";
 import { formatList } from "../../lib/log.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { writeIfPossible } from "../../lib/storage.ts";
@@ -108,7 +108,7 @@ export class PolicyReconciler {
       this.#connections.noteChange(delta);
       this.request();
     });
-    this.#cancels = [unsubscribe, every(clock, config.kernel_poll_ms, () => this.#poll())];
+    this.#cancels = [unsubscribe, every(clock, [config.kernel_poll_ms, 2 * WAKE_UP_MS], () => this.#poll())];
     this.#setFollowing(false);
     // The overlay's first pass would otherwise remove the guards of the previous run.
     if (this.#isAgentStarting) this.#requestGuards(policies.current().policies);

@@ -283,6 +283,11 @@ export class FakeKernel implements Kernel {
     return before !== this.seen;
   }
 
+  notifications() {
+    const revision = this.revision();
+    return { all: revision, routes: revision };
+  }
+
   revision(): number {
     return this.stack.version + this.stack.sysctlWrites;
   }

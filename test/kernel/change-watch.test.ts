@@ -55,6 +55,20 @@ describe("checks that wait for a change", () => {
     }
   });
 
+  it("count a route, but neither a new link nor the expiry, as a change of the routes", () => {
+    const before = watch.notifications();
+    clock.spend(MAX_REVISION_AGE_MS);
+    expect(watch.notifications()).to.deep.equal(before);
+    kernel.apply([
+      { do: "link.add", link: { kind: "veth", name: "a", up: true, peer: { name: "b" } } },
+      { do: "link.set", dev: "b", set: { up: true } },
+      { do: "address.add", address: { dev: "a", address: parsePrefix("fe80::9/64"), noDad: true } },
+    ]);
+    expect(watch.notifications()).to.include({ routes: before.routes }).and.not.include({ all: before.all });
+    kernel.apply([{ do: "route.add", route: { dst: parsePrefix("fd00:9::/64"), dev: "a" } }]);
+    expect(watch.notifications().routes).to.be.above(before.routes);
+  });
+
   it("see routing sysctls and the expiry", () => {
     for (const path of ["ipv4/ip_forward", "ipv4/conf/lo/rp_filter", "ipv6/conf/all/forwarding"]) {
       const flip = () => kernel.setSysctl(`net/${path}`, kernel.sysctl(`net/${path}`) === "1" ? "0" : "1");

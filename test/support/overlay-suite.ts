@@ -58,6 +58,15 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
 
   const reconcile = (cluster: Cluster) => host.reconciler.reconcile(cluster, "n1");
 
+  it("repairs the peers of a synced node after its tunnel was down", () => {
+    const cluster = testCluster(3);
+    const { desired } = reconcile(cluster);
+    for (const _ of [1, 2]) reconcile(cluster);
+    host.kernel.apply([false, true].map((up) => ({ do: "link.set", dev: "vtep1024", set: { up } })));
+    reconcile(cluster);
+    expectInForce(host.kernel, desired);
+  });
+
   it("applies the desired state in one pass and changes nothing in the next", () => {
     const cluster = testCluster(4);
     const { desired, plan, filesWritten } = reconcile(cluster);

@@ -2,6 +2,7 @@ import type { ApiState } from "../../agent/http/state.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { type Cancel, type Clock, systemClock } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
+import { REST_MS } from "../../lib/rest.ts";
 import { History } from "./history.ts";
 import type { HistoryFile } from "./history-file.ts";
 import { LocalChanges, type LocalState } from "./local-changes.ts";
@@ -34,7 +35,7 @@ export class RunningHistory {
       source.facts.view.subscribe((delta, snapshot) => {
         if (source.isSettled) history.recordDelta(delta, snapshot);
       }),
-      every(clock, POLL_INTERVAL_MS, () => {
+      every(clock, [POLL_INTERVAL_MS, REST_MS], () => {
         for (const change of local.poll()) history.add(change);
         history.recordFindings(findings());
       }),

@@ -90,7 +90,10 @@ export class ClientWatch {
     if (this.#isPolling) return;
     this.#isPolling = true;
     try {
-      const isDue = this.#polls++ % IDLE_POLLS === 0;
+      const { rest } = this.#context.clock;
+      if (this.#monitor.isBusy) rest?.stir();
+      // At rest, the regular readings of the counters are as frequent as these polls.
+      const isDue = this.#polls++ % IDLE_POLLS === 0 && rest?.isResting !== true;
       if (isDue && !this.#hasHadContainers) await this.#watchDropsIfNeeded();
       await this.#readDrops();
       // A success clears the drops of its path, so it is read last.

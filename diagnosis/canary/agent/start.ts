@@ -11,6 +11,7 @@ import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
 import { ProblemRegistry } from "../../../lib/problems.ts";
+import { REST_MS, WATCHFUL_REST_MS } from "../../../lib/rest.ts";
 import { TRAFFIC_SINK } from "../../../overlay/agent/inputs.ts";
 import { type CanaryPlacement, placeCanary } from "../../../overlay/canary.ts";
 import { CanaryMonitor } from "../monitor.ts";
@@ -59,8 +60,8 @@ export class RunningCanary implements CanaryState, RunningFeature {
         this.#monitor.failures().some((failure) => failure.isWholePath === true && failure.node === node),
     });
     this.#upstreams = new UpstreamWatch(context);
-    every(clock, POLL_MS, () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()]));
-    every(clock, ROUND_MS, () => this.#runRound());
+    every(clock, [POLL_MS, WATCHFUL_REST_MS], () => void Promise.all([this.#clients.poll(), this.#upstreams.poll()]));
+    every(clock, [ROUND_MS, REST_MS], () => this.#runRound());
     context.own(
       () => this.#clients.stop(),
       this.#source.rpc.handle(DESCRIBE_CANARY, (_, caller) => this.#describe(caller)),
@@ -128,7 +129,10 @@ export class RunningCanary implements CanaryState, RunningFeature {
       // The new link and the virtual IP need a moment.
       if (this.#current !== wasAttached) this.#requestRound();
       else if (this.#source.isSettled)
-        this.#current.checks.runRound(this.#current.site, Math.floor(clock.now() / ROUND_MS));
+        this.#current.checks.runRound(
+          this.#current.site,
+          Math.floor(clock.now() / (clock.rest?.isResting ? REST_MS : ROUND_MS)),
+        );
     } catch (error) {
       const problem = messageOf(error);
       if (this.#problem.note(problem)) log.warn("canary failed", { problem });

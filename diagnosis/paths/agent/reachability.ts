@@ -10,6 +10,7 @@ import type { Snapshot } from "../../../facts/view.ts";
 import { EchoSocket } from "../../../kernel/echo.ts";
 import { SynSocket } from "../../../kernel/syn.ts";
 import { tryParseIp } from "../../../lib/address.ts";
+import { Deferred } from "../../../lib/deferred.ts";
 import { hasErrno, messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { memoLast, memoUntilChange } from "../../../lib/memo.ts";
@@ -22,9 +23,11 @@ import type { PathObservation } from "../../observations.ts";
 import type { PathSource } from "../confirmed-probes.ts";
 import { ReachabilityMonitor, type SavedResults } from "../monitor.ts";
 import { listPeerHosts, onlyIpv4 } from "../peer-hosts.ts";
-import { TICK_MS } from "../prober.ts";
+import { REST_TICK_MS, TICK_MS } from "../prober.ts";
 import { ANSWER } from "../task-check.ts";
 
+/** A resting agent wakes if a probe has no reply after this time, so that it finds a dead host within 3 seconds. */
+const REPLY_CHECK_MS = 300;
 const PROBE_OPERATION = "probe the other nodes";
 const PROBE_IMPACT = "the tasks of a node count as unreachable whenever its agent is absent";
 
@@ -63,6 +66,9 @@ export class RunningReachability implements RunningFeature {
   #definitionRevision = 0;
   #problem: string | undefined;
   #isReady = false;
+  readonly #replyCheck = new Deferred(
+    () => void (this.#monitor.hosts.isUncertain() && this.#context.clock.rest?.stir()),
+  );
 
   constructor(context: FeatureContext, source: ClusterSource) {
     const { clock, random, kernel, files, config, log } = context;
@@ -101,7 +107,11 @@ export class RunningReachability implements RunningFeature {
     );
     // The features that start later must see the saved results.
     this.#tick();
-    every(clock, TICK_MS, () => this.#tick());
+    every(clock, [TICK_MS, REST_TICK_MS], () => {
+      this.#tick();
+      if (clock.rest?.isResting) this.#replyCheck.request(clock, REPLY_CHECK_MS);
+      else if (this.#monitor.hosts.watched.size > 0 || !this.arePathsHealthy) clock.rest?.stir();
+    });
   }
 
   get arePathsHealthy(): boolean {
@@ -124,6 +134,7 @@ export class RunningReachability implements RunningFeature {
   }
 
   stop(): void {
+    this.#replyCheck.cancel();
     this.#monitor.stop();
   }
 

@@ -42,7 +42,7 @@ export class TrafficCounting implements RunningFeature {
     this.#dependencies = dependencies;
     this.#feed = feed;
     feed.setStatus({ state: "on" });
-    this.#cancel = every(dependencies.clock, POLL_INTERVAL_MS, () => this.#poll());
+    this.#cancel = every(dependencies.clock, [POLL_INTERVAL_MS, READING_INTERVAL_MS], () => this.#poll());
   }
 
   overlayApplied(overlay: AppliedOverlay): void {
@@ -86,7 +86,7 @@ export class TrafficCounting implements RunningFeature {
   }
 
   #poll(): void {
-    const isDue = ++this.#polls >= POLLS_PER_READING;
+    const isDue = ++this.#polls >= POLLS_PER_READING || this.#dependencies.clock.rest?.isResting === true;
     // Without the overlay, a restarted agent would remove its containers from the table. Failed transactions are slow.
     const canPoll = this.#overlay !== undefined && this.#feed.status().state === "on";
     if (isDue || canPoll) this.#start(isDue);

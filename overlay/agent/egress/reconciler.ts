@@ -2,6 +2,7 @@ import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { ManagedTable } from "../../../kernel/nft/managed-table.ts";
 import { every } from "../../../lib/every.ts";
+import { REST_MS } from "../../../lib/rest.ts";
 import { buildEgressCommands, EGRESS_TABLE } from "../../egress.ts";
 import { usesNat } from "../tracking/nat-use.ts";
 
@@ -20,7 +21,7 @@ export class EgressReconciler implements RunningFeature {
   constructor(dependencies: Dependencies) {
     this.#dependencies = dependencies;
     this.#table = new ManagedTable(dependencies.kernel.nftables, EGRESS_TABLE);
-    every(dependencies.clock, DRIFT_CHECK_INTERVAL_MS, () => this.#reconcile());
+    every(dependencies.clock, [DRIFT_CHECK_INTERVAL_MS, REST_MS], () => this.#reconcile());
   }
 
   overlayApplied(overlay: AppliedOverlay): void {

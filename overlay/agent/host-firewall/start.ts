@@ -16,6 +16,7 @@ import type { Files } from "../../../lib/files.ts";
 import type { Log } from "../../../lib/log.ts";
 import { startLoop } from "../../../lib/loop.ts";
 import { memoUntilChange } from "../../../lib/memo.ts";
+import { REST_MS } from "../../../lib/rest.ts";
 import { waitAtMost } from "../../../lib/time-limit.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { listTunnelDevices } from "../../tunnel-devices.ts";
@@ -87,6 +88,7 @@ export function startHostFirewall(options: HostFirewallOptions): HostFirewall {
     random: Math.random,
     minGapMs: MIN_GAP_MS,
     maxGapMs: MAX_GAP_MS,
+    restGapMs: REST_MS,
     backoff: BACKOFF_MS,
     onFailure: (error, retryMs) => {
       retries.note(OPERATION, messageOf(error));

@@ -9,7 +9,7 @@ import {
 } from "../../../cluster/definition/kinds/encryption.ts";
 import { anonymousRecord } from "../../../cluster/definition/record.ts";
 import { readSavedEncryption, saveEncryption } from "../../../cluster/encryption/saved-mode.ts";
-import { listHostAddresses } from "../../../cluster/own-address.ts";
+import { createHostAddressLister } from "../../../cluster/own-address.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { memoUntilChange } from "../../../lib/memo.ts";
@@ -131,11 +131,13 @@ export class RunningEncryption implements RunningFeature {
 
   #load(): Promise<EncryptionController> {
     this.#loading ??= import("./controller.ts").then(({ EncryptionController }) => {
+      const { kernel } = this.#context;
+      const listHostAddresses = createHostAddressLister(kernel);
       this.#controller = new EncryptionController(this.#context, {
         setting: () => this.#setting(),
         report: () => this.#readReport(),
         isRollingBack: () => this.#isRollingBack,
-        hostAddresses: memoUntilChange(this.#context.kernel, () => listHostAddresses(this.#context.kernel)),
+        hostAddresses: memoUntilChange(kernel, () => listHostAddresses(kernel.addresses())),
       });
       return this.#controller;
     });

@@ -1,7 +1,7 @@
 import { parseNetworkPool } from "../../../agent/config/kinds.ts";
 import type { FeatureContext } from "../../../agent/feature.ts";
 import { overlayScopeOf } from "../../../cluster/networks/scope.ts";
-import { listHostAddresses } from "../../../cluster/own-address.ts";
+import { createHostAddressLister } from "../../../cluster/own-address.ts";
 import type { ClusterSource, KnownCluster } from "../../../cluster/source.ts";
 import { LIMIT } from "../../../facts/limit.ts";
 import type { Snapshot } from "../../../facts/view.ts";
@@ -13,6 +13,8 @@ import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
 import { memoLast } from "../../../lib/memo.ts";
+import { WATCHFUL_REST_MS } from "../../../lib/rest.ts";
+import { AUDIT_INTERVAL_MS } from "../../synced-peers.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
 import {
   buildTunnelFilter,
@@ -53,7 +55,8 @@ export class TunnelGuard {
   /** The number of polls since the filter changed or had dropped sources. */
   #quietPolls = 0;
   #seen: readonly [KnownCluster | undefined, readonly GuardRequest[]] | undefined;
-  #seenAddresses: string | undefined;
+  #seenAddresses: readonly string[] | undefined;
+  readonly #listHostAddresses;
 
   constructor(dependencies: Dependencies, requests: () => readonly GuardRequest[]) {
     const { config, kernel, clock, random, source } = dependencies;
@@ -62,18 +65,20 @@ export class TunnelGuard {
     // A protected table makes a saved ruleset fail to load, which only the isolation of tenants justifies.
     const protects = () => this.#hasTenants && config.protect_tables === "on";
     this.#table = new ManagedTable(kernel.nftables, TUNNEL_TABLE, { protects });
+    this.#listHostAddresses = createHostAddressLister(kernel);
     this.announceSources(kernel.addresses());
     this.#loop = startLoop({
       run: () => this.#reconcile(),
       clock,
       random,
       minGapMs: MIN_GAP_MS,
-      maxGapMs: config.resync_ms,
+      // The poll and the subscription request all necessary passes.
+      maxGapMs: AUDIT_INTERVAL_MS,
       backoff: BACKOFF_MS,
       onFailure: (error) => this.#report(messageOf(error)),
     });
     this.#cancellations = [
-      every(clock, POLL_INTERVAL_MS, () => this.#poll()),
+      every(clock, [POLL_INTERVAL_MS, WATCHFUL_REST_MS], () => this.#poll()),
       source.facts.view.subscribe(({ nodes: { added, changed, removed } }) => {
         const hasMoved = ({ before, after }: (typeof changed)[number]) =>
           !Bun.deepEquals(before.fact.body.tunnelSources, after.fact.body.tunnelSources);
@@ -106,13 +111,12 @@ export class TunnelGuard {
 
   /** Publishes every address that the kernel can choose as the source of this node's tunnel packets. */
   announceSources(all: readonly LinkAddress[]): void {
-    const { kernel, source } = this.#dependencies;
-    const addresses = all.filter(({ scope }) => scope === "global");
-    const key = addresses.map(({ dev, address, tentative }) => `${dev} ${address.ip.value} ${tentative}`).join();
-    if (key === this.#seenAddresses) return;
-    this.#seenAddresses = key;
+    const { source } = this.#dependencies;
+    const addresses = this.#listHostAddresses(all);
+    if (addresses === this.#seenAddresses) return;
+    this.#seenAddresses = addresses;
     const { family } = parseIp(source.self.addresses[0] ?? "0.0.0.0");
-    const sources = listHostAddresses(kernel).filter((address) => parseIp(address).family === family);
+    const sources = addresses.filter((address) => parseIp(address).family === family);
     source.publishFields({ tunnelSources: sources.length > LIMIT.addresses ? undefined : sources });
   }
 
@@ -198,7 +202,8 @@ export class TunnelGuard {
       if (!this.#hasFilter) return;
       if (this.#mayUntrack() !== (this.#filter?.untracked !== undefined)) this.request();
       this.#quietPolls += 1;
-      if (this.#quietPolls > POLLS_PER_QUIET_READ && this.#quietPolls % POLLS_PER_QUIET_READ !== 0) return;
+      const isQuiet = this.#quietPolls > POLLS_PER_QUIET_READ && this.#quietPolls % POLLS_PER_QUIET_READ !== 0;
+      if (isQuiet && !this.#dependencies.clock.rest?.isResting) return;
       this.droppedSources = readDroppedSources(this.#dependencies.kernel);
       if (this.droppedSources.length > 0) this.#quietPolls = 0;
     } catch {

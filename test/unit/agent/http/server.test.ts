@@ -325,10 +325,11 @@ describe("the HTTP API on a loopback port", () => {
   });
 
   it("disconnects a client that sends too slowly", async () => {
+    const timers = clock.pending();
     const { socket, said: output, closed } = openConnection(api.port);
     socket.write("POST /v1/nodes/forget HTTP/1.1\r\nHost: localhost\r\nContent-Type: application/json\r\n");
     socket.write("Content-Length: 100\r\n\r\n{");
-    while (clock.pending() === 0) await Bun.sleep(5);
+    while (clock.pending() === timers) await Bun.sleep(5);
     await clock.advance(15_000);
     await closed;
     expect(output())

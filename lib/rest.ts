@@ -1,0 +1,81 @@
+import type { Cancel, Clock, RestState } from "./clock.ts";
+
+/** The interval at rest of a check that only repairs what a notification would have announced. */
+export const REST_MS = 30_000;
+/** The interval at rest of a check whose subject changes silently. Readers take a status file of 20 s for a hang. */
+export const WATCHFUL_REST_MS = 10_000;
+/** Covers two rounds of the slowest checks, which confirm a fault in their second round. */
+export const QUIET_MS = 13_000;
+/** Covers the confirmation of a failed probe. */
+export const CATCH_UP_MS = 8000;
+
+/** The intervals of a periodic check while the process is active, and while it rests. */
+export type Pace = readonly [activeMs: number, restMs: number];
+
+/**
+ * Decides when the periodic checks of a process slow down. Their cost is mostly that of running cold code, so they
+ * slow down together. Anything that changes or fails calls {@link stir}, which runs them all at once.
+ */
+export class Rest implements RestState {
+  readonly #clock: Pick<Clock, "monotonic" | "schedule">;
+  readonly #listeners = new Set<() => void>();
+  readonly #signs = new Map<() => unknown, unknown>();
+  readonly #running = new Set<Promise<unknown>>();
+  #stirredAt: number;
+  #isResting = false;
+
+  constructor(clock: Pick<Clock, "monotonic" | "schedule">) {
+    this.#clock = clock;
+    this.#stirredAt = clock.monotonic();
+  }
+
+  get isResting(): boolean {
+    return this.#isResting;
+  }
+
+  readonly stir = (): void => {
+    this.#stirredAt = this.#clock.monotonic();
+    this.#setResting(false);
+  };
+
+  subscribe(listener: () => void): Cancel {
+    this.#listeners.add(listener);
+    return () => void this.#listeners.delete(listener);
+  }
+
+  watch(read: () => unknown): Cancel {
+    this.#signs.set(read, undefined);
+    return () => void this.#signs.delete(read);
+  }
+
+  poll(): void {
+    for (const [read, previous] of this.#signs) {
+      try {
+        const value = read();
+        if (value === previous) continue;
+        this.#signs.set(read, value);
+      } catch {
+        // The owner's own check reports the error.
+      }
+      this.stir();
+    }
+    if (this.#clock.monotonic() - this.#stirredAt >= QUIET_MS) this.#setResting(true);
+  }
+
+  track(check: Promise<unknown>): void {
+    const forget = (): void => void this.#running.delete(check);
+    this.#running.add(check);
+    check.then(forget, forget);
+  }
+
+  async whenChecked(): Promise<void> {
+    await new Promise<void>((resolve) => this.#clock.schedule(1, resolve));
+    await Promise.allSettled(this.#running);
+  }
+
+  #setResting(isResting: boolean): void {
+    if (isResting === this.#isResting) return;
+    this.#isResting = isResting;
+    for (const listener of [...this.#listeners]) listener();
+  }
+}
