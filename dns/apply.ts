@@ -1,10 +1,11 @@
 import { describeOperation } from "../kernel/encode.ts";
 import type { Kernel, Operation } from "../kernel/kernel.ts";
 import { ManagedTable } from "../kernel/nft/managed-table.ts";
+import type { RawRules } from "../kernel/nft/raw-rules.ts";
 import type { Ip } from "../lib/address.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import { DEVICE_KINDS, type DeviceKind, type DeviceState, listManagedDevices, planDevice } from "./device.ts";
-import { buildNotrackCommands, NOTRACK_TABLE } from "./notrack.ts";
+import { buildNotrackCommands, buildNotrackRules, NOTRACK_TABLE } from "./notrack.ts";
 
 export interface DnsReconcilerOptions {
   readonly kernel: Kernel;
@@ -20,6 +21,11 @@ export interface DnsReconcilerOptions {
 
 /** Reconciles the DNS server's link, addresses and notrack rules with the kernel. */
 export class DnsReconciler {
+  /** Undefined if no address is exempt from tracking. */
+  readonly rules: RawRules | undefined;
+  /** Set while another table runs the rules. */
+  isHosted = false;
+  #wasHosted = false;
   readonly #options: DnsReconcilerOptions;
   readonly #table: ManagedTable;
   #kind: DeviceKind | undefined;
@@ -29,6 +35,7 @@ export class DnsReconciler {
 
   constructor(options: DnsReconcilerOptions) {
     this.#options = options;
+    this.rules = options.untracked.length === 0 ? undefined : buildNotrackRules(options.untracked, options.port);
     this.#table = new ManagedTable(options.kernel.nftables, NOTRACK_TABLE);
   }
 
@@ -148,13 +155,16 @@ export class DnsReconciler {
   }
 
   #syncRules(changes: string[]): void {
-    const { untracked, port } = this.#options;
-    if (untracked.length === 0) {
+    const { rules, isHosted } = this;
+    if (rules === undefined) {
       changes.push(...this.#removeTable());
       return;
     }
     try {
-      if (this.#table.put(buildNotrackCommands(untracked, port)) === "unchanged") return;
+      const isHandover = isHosted !== this.#wasHosted && !this.#table.hasDrift();
+      const outcome = this.#table.put(buildNotrackCommands(rules, isHosted));
+      this.#wasHosted = isHosted;
+      if (outcome === "unchanged" || isHandover) return;
     } catch (error) {
       throw new NetError("kernel", {
         tried: "exempt DNS queries from connection tracking",

@@ -1,3 +1,4 @@
+import { buildRawChain, buildRawObjects, RAW_HOOKS, type RawRules } from "../kernel/nft/raw-rules.ts";
 import { formatIp, type Ip } from "../lib/address.ts";
 
 /** The nftables table owned by the DNS server. */
@@ -9,34 +10,37 @@ const DIRECTIONS = [
 ] as const;
 
 /**
- * Returns the commands that create the table, which exempts the server's traffic from connection tracking. glibc
- * and musl send A and AAAA queries concurrently from one socket. With tracking, the packets race for one conntrack
- * entry, and the kernel drops the packet that loses the race. The resolver then waits five seconds before it retries.
- * The rules also keep queries from filling the conntrack table.
+ * Returns the rules that exempt the server's traffic from connection tracking. glibc and musl send A and AAAA queries
+ * concurrently from one socket. With tracking, the packets race for one conntrack entry, and the kernel drops the
+ * packet that loses the race. The resolver then waits five seconds before it retries. The rules also keep queries from
+ * filling the conntrack table.
  */
-export function buildNotrackCommands(addresses: readonly Ip[], port: number): string[] {
+export function buildNotrackRules(addresses: readonly Ip[], port: number): RawRules {
   const families = ([4, 6] as const).flatMap((family) => {
     const own = addresses.filter((ip) => ip.family === family).map(formatIp);
     return own.length === 0 ? [] : [{ family, own }];
   });
+  const sets = families.map(({ family, own }) => [
+    `own${family}`,
+    `type ipv${family}_addr ; elements = { ${own.join(", ")} } ;`,
+  ]);
+  const exempt = (address: string): string[] =>
+    families.map(
+      ({ family }) => `${family === 4 ? "ip" : "ip6"} ${address} @own${family} meta l4proto { tcp, udp } notrack`,
+    );
+  return {
+    sets: Object.fromEntries(sets),
+    chains: Object.fromEntries(DIRECTIONS.map(({ chain, address }) => [chain, exempt(address)])),
+    // Every packet traverses these rules, so they match the port before the more expensive set lookup.
+    hooked: DIRECTIONS.map((side) => `th ${side.port} ${port} jump ${side.chain}`),
+  };
+}
+
+/** Returns the commands that create the table. It has no base chains while another table runs the rules. */
+export function buildNotrackCommands(rules: RawRules, isHosted = false): string[] {
   return [
     `add table inet ${NOTRACK_TABLE}`,
-    ...families.map(({ family, own }) => {
-      const type = family === 4 ? "ipv4_addr" : "ipv6_addr";
-      return `add set inet ${NOTRACK_TABLE} own${family} { type ${type} ; elements = { ${own.join(", ")} } ; }`;
-    }),
-    ...DIRECTIONS.flatMap(({ chain, address }) => [
-      `add chain inet ${NOTRACK_TABLE} ${chain}`,
-      ...families.map(({ family }) => {
-        const isOwn = `${family === 4 ? "ip" : "ip6"} ${address} @own${family}`;
-        return `add rule inet ${NOTRACK_TABLE} ${chain} ${isOwn} meta l4proto { tcp, udp } notrack`;
-      }),
-    ]),
-    // The raw priority runs before connection tracking (-200).
-    ...["prerouting", "output"].flatMap((hook) => [
-      `add chain inet ${NOTRACK_TABLE} ${hook} { type filter hook ${hook} priority raw ; policy accept ; }`,
-      // Every packet traverses this chain, so match the port before the more expensive set lookup.
-      ...DIRECTIONS.map((side) => `add rule inet ${NOTRACK_TABLE} ${hook} th ${side.port} ${port} jump ${side.chain}`),
-    ]),
+    ...buildRawObjects(NOTRACK_TABLE, rules),
+    ...(isHosted ? [] : RAW_HOOKS.flatMap((hook) => buildRawChain(NOTRACK_TABLE, hook, rules.hooked))),
   ];
 }

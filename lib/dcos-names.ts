@@ -9,6 +9,9 @@ export const VIP_DEVICE = "minuteman";
 /** The alias that marks the interface as managed by the agent or the CNI plugin. */
 export const VIP_DEVICE_ALIAS = "dcos-net l4lb";
 
+/** Lies between the DNS addresses and the range of the `spartan` plugin. Each node's canary has its service there. */
+export const CANARY_VIP = "198.51.100.8";
+
 /** The DNS name of all DC/OS masters. */
 export const ALL_MASTERS = "master.dcos.thisdcos.directory";
 

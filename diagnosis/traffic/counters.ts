@@ -60,13 +60,13 @@ export class TrafficCounters {
     if (this.isInSync(input)) return;
     const { nftables, file, clock } = this.#options;
     const known = this.#checkpoint ?? (await file.load());
-    const kept = known?.fingerprint === this.#fingerprint() ? known : undefined;
+    const kept = [true, false].some((each) => known?.fingerprint === this.#fingerprint(each)) ? known : undefined;
     if (kept === undefined)
       this.#table.rewrite((writer) => writer.replace([...buildDeclarations(), ...buildContents(input)]));
     else this.#table.rewrite(() => nftables.run(buildContents(input)));
     const values = kept ?? { readAt: clock.monotonic(), overflow: 0, baseline: new Baseline() };
-    this.#checkpoint = { ...values, fingerprint: this.#fingerprint() };
     this.#input = input;
+    this.#checkpoint = { ...values, fingerprint: this.#fingerprint() };
     this.#isSaved = false;
   }
 
@@ -118,7 +118,8 @@ export class TrafficCounters {
     });
   }
 
-  #fingerprint(): string {
-    return Bun.hash(`${this.#layout} ${this.#table.fingerprint()}`).toString(16);
+  /** Release 0.3.0 must not adopt a table without the input chain, because it cannot add the chain. */
+  #fingerprint(hasInputChain = this.#input?.hostClients !== "none"): string {
+    return Bun.hash(`${this.#layout}${hasInputChain ? "" : " partial"} ${this.#table.fingerprint()}`).toString(16);
   }
 }

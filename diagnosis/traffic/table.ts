@@ -1,3 +1,4 @@
+import type { VipPool } from "../../cluster/networks/vip-pools.ts";
 import { FAMILIES, formatIp, formatPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { PROBE_PORTS } from "../../lib/probe-ports.ts";
 
@@ -34,15 +35,22 @@ export const EDGE_SETS = { 4: "edges4", 6: "edges6" } as const;
 export const RESUMED_SETS = { 4: "resumed4", 6: "resumed6" } as const;
 export const OVERFLOW_SET = "overflow";
 
+/** The connections of host processes that are counted. */
+export type HostClients = "all" | "vips" | "none";
+
 export interface TableInput {
   /** The addresses of this node's containers. */
   readonly containers: readonly Prefix[];
   readonly host: readonly Ip[];
+  readonly hostClients: HostClients;
+  readonly vipPools: readonly VipPool[];
   /** The host's connections to these ports are the agent's own traffic. */
   readonly agentPorts: readonly number[];
   readonly vxlanPort: number;
   readonly countsBytes: boolean;
 }
+
+type HostRules = Readonly<Record<"output" | "input", readonly string[]>>;
 
 const TABLE = `inet ${TRAFFIC_TABLE}`;
 const HEADER = { 4: "ip", 6: "ip6" } as const;
@@ -52,7 +60,16 @@ const ADDRESS_TYPE = { 4: "ipv4_addr", 6: "ipv6_addr" } as const;
  * Each packet passes one of these hooks. Forwarding and output come before filter chains, so that dropped attempts are
  * counted. Input comes after IPVS, which sends its packets through the output hook once it has selected a backend.
  */
-const PRIORITIES = { forward: -20, output: -20, input: 150 } as const;
+const PRIORITIES = new Map(Object.entries({ forward: -20, output: -20, input: 150 }));
+const FIRST_INPUT = `${TABLE} first_input`;
+/** Every base chain slows down all packets of the host, but a NAT chain sees only the first one of a connection. */
+const USE_FIRST_INPUT = [
+  `delete chain ${TABLE} input`,
+  `add chain ${FIRST_INPUT} { type nat hook input priority 150 ; policy accept ; }`,
+  `flush chain ${FIRST_INPUT}`,
+  `add rule ${FIRST_INPUT} goto first`,
+];
+const REMOVE_FIRST_INPUT = ["add", "flush", "delete"].map((verb) => `${verb} chain ${FIRST_INPUT}`);
 
 /** Returns the commands that create the table's sets and empty chains. */
 export function buildDeclarations(): string[] {
@@ -70,19 +87,23 @@ export function buildDeclarations(): string[] {
     ];
   });
   sets.push(`${OVERFLOW_SET} { type inet_proto ; flags dynamic ; size 8 ; }`, "agent_ports { type inet_service ; }");
-  const hooks = new Map(Object.entries(PRIORITIES));
   return [
     `add table ${TABLE}`,
     ...sets.map((set) => `add set ${TABLE} ${set}`),
-    ...Object.keys(buildChains(0, true)).map((name) => {
-      const hook = hooks.has(name) ? ` { type filter hook ${name} priority ${hooks.get(name)} ; policy accept ; }` : "";
-      return `add chain ${TABLE} ${name}${hook}`;
-    }),
+    ...Object.keys(buildChains({ output: [], input: [] }, true)).map(declareChain),
   ];
 }
 
+function declareChain(name: string): string {
+  const priority = PRIORITIES.get(name);
+  const hook = priority === undefined ? "" : ` { type filter hook ${name} priority ${priority} ; policy accept ; }`;
+  return `add chain ${TABLE} ${name}${hook}`;
+}
+
 /** Returns the commands that replace the rules and the input sets. The counters are preserved. */
-export function buildContents({ containers, host, agentPorts, vxlanPort, countsBytes }: TableInput): string[] {
+export function buildContents(input: TableInput): string[] {
+  const { containers, host, hostClients, agentPorts, countsBytes } = input;
+  const chains = { ...buildChains(buildHostRules(input), countsBytes), counted: buildPacketRules(countsBytes) };
   const fill = (set: string, elements: readonly (string | number)[]) => [
     `flush set ${TABLE} ${set}`,
     ...(elements.length === 0 ? [] : [`add element ${TABLE} ${set} { ${[...new Set(elements)].sort().join(", ")} }`]),
@@ -93,26 +114,46 @@ export function buildContents({ containers, host, agentPorts, vxlanPort, countsB
       ...fill(`host${family}`, host.filter((ip) => ip.family === family).map(formatIp)),
     ]),
     ...fill("agent_ports", agentPorts),
-    ...Object.entries(buildChains(vxlanPort, countsBytes)).flatMap(([name, rules]) => [
+    ...["counted", "input"].map(declareChain),
+    ...Object.entries(chains).flatMap(([name, rules]) => [
       `flush chain ${TABLE} ${name}`,
       ...rules.map((rule) => `add rule ${TABLE} ${name} ${rule}`),
     ]),
+    ...(hostClients === "none" ? USE_FIRST_INPUT : REMOVE_FIRST_INPUT),
   ];
 }
 
-function buildChains(vxlanPort: number, countsBytes: boolean): Record<string, readonly string[]> {
-  // Most packets of an established connection evaluate only these rules, without any set lookup.
-  const everyPacket = [
+/** Most packets of an established connection evaluate only these rules, without any set lookup. */
+function buildPacketRules(countsBytes: boolean): string[] {
+  return [
     "ct status & assured == 0 jump opening",
     ...(countsBytes ? [`numgen random mod ${SAMPLING_RATES.large} == 0 goto sample`] : []),
   ];
-  const hostPacket = [`udp dport ${vxlanPort} accept`, ...everyPacket];
+}
+
+function buildHostRules({ hostClients, vipPools, vxlanPort, countsBytes }: TableInput): HostRules {
+  const all = [`udp dport ${vxlanPort} accept`, ...buildPacketRules(countsBytes)];
+  if (hostClients === "all") return { output: all, input: all };
+  // A refused connection is not translated, and a literal virtual IP is not in a pool.
+  const pools = vipPools.map(
+    ({ min, max }) => `ct original ${HEADER[min.family]} daddr ${formatIp(min)}-${formatIp(max)}`,
+  );
+  const select = (direction: string, containerEnd: string): string[] => {
+    const containers = FAMILIES.map(
+      (family) => `ct direction ${direction} ${HEADER[family]} ${containerEnd} @containers${family}`,
+    );
+    const vips = hostClients === "vips" ? ["ct status dnat", ...pools] : [];
+    return [...containers, ...vips].map((match) => `${match} goto counted`);
+  };
+  return { output: select("reply", "daddr"), input: select("original", "saddr") };
+}
+
+function buildChains(hostRules: HostRules, countsBytes: boolean): Record<string, readonly string[]> {
   const unanswered = `ct label & ${ANSWERED_LABEL} != ${ANSWERED_LABEL}`;
   const syn = "tcp flags & (syn | rst) == syn";
   return {
-    forward: everyPacket,
-    output: hostPacket,
-    input: hostPacket,
+    forward: buildPacketRules(countsBytes),
+    ...hostRules,
     // Conntrack confirms a connection after its first packet has passed all hooks.
     opening: [
       `ct direction reply ${unanswered} goto answer`,

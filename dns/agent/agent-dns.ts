@@ -1,6 +1,7 @@
 import { listMasters } from "../../facts/node-queries.ts";
 import type { FactView } from "../../facts/view.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import type { RawRules } from "../../kernel/nft/raw-rules.ts";
 import { formatIp, type Prefix, parseIp } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
@@ -295,9 +296,21 @@ export class AgentDns<Link extends DnsProcessLink = DnsProcessLink> {
     return this.#listBound().includes(formatEndpoint(endpoint));
   }
 
+  get notrackRules(): RawRules | undefined {
+    return this.#reconciler.rules;
+  }
+
+  /** Says whether another table runs {@link notrackRules}. */
+  setRulesHosted(isHosted: boolean): void {
+    if (isHosted === this.#reconciler.isHosted) return;
+    this.#reconciler.isHosted = isHosted;
+    this.#attempt("kernel", () => this.#syncKernel());
+  }
+
   /** Stops following the view. Addresses and rules stay in place. */
   async stop(): Promise<void> {
     this.#unsubscribe();
+    this.setRulesHosted(false);
     this.names.finishRanges();
     await this.#loop.stop();
   }

@@ -12,6 +12,7 @@ import type { ClusterSource } from "../../cluster/source.ts";
 import type { NodeFact } from "../../facts/fact.ts";
 import type { Prefix } from "../../lib/address.ts";
 import { waitAtMost } from "../../lib/time-limit.ts";
+import { GUEST_RULES } from "../../overlay/agent/inputs.ts";
 import { getListenEndpoints, type MesosDnsConfig } from "../mesos/config.ts";
 import { parseDnsSettings } from "../settings.ts";
 import { AgentDns } from "./agent-dns.ts";
@@ -100,7 +101,9 @@ export class RunningDns implements RunningFeature {
     });
     this.#hostResolver = new HostResolver({ clock, config, kernel, files, log, settings, dns: this.dns });
     const state = this.dns.state();
-    this.state = { ...DNS_STATE.provide(() => state) };
+    const rules = this.dns.notrackRules;
+    const guest = rules && { rules, setHosted: (isHosted: boolean) => this.dns.setRulesHosted(isHosted) };
+    this.state = { ...DNS_STATE.provide(() => state), ...GUEST_RULES.provide(() => guest) };
     this.#unsubscribeMasters = masters?.subscribe(() => this.dns.updateMasters());
     mesosDns?.start();
     const mirrorsMesosDns = mesosDns === undefined && config.migration_mode !== "none";

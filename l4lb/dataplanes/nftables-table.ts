@@ -64,7 +64,7 @@ function serviceFields(family: Family): string {
  * connection's first packet. A connection to a virtual IP costs one lookup per map size in use, regardless of the
  * number of services.
  */
-function buildChains(specs: readonly MapSpec[]): Chain[] {
+function buildChains(specs: readonly MapSpec[], refuses: boolean): Chain[] {
   const toVip = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "choose"));
   const rejectRules = FAMILIES.map((family) => buildDispatchRule(family, `${FAMILY_KEYWORD[family]} daddr`, "refuse"));
   const fromVip = (chain: string) =>
@@ -72,6 +72,10 @@ function buildChains(specs: readonly MapSpec[]): Chain[] {
       const { name, text } = buildDispatchRule(family, `ct original ${FAMILY_KEYWORD[family]} daddr`, chain);
       return { name: `dnat ${name}`, text: `ct status dnat ${text}` };
     });
+  const refusals = [
+    { name: "forward", hook: "type filter hook forward priority -10 ;", rules: rejectRules },
+    { name: "sending", hook: "type filter hook output priority -10 ;", rules: rejectRules },
+  ];
   return [
     { name: "refuse", rules: REFUSE },
     { name: "rejected", rules: REJECT },
@@ -81,8 +85,7 @@ function buildChains(specs: readonly MapSpec[]): Chain[] {
     { name: "output", hook: "type nat hook output priority -110 ;", rules: toVip },
     { name: "input", hook: "type nat hook input priority 90 ;", rules: fromVip("note") },
     { name: "postrouting", hook: "type nat hook postrouting priority 90 ;", rules: fromVip("translated") },
-    { name: "forward", hook: "type filter hook forward priority -10 ;", rules: rejectRules },
-    { name: "sending", hook: "type filter hook output priority -10 ;", rules: rejectRules },
+    ...(refuses ? refusals : []),
   ];
 }
 
@@ -207,10 +210,14 @@ export interface TableRepair {
   readonly transactions: readonly (readonly string[])[];
 }
 
-/** Plans the commands that repair the table and add `requiredMaps`. Correct objects and set elements are preserved. */
+/**
+ * Plans the commands that repair the table and add `requiredMaps`. Correct objects and set elements are preserved.
+ * Every packet of the host passes the chains that refuse connections, so they are added only with `refuses`.
+ */
 export function planTableRepair(
   outline: NftOutline | undefined,
   requiredMaps: readonly MapSpec[],
+  refuses = true,
   slots: SlotType = "integer",
 ): TableRepair {
   const specs = collectMapSpecs(outline, requiredMaps);
@@ -220,7 +227,8 @@ export function planTableRepair(
     ...specs.flatMap((each) => buildMapObjects(each, slots)),
   ];
   const missing = objects.filter(([, name]) => !present.has(name));
-  const outdated = findOutdatedChains(outline, buildChains(specs));
+  const hasRefusals = outline?.chains.some(({ name }) => name === "forward" || name === "sending") === true;
+  const outdated = findOutdatedChains(outline, buildChains(specs, refuses || hasRefusals));
   const needsTable = outline === undefined || outline.dormant;
   const base = [
     ...(needsTable ? [`add table inet ${L4LB_TABLE}`] : []),
@@ -246,7 +254,7 @@ export function planTableRepair(
 
 /** Returns the names of the chains that do not belong in the table. */
 export function findForeignChains(outline: NftOutline | undefined): string[] {
-  const own = new Set(buildChains([]).map(({ name }) => name));
+  const own = new Set(buildChains([], true).map(({ name }) => name));
   return (outline?.chains ?? []).map(({ name }) => name).filter((name) => !own.has(name));
 }
 

@@ -1,9 +1,9 @@
 import type { Kernel, Watch } from "../../kernel/kernel.ts";
 import { ManagedTable } from "../../kernel/nft/managed-table.ts";
 import type { NftElementsChange, NftRawElement } from "../../kernel/nft/nftables.ts";
-import type { Ip } from "../../lib/address.ts";
+import { formatIp, type Ip } from "../../lib/address.ts";
 import type { Clock } from "../../lib/clock.ts";
-import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import { CANARY_VIP, VIP_DEVICE } from "../../lib/dcos-names.ts";
 import { NetError } from "../../lib/error.ts";
 import type { Change, Dataplane, IsExclusive, PrepareResult, ServiceCounters } from "../dataplane.ts";
 import type { Service, ServiceKey } from "../service.ts";
@@ -98,6 +98,8 @@ class NftablesDataplane implements Dataplane {
   #routeWatch: Watch | undefined;
   /** The routes in `#state` may be stale. */
   #mayRoutesBeStale = true;
+  /** Set once there has been a virtual IP with clients. */
+  #refuses = false;
   readonly #cleanups: PendingCleanups;
   readonly #table: ManagedTable;
 
@@ -198,6 +200,7 @@ class NftablesDataplane implements Dataplane {
     this.#state = state;
     this.#stateEpoch = epoch;
     this.#mayRoutesBeStale = false;
+    if (this.#startsRefusing(state.addresses.list())) this.#intactEpoch = undefined;
     const since = this.clock.monotonic();
     const idle = new Map(state.addresses.listUnused().map((ip) => [addressKey(ip), ip]));
     for (const key of this.#unusedAddresses.keys()) if (!idle.has(key)) this.#unusedAddresses.delete(key);
@@ -283,6 +286,7 @@ class NftablesDataplane implements Dataplane {
         newAddresses.set(address.element.key, address);
     }
     const add = groupBySet("create", [[...newAddresses.values()], ...steps.map((step) => step.add)]);
+    if (this.#startsRefusing(steps.flatMap(({ after }) => after?.service.ip ?? []))) this.#ensureTable([]);
     this.#ensureMaps(state, add);
     this.#changeElements([
       ...groupBySet(
@@ -299,6 +303,12 @@ class NftablesDataplane implements Dataplane {
     }
   }
 
+  #startsRefusing(addresses: readonly Ip[]): boolean {
+    if (this.#refuses) return false;
+    this.#refuses = addresses.some((ip) => formatIp(ip) !== CANARY_VIP);
+    return this.#refuses;
+  }
+
   /** Creates any missing maps that the elements need. */
   #ensureMaps(state: NftablesState, add: readonly NftElementsChange[]): void {
     const missing = new Set(add.map(({ set }) => set).filter((set) => !state.sets.has(set)));
@@ -310,7 +320,7 @@ class NftablesDataplane implements Dataplane {
   /** Returns descriptions of the created objects. */
   #ensureTable(requiredMaps: readonly MapSpec[], slots: SlotType = "integer"): string[] {
     const { nftables } = this.kernel;
-    const { created, transactions } = planTableRepair(this.#table.inspect(), requiredMaps, slots);
+    const { created, transactions } = planTableRepair(this.#table.inspect(), requiredMaps, this.#refuses, slots);
     try {
       for (const commands of transactions) this.#table.change(0, () => nftables.run(commands));
     } catch (error) {

@@ -2,6 +2,7 @@ import type { Host } from "../../agent/cleanup/host.ts";
 import { ExtensionPoint } from "../../agent/extension-point.ts";
 import { StateSlot } from "../../agent/http/state-slot.ts";
 import type { NetworkDelay } from "../../cnm-driver/reconcile.ts";
+import type { RawRules } from "../../kernel/nft/raw-rules.ts";
 import type { Edge } from "../../lib/edge.ts";
 import type { ServiceSets } from "../service-sets.ts";
 
@@ -23,6 +24,14 @@ export const CONTAINER_ENGINE = new StateSlot<ContainerEngine>("docker");
 
 /** The services that isolated overlays can reach. */
 export const SERVICE_SETS_STATE = new StateSlot<ServiceSets>("isolation");
+
+/** Rules that the VXLAN filter runs in its base chains while it has them, which saves their owner its own. */
+export interface GuestRules {
+  readonly rules: RawRules;
+  readonly setHosted: (isHosted: boolean) => void;
+}
+
+export const GUEST_RULES = new StateSlot<GuestRules>("dns");
 
 export interface TrafficSink {
   /** Clients to hide. An address stays after its probes end, because its traffic is still counted. */

@@ -1,4 +1,5 @@
 import type { Cluster } from "../../cluster/networks/cluster.ts";
+import { buildRawChain, buildRawObjects, type RawRules } from "../../kernel/nft/raw-rules.ts";
 import { FAMILIES, formatIp, formatPrefix, hostPrefix, type Ip, type Prefix } from "../../lib/address.ts";
 import { ADDRESS_TYPE } from "../filter-commands.ts";
 
@@ -21,6 +22,8 @@ export interface TunnelFilter {
   readonly isStrict: boolean;
   /** This node's addresses, if the members' packets from and to them are exempt from connection tracking. */
   readonly untracked?: readonly Ip[] | undefined;
+  /** Another feature's rules. They need `untracked`, without which the table has no output chain. */
+  readonly guest?: RawRules | undefined;
 }
 
 export interface TunnelSourceInput {
@@ -52,19 +55,21 @@ export function chooseTunnelSources(input: TunnelSourceInput): Prefix[] | undefi
 }
 
 /** Returns the contents of the table that drops the tunnel's packets from other sources. Needs no conntrack. */
-export function buildTunnelFilter({ port, vni, sources, isStrict, untracked }: TunnelFilter): string[] {
+export function buildTunnelFilter({ port, vni, sources, isStrict, untracked, guest }: TunnelFilter): string[] {
   const table = `inet ${TUNNEL_TABLE}`;
   const chain = (name: string, rules: readonly string[], body = "") => [
     `add chain ${table} ${name}${body}`,
     ...rules.map((rule) => `add rule ${table} ${name} ${rule}`),
   ];
-  // Every packet passes a base chain, so each has a single rule.
-  const hook = (name: string, priority: string, target: string) =>
+  // Every packet passes a base chain, so the filter has a single rule in each.
+  const hook = (name: string, target: string) =>
     chain(
       name,
       [`udp dport ${port} goto ${target}`],
-      ` { type filter hook ${name} priority ${priority} ; policy accept ; }`,
+      ` { type filter hook ${name} priority filter - 10 ; policy accept ; }`,
     );
+  const rawHook = (name: "prerouting" | "output", target: string) =>
+    buildRawChain(TUNNEL_TABLE, name, [...(guest?.hooked ?? []), `udp dport ${port} goto ${target}`]);
   const exempt = (ownEnd: "saddr" | "daddr", peerEnd: "saddr" | "daddr") =>
     FAMILIES.flatMap((family) => {
       const own = [...new Set(untracked?.filter((ip) => ip.family === family).map(formatIp))].sort();
@@ -84,6 +89,7 @@ export function buildTunnelFilter({ port, vni, sources, isStrict, untracked }: T
   });
   return [
     ...sets,
+    ...(guest === undefined ? [] : buildRawObjects(TUNNEL_TABLE, guest)),
     ...chain("vxlan", [
       ...FAMILIES.map((family) => `${HEADER[family]} saddr @${SOURCE_SETS[family]} accept`),
       // An IPv6 fragment that is too short to show the identifier does not match, and is judged by its source.
@@ -98,10 +104,10 @@ export function buildTunnelFilter({ port, vni, sources, isStrict, untracked }: T
       FAMILIES.map((family) => `${HEADER[family]} daddr @${SOURCE_SETS[family]} goto vxlan`),
     ),
     ...chain("arriving", [...exempt("daddr", "saddr"), "fib daddr type != unicast goto vxlan", "goto forwarded"]),
-    ...(isStrict ? [...hook("input", "filter - 10", "vxlan"), ...hook("forward", "filter - 10", "forwarded")] : []),
-    ...(isStrict && untracked === undefined ? [] : hook("prerouting", "raw", "arriving")),
+    ...(isStrict ? [...hook("input", "vxlan"), ...hook("forward", "forwarded")] : []),
+    ...(isStrict && untracked === undefined ? [] : rawHook("prerouting", "arriving")),
     ...(untracked === undefined
       ? []
-      : [...chain("leaving", exempt("saddr", "daddr")), ...hook("output", "raw", "leaving")]),
+      : [...chain("leaving", exempt("saddr", "daddr")), ...rawHook("output", "leaving")]),
   ];
 }

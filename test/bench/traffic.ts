@@ -132,7 +132,15 @@ function addTrafficTable(network: NamespaceLab, number: number, countsBytes: boo
   const { kernel } = getNode(network, number);
   const containers = [...(nodes[number - 1]?.subnets.values() ?? [])].flatMap(({ v4 }) => v4 ?? []);
   const host = kernel.addresses().flatMap(({ address, scope }) => (scope === "global" ? address.ip : []));
-  const contents = buildContents({ containers, host, agentPorts: [port], vxlanPort: port, countsBytes });
+  const contents = buildContents({
+    containers,
+    host,
+    hostClients: "none",
+    vipPools: [],
+    agentPorts: [port],
+    vxlanPort: port,
+    countsBytes,
+  });
   kernel.nftables.run([...buildDeclarations(), ...contents]);
 }
 

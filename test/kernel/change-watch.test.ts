@@ -62,8 +62,9 @@ describe("checks that wait for a change", () => {
     kernel.apply([
       { do: "link.add", link: { kind: "veth", name: "a", up: true, peer: { name: "b" } } },
       { do: "link.set", dev: "b", set: { up: true } },
-      { do: "address.add", address: { dev: "a", address: parsePrefix("fe80::9/64"), noDad: true } },
     ]);
+    kernel.setSysctl("net/ipv6/conf/a/disable_ipv6", "0");
+    kernel.apply([{ do: "address.add", address: { dev: "a", address: parsePrefix("fe80::9/64"), noDad: true } }]);
     expect(watch.notifications()).to.include({ routes: before.routes }).and.not.include({ all: before.all });
     kernel.apply([{ do: "route.add", route: { dst: parsePrefix("fd00:9::/64"), dev: "a" } }]);
     expect(watch.notifications().routes).to.be.above(before.routes);

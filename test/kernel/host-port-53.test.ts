@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { buildNotrackCommands } from "../../dns/notrack.ts";
+import { buildNotrackCommands, buildNotrackRules } from "../../dns/notrack.ts";
 import { buildAddCommands } from "../../firewall/commands.ts";
 import { buildHostPortEntries, DEFAULT_NAT_OPTIONS } from "../../firewall/portmap-rules.ts";
 import { parseIp, parsePrefix } from "../../lib/address.ts";
@@ -27,7 +27,7 @@ describe("a container that publishes port 53", () => {
       mappings: (["tcp", "udp"] as const).map((protocol) => ({ protocol, hostPort: 53, containerPort: 53 })),
     });
     node.nftables.run(entries.flatMap((entry) => buildAddCommands(entry, undefined)));
-    node.nftables.run(buildNotrackCommands(Object.values(DNS).map(parseIp), 53));
+    node.nftables.run(buildNotrackCommands(buildNotrackRules(Object.values(DNS).map(parseIp), 53)));
   });
   after(async () => {
     await Promise.all(peers?.map((peer) => peer.stop()) ?? []);

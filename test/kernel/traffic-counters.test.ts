@@ -13,6 +13,11 @@ import { type FirewallNetwork, openFirewallNetwork, requestTcp, serve, udpClient
 const INPUT: TableInput = {
   containers: ["10.77.0.0/24", "fd77::/64"].map(parsePrefix),
   host: ["10.77.0.1", "192.0.2.1", "2001:db8::1"].map(parseIp),
+  hostClients: "all",
+  vipPools: [
+    { min: parseIp("11.0.0.0"), max: parseIp("11.0.0.255") },
+    { min: parseIp("fd11::"), max: parseIp("fd11::ff") },
+  ],
   agentPorts: [62_501],
   vxlanPort: 64_000,
   countsBytes: true,
@@ -110,6 +115,39 @@ describe("traffic counters", () => {
       "udp 10.77.0.5 192.0.2.2 83 192.0.2.2": "1/0/0",
       [WEB_EDGE]: "1/1/0",
     });
+  });
+
+  it("counts all connections of containers and the selected ones of the host, and keeps the counts at a change", async () => {
+    const { host, web } = network;
+    shell(
+      "nft 'add chain inet host output { type nat hook output priority -110; ip daddr 11.0.0.1 dnat ip to 192.0.2.2; }'",
+    );
+    const ofContainers = {
+      "tcp 10.77.0.5 192.0.2.1 80 192.0.2.1": "1/1/0",
+      "tcp 10.77.0.5 192.0.2.1 81 192.0.2.1": "1/0/1",
+      "tcp 10.77.0.5 192.0.2.2 82 192.0.2.2": "1/0/1",
+    };
+    const toVip = { "tcp 192.0.2.1 11.0.0.1 80 192.0.2.2": "1/1/0" };
+    const others = { "tcp 192.0.2.1 192.0.2.2 80 192.0.2.2": "1/1/0", "tcp 10.77.0.1 10.77.0.5 81 10.77.0.5": "1/0/1" };
+    shell("ip route replace 11.0.0.1 via 192.0.2.2");
+    for (const [hostClients, expected] of [
+      ["none", {}],
+      ["vips", toVip],
+      ["none", {}],
+      ["all", { ...toVip, ...others }],
+    ] as const) {
+      await counters.reconcile({ ...INPUT, hostClients });
+      expect(shell(`nft list table inet ${TRAFFIC_TABLE}`).includes("type filter hook input")).to.equal(
+        hostClients !== "none",
+      );
+      for (const port of [80, 81]) await requestTcp(web, "192.0.2.1", port);
+      await requestTcp(web, "192.0.2.2", 82);
+      for (const address of ["11.0.0.1", "192.0.2.2"]) await requestTcp(host, address, 80);
+      await requestTcp(host, "10.77.0.5", 81);
+      await counters.save();
+      await start();
+      expect(await read(), hostClients).to.deep.equal({ ...ofContainers, ...expected });
+    }
   });
 
   it("counts the host as a client, but not other hosts, loopback addresses or the agent's ports", async () => {

@@ -7,6 +7,7 @@ import { lookUpRoutes } from "../../../kernel/route-lookup.ts";
 import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { Service } from "../../../l4lb/service.ts";
 import { formatIp, type Ip, parseIp } from "../../../lib/address.ts";
+import { CANARY_VIP } from "../../../lib/dcos-names.ts";
 import { formatEndpoint } from "../../../lib/endpoint.ts";
 import { splitWords } from "../../../lib/words.ts";
 import { type CanaryPlacement, isOpenOverlay } from "../../../overlay/canary.ts";
@@ -22,8 +23,6 @@ import { CANARY_PORT, MIN_ECHO_BYTES } from "./echo.ts";
 import { type CanaryPeer, CanaryPeers } from "./peers.ts";
 import { FIRST_PORT, PORT_COUNT, type Probe, Prober } from "./probes.ts";
 
-/** Lies between the DNS addresses and the range of the `spartan` plugin. Each node has its own service there. */
-const CANARY_VIP = parseIp("198.51.100.8");
 /** The DNS server answers this name from its own zones. */
 const CLUSTER_NAME = "ready.spartan";
 const PEERS_PER_ROUND = 2;
@@ -48,7 +47,7 @@ interface Traffic extends Endpoint {
 
 export function buildCanaryService(ip: Ip): Service {
   const backends = [{ ip, port: CANARY_PORT, weight: 1 }];
-  return { protocol: "tcp", ip: CANARY_VIP, port: CANARY_PORT, scheduler: "wlc", affinity: 0, backends };
+  return { protocol: "tcp", ip: parseIp(CANARY_VIP), port: CANARY_PORT, scheduler: "wlc", affinity: 0, backends };
 }
 
 /** Selects and starts the checks of each round for one attachment. */

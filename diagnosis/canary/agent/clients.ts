@@ -47,7 +47,7 @@ export class ClientWatch {
   readonly #monitor: ClientMonitor;
   readonly #unsubscribe: Cancel;
   readonly #local = memoLast((overlay: AppliedOverlay) =>
-    computeTableInput(this.#context.config, this.#context.kernel, overlay),
+    computeTableInput(this.#context.config, this.#context.kernel, overlay, "none"),
   );
   readonly #egress: EgressLinks;
   readonly #hasContainers: () => boolean;

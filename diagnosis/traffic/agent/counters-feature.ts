@@ -1,3 +1,4 @@
+import { clusterFeature } from "../../../agent/cluster/feature.ts";
 import { choice, since } from "../../../agent/config/kinds.ts";
 import type { Feature } from "../../../agent/feature.ts";
 import { TRAFFIC_TABLE } from "../table.ts";
@@ -5,14 +6,23 @@ import { trafficFeature } from "./feature.ts";
 import { listTrafficResources } from "./resources.ts";
 import type { TrafficCounting } from "./start.ts";
 
-const SETTINGS = since("0.3.0", {
-  traffic_counters: choice(["on", "connections", "off"], "on", {
-    doc: "Count connections and bytes in the kernel for the service map. `connections` omits bytes, which costs less throughput.",
-    reload: "live",
-    inherited: { value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
-    inDcosMode: { values: ["off"], reason: "the feature needs nftables" },
+const SETTINGS = {
+  ...since("0.3.0", {
+    traffic_counters: choice(["on", "connections", "off"], "on", {
+      doc: "Count connections and bytes in the kernel for the service map. `connections` omits bytes, which costs less throughput.",
+      reload: "live",
+      inherited: { value: "off", keeps: "the agent does not enable connection tracking to count traffic" },
+      inDcosMode: { values: ["off"], reason: "the feature needs nftables" },
+    }),
   }),
-});
+  ...since("0.4.0", {
+    traffic_host_clients: choice(["auto", "all"], "auto", {
+      doc: "With auto, count host processes only for virtual IPs, unless they can be a load balancer or a host-mode task.",
+      reload: "live",
+      inherited: { value: "all", keeps: "all connections of host processes are counted", alsoFrom: "0.3.0" },
+    }),
+  }),
+};
 
 declare module "../../../agent/config/schema.ts" {
   interface Schema extends Readonly<typeof SETTINGS> {}
@@ -22,11 +32,15 @@ declare module "../../../agent/config/schema.ts" {
 export const trafficCountersFeature: Feature<TrafficCounting> = {
   name: "traffic-counters",
   since: "0.3.0",
-  needs: [trafficFeature],
+  needs: [clusterFeature, trafficFeature],
   settings: SETTINGS,
   isEnabled: (config) => config.traffic_counters !== "off",
   isOptional: true,
-  start: async (context) => new (await import("./start.ts")).TrafficCounting(context, context.get(trafficFeature).feed),
+  async start(context) {
+    const { TrafficCounting } = await import("./start.ts");
+    const { view } = context.get(clusterFeature).source.facts;
+    return new TrafficCounting({ ...context, view }, context.get(trafficFeature).feed);
+  },
   tables: [TRAFFIC_TABLE],
   resources: async (host) => listTrafficResources(host),
 };

@@ -1,6 +1,8 @@
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import type { ClusterSource } from "../../../cluster/source.ts";
 import { TimedSetReader } from "../../../kernel/nft/timed-set.ts";
+import { VIP_STATE } from "../../../l4lb/agent/state.ts";
 import type { Cancel } from "../../../lib/clock.ts";
 import { messageOf } from "../../../lib/error.ts";
 import { every } from "../../../lib/every.ts";
@@ -8,10 +10,12 @@ import { TrafficCounters } from "../counters.ts";
 import type { TrafficFeed } from "../counters-feed.ts";
 import { CheckpointFile } from "../counters-file.ts";
 import { READING_INTERVAL_MS } from "../edge.ts";
-import { type TableInput, TRAFFIC_TABLE } from "../table.ts";
-import { computeTableInput } from "./table-input.ts";
+import { type HostClients, type TableInput, TRAFFIC_TABLE } from "../table.ts";
+import { chooseHostClients, computeTableInput } from "./table-input.ts";
 
-type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries">;
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "files" | "clock" | "retries" | "state"> & {
+  readonly view: ClusterSource["facts"]["view"];
+};
 
 /** The interval between checks of the table and its input. */
 const POLL_INTERVAL_MS = 2000;
@@ -26,10 +30,12 @@ const OPERATION = "count traffic";
 export class TrafficCounting implements RunningFeature {
   readonly #dependencies: Dependencies;
   readonly #feed: TrafficFeed;
-  readonly #cancel: Cancel;
+  readonly #cancels: readonly Cancel[];
   #overlay: AppliedOverlay | undefined;
   #opened: { readonly sets: TimedSetReader; readonly counters: TrafficCounters } | undefined;
-  #input: { readonly overlay: AppliedOverlay | undefined; readonly value: TableInput } | undefined;
+  #input:
+    | { readonly overlay: AppliedOverlay | undefined; readonly key: string; readonly value: TableInput }
+    | undefined;
   #pass: Promise<void> | undefined;
   #sampling: Promise<void> | undefined;
   #polls = 0;
@@ -42,7 +48,14 @@ export class TrafficCounting implements RunningFeature {
     this.#dependencies = dependencies;
     this.#feed = feed;
     feed.setStatus({ state: "on" });
-    this.#cancel = every(dependencies.clock, [POLL_INTERVAL_MS, READING_INTERVAL_MS], () => this.#poll());
+    this.#cancels = [
+      every(dependencies.clock, [POLL_INTERVAL_MS, READING_INTERVAL_MS], () => this.#poll()),
+      // The first connections to a new virtual IP must not wait for a poll.
+      dependencies.view.subscribe(() => {
+        if (this.#overlay !== undefined && this.#input?.value.hostClients !== this.#chooseHostClients())
+          this.#start(false);
+      }),
+    ];
   }
 
   overlayApplied(overlay: AppliedOverlay): void {
@@ -76,7 +89,7 @@ export class TrafficCounting implements RunningFeature {
 
   /** The table keeps counting, and the next run reports that traffic. */
   async stop(): Promise<void> {
-    this.#cancel();
+    for (const cancel of this.#cancels) cancel();
     this.#isStopped = true;
     await this.#sampling;
     await this.#pass;
@@ -131,15 +144,25 @@ export class TrafficCounting implements RunningFeature {
     return this.#opened;
   }
 
+  #chooseHostClients(): HostClients {
+    const { config, view, state } = this.#dependencies;
+    return chooseHostClients(config, view.snapshot(), VIP_STATE.read(state)?.current()?.dataplane.kind === "nftables");
+  }
+
   /** Returns the same object until the input changes. An overlay pass follows every change of the host's addresses. */
   #currentInput(): TableInput {
     const { config, kernel } = this.#dependencies;
     const overlay = this.#overlay;
     const known = this.#input;
-    const isCurrent = overlay === known?.overlay && known?.value.countsBytes === (config.traffic_counters === "on");
-    if (overlay !== undefined && isCurrent) return known.value;
-    const value = computeTableInput(config, kernel, overlay);
-    this.#input = { overlay, value: known !== undefined && Bun.deepEquals(known.value, value) ? known.value : value };
+    const hostClients = this.#chooseHostClients();
+    const key = [hostClients, config.traffic_counters, config.l4lb_pool, config.l4lb_pool6].join();
+    if (overlay !== undefined && overlay === known?.overlay && key === known.key) return known.value;
+    const value = computeTableInput(config, kernel, overlay, hostClients);
+    this.#input = {
+      overlay,
+      key,
+      value: known !== undefined && Bun.deepEquals(known.value, value) ? known.value : value,
+    };
     return this.#input.value;
   }
 }

@@ -1,19 +1,42 @@
+import { release } from "node:os";
 import type { Config } from "../../../agent/config/config.ts";
 import { DEFAULT_ENCRYPTION_PORT } from "../../../cluster/definition/kinds/encryption.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
+import { parseVipSettings } from "../../../cluster/networks/vip-pools.ts";
+import type { TaskFact } from "../../../facts/fact.ts";
+import { TrieMap } from "../../../facts/trie.ts";
+import type { Snapshot } from "../../../facts/view.ts";
 import type { Kernel, LinkAddress } from "../../../kernel/kernel.ts";
 import { formatIp, hostPrefix, networkPrefix, overlaps, type Prefix, parseIp } from "../../../lib/address.ts";
 import { MIGRATED_GOSSIP_PORT } from "../../../lib/dcos-ports.ts";
-import type { TableInput } from "../table.ts";
+import { isReleaseAtLeast } from "../../../lib/kernel-release.ts";
+import type { HostClients, TableInput } from "../table.ts";
 
 /** Upstream DNS, the Mesos master and agent, and Mesos-DNS. */
 const QUERIED_PORTS = [53, 5050, 5051, 8123, 61_053];
+
+const MIN_INET_NAT_KERNEL = [5, 2] as const;
+
+const countHostTasks = TrieMap.createCounter(({ body }: TaskFact) => body.mode === "host");
+const countVipTasks = TrieMap.createCounter(({ body }: TaskFact) => body.ports.some(({ vips }) => vips.length > 0));
+
+/**
+ * Counting slows down all traffic of the host, so it covers only the host processes that can belong to a service.
+ * `translatesVips` is false if the packets of a connection do not reveal its virtual IP.
+ */
+export function chooseHostClients(config: Config, { tasks }: Snapshot, translatesVips: boolean): HostClients {
+  if (config.traffic_host_clients === "all" || config.l7 === "on" || countHostTasks(tasks) > 0) return "all";
+  if (config.l4lb === "off" || countVipTasks(tasks) === 0)
+    return isReleaseAtLeast(release(), MIN_INET_NAT_KERNEL) ? "none" : "vips";
+  return translatesVips ? "vips" : "all";
+}
 
 /** Determines this node's clients and the agent's own traffic. `overlay` is undefined before the node has joined. */
 export function computeTableInput(
   config: Config,
   kernel: Pick<Kernel, "addresses" | "link">,
   overlay: AppliedOverlay | undefined,
+  hostClients: HostClients,
 ): TableInput {
   const { cluster, node } = overlay ?? {};
   const addresses = (overlay?.addresses ?? kernel.addresses()).filter(({ scope }) => scope === "global");
@@ -32,6 +55,8 @@ export function computeTableInput(
   return {
     containers: [...subnets, ...statics.map(hostPrefix), ...bridges],
     host: addresses.map(({ address }) => address.ip),
+    hostClients,
+    vipPools: Object.values(parseVipSettings(config).pools).flatMap((pool) => pool ?? []),
     agentPorts: [...tunnelPorts, config.gossip_port, MIGRATED_GOSSIP_PORT, config.api_port, ...QUERIED_PORTS],
     vxlanPort,
     countsBytes: config.traffic_counters === "on",

@@ -11,7 +11,7 @@ import { TunnelGuard } from "./tunnel.ts";
 
 export type GuardDependencies = Pick<
   FeatureContext,
-  "config" | "kernel" | "files" | "log" | "clock" | "random" | "retries" | "notifyStateChanged"
+  "config" | "kernel" | "files" | "log" | "clock" | "random" | "retries" | "state" | "notifyStateChanged"
 > & { readonly source: ClusterSource };
 
 /** Collects the features' guard requests, and enforces them at the bridge ports and the tunnel. */

@@ -14,6 +14,7 @@ import { every } from "../../../lib/every.ts";
 import { type Loop, startLoop } from "../../../lib/loop.ts";
 import { memoLast } from "../../../lib/memo.ts";
 import { WATCHFUL_REST_MS } from "../../../lib/rest.ts";
+import { GUEST_RULES } from "../../agent/inputs.ts";
 import { AUDIT_INTERVAL_MS } from "../../synced-peers.ts";
 import { computeGuards, type GuardRequest } from "../request.ts";
 import {
@@ -34,7 +35,7 @@ const POLLS_PER_QUIET_READ = 5;
 const MIN_GAP_MS = 200;
 const BACKOFF_MS = { first: 1000, max: 30_000 };
 
-type Dependencies = Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "random" | "retries"> & {
+type Dependencies = Pick<FeatureContext, "config" | "kernel" | "log" | "clock" | "random" | "retries" | "state"> & {
   readonly source: ClusterSource;
 };
 
@@ -127,10 +128,11 @@ export class TunnelGuard {
   async stop(): Promise<void> {
     for (const cancel of this.#cancellations) cancel();
     await this.#loop.stop();
+    this.#releaseGuest();
     if (this.#filter === undefined || !this.#hasFilter) return;
     if (!this.#isRequired()) return this.#table.remove();
     // Without the agent, nothing would notice a new firewall rule that needs tracking.
-    this.#table.put(buildTunnelFilter({ ...this.#filter, untracked: undefined }));
+    this.#table.put(buildTunnelFilter({ ...this.#filter, untracked: undefined, guest: undefined }));
     this.#table.release();
   }
 
@@ -153,15 +155,24 @@ export class TunnelGuard {
     const isUntracked = sources !== undefined && this.#mayUntrack();
     const own = [...source.self.addresses.map(parseIp), ...(announced.get(source.self.id) ?? [])];
     const { port, vni } = cluster;
+    // A required filter outlives the agent, so it would keep outdated rules of others.
+    const guest = isUntracked && !this.#isRequired() ? GUEST_RULES.read(this.#dependencies.state) : undefined;
     this.#filter = sources && {
       port,
       vni,
       sources,
       isStrict: this.#isRequired(),
       untracked: isUntracked ? own : undefined,
+      guest: guest?.rules,
     };
+    if (guest === undefined) this.#releaseGuest();
     this.#apply(this.#filter === undefined ? [] : buildTunnelFilter(this.#filter));
+    guest?.setHosted(true);
     retries.note(OPERATION, undefined);
+  }
+
+  #releaseGuest(): void {
+    GUEST_RULES.read(this.#dependencies.state)?.setHosted(false);
   }
 
   #mayUntrack(): boolean {
@@ -179,6 +190,7 @@ export class TunnelGuard {
 
   /** A host without nftables is healthy as long as neither a tenant nor the operator requires the filter. */
   #report(problem: string): void {
+    this.#releaseGuest();
     const { retries, log } = this.#dependencies;
     const isRequired = this.#isRequired();
     retries.note(OPERATION, isRequired ? problem : undefined, "hosts outside the cluster can send into its overlays");

@@ -111,7 +111,14 @@ describe("inherited settings", () => {
       expect(isSetLocally(load("0.1.0", {}), key)).to.equal(false);
       expect(load("0.1.0", { [key]: fallback }).config[key]).to.equal(fallback);
       expect(load("0.3.0", {}).config[key]).to.equal(
-        ["mesos_task_dns", "task_reach", "flow_cache_qdisc", "tunnel_masquerade", "vxlan_notrack"].includes(key)
+        [
+          "mesos_task_dns",
+          "task_reach",
+          "flow_cache_qdisc",
+          "tunnel_masquerade",
+          "vxlan_notrack",
+          "traffic_host_clients",
+        ].includes(key)
           ? value
           : fallback,
       );
