@@ -2,7 +2,7 @@ import { mkdirSync, writeFileSync } from "node:fs";
 import { requestApi } from "../../agent/http/client.ts";
 import { deriveClusterKey } from "../../gossip/key.ts";
 import { openLinux } from "../../kernel/linux.ts";
-import { EXECUTABLE } from "../support/lab.ts";
+import { EXECUTABLE, eventually } from "../support/lab.ts";
 import { SimulatedCluster, TASKS_PER_APP, TASKS_PER_NODE, VTEP_SUBNET } from "./agent-cluster.ts";
 import { startReferenceStack } from "./agent-reference.ts";
 import { cpuTimeMs } from "./dns-tools.ts";
@@ -51,11 +51,15 @@ export interface Reply {
   readonly sent: number;
   /** Milliseconds from sending each change until the kernel is updated. */
   readonly delays: readonly number[];
+  /** The longest wait for an API response during the changes and a repair of the overlay, in milliseconds. */
+  readonly stall: number;
 }
 
 const GUEST = { id: "guest-000000000001", address: ADDRESS };
 const API = { address: "127.0.0.1", port: 62_080 };
 const JOIN_LIMIT_MS = 600_000;
+const REQUEST_GAP_MS = 25;
+const SECOND_PASS_MS = 6000;
 const BACKEND_PORT = 8099;
 /**
  * Answers pings to the remote tunnel endpoints, and the canary's connections to backends. Otherwise the agent would
@@ -111,6 +115,28 @@ async function isSynced(): Promise<boolean> {
   return (page as { total?: number }).total === tasks;
 }
 
+async function measureLongestWait(isDone: () => boolean): Promise<number> {
+  let longest = 0;
+  for (; !isDone(); await Bun.sleep(REQUEST_GAP_MS)) {
+    const start = performance.now();
+    await requestApi(API, "/v1/version");
+    longest = Math.max(longest, performance.now() - start);
+  }
+  return longest;
+}
+
+/** Deletes a peer's route, which makes the agent compare all routes twice. */
+async function awaitRouteRepair(): Promise<void> {
+  const repairs = agentStatus()?.counts.repairs;
+  runTool(["ip", "route", "delete", "9.0.5.0/24"]);
+  await eventually(
+    JOIN_LIMIT_MS,
+    async () => agentStatus()?.counts.repairs,
+    (count) => count !== repairs,
+  );
+  await Bun.sleep(SECOND_PASS_MS);
+}
+
 await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
   pids ??= await (runs === "reference" ? startReferenceStack(nodes) : joinCluster());
   const sum = (of: (pid: number) => number): number => (pids ?? []).reduce((all, pid) => all + of(pid), 0);
@@ -126,10 +152,14 @@ await serve<Request, Reply>(async ({ seconds, changes = 0 }) => {
     sent: ((cluster?.receivedBytes ?? 0) - sentBytes) / seconds,
   };
   const delays: number[] = [];
+  let isDone = changes === 0;
+  const stall = measureLongestWait(() => isDone);
   while (delays.length < changes) {
     delays.push(await timeToKernel(kernel, () => cluster?.moveTask(`9.0.0.${100 + (moves++ % 100)}`)));
     await Bun.sleep(100);
   }
-  return { ...idle, joinSeconds, delays };
+  if (changes > 0) await awaitRouteRepair();
+  isDone = true;
+  return { ...idle, joinSeconds, delays, stall: await stall };
 });
 process.exit(0);

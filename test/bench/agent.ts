@@ -79,6 +79,7 @@ export const SCALE: Benchmark = {
       compare("Initial sync", "s", "joinSeconds"),
       compareDelays("Task update to kernel, median", (delays) => delays),
       compareDelays(`Task update to kernel, worst of ${changes}`, (delays) => [Math.max(...delays)]),
+      { ...compare("Longest stall", "ms", "stall"), budget: { max: 100 } },
       compare("RSS", "MB", "resident"),
       compare("Peak RSS", "MB", "peak"),
       compare("Idle CPU", "%", "processor"),

@@ -6,14 +6,14 @@ import { assessHealth } from "../../diagnosis/assess.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import { labLayout, nodeLayout } from "../../lab/layout.ts";
 import { EXECUTABLE } from "../support/lab.ts";
-import { releasedExecutable, SECOND_RELEASE } from "../support/released.ts";
-import { cpuTimeMs } from "./dns-tools.ts";
+import { LATEST_RELEASE, releasedExecutable } from "../support/released.ts";
+import { readCpuNs } from "./cpu-time.ts";
 import { type Benchmark, type Measurement, summarize } from "./measurement.ts";
-import { listNodeProcesses, memoryOfNode } from "./single-agent.ts";
+import { listNodeProcesses, memoryOf } from "./single-agent.ts";
 
 const NODES = ["n1", "n2", "n3"];
 /** Covers the start-up and most JIT compilation. */
-const WARM_UP_MS = 60_000;
+const WARM_UP_MS = 120_000;
 /** A multiple of the agent's usual intervals, including the full reconciliation of the overlay. */
 const RUN_MS = 30_000;
 
@@ -23,7 +23,7 @@ interface Usage {
   readonly anonymousMb: number;
 }
 
-/** Measures idle agents and their DNS processes in two three-node labs at once: this build and a release. */
+/** Measures all processes of idle nodes in three labs at once: this build, the same as a control, and a release. */
 export const IDLE: Benchmark = {
   name: "idle",
   runs: 2,
@@ -32,25 +32,29 @@ export const IDLE: Benchmark = {
     return existsSync(EXECUTABLE) ? undefined : "dist/dcos-net is missing; run make build";
   },
   async run(runs) {
-    const labs = { current: EXECUTABLE, released: await releasedExecutable(SECOND_RELEASE) };
+    const labs = { current: EXECUTABLE, control: EXECUTABLE, released: await releasedExecutable(LATEST_RELEASE) };
     const root = mkdtempSync(join(tmpdir(), "dcos-net-idle-"));
     const env = { PATH: process.env["PATH"] ?? "", DCOS_NET_LAB_DIR: root };
     try {
       for (const [name, executable] of Object.entries(labs))
         await Bun.$`${executable} lab up --nodes ${NODES.length} --lab ${name}`.env(env).quiet();
       await Bun.sleep(WARM_UP_MS);
-      const [current, released] = await Promise.all([measure(root, "current", runs), measure(root, "released", runs)]);
-      const compare = (name: string, unit: string, figure: keyof Usage) => ({
+      const [current = [], control = [], released = []] = await Promise.all(
+        Object.keys(labs).map((lab) => measure(root, lab, runs)),
+      );
+      const compare = (name: string, unit: string, figure: keyof Usage, baseline = released) => ({
         name,
         unit,
         dcosNet: summarize(current.map((usage) => usage[figure])),
-        reference: `release ${SECOND_RELEASE}`,
-        baseline: summarize(released.map((usage) => usage[figure])),
+        reference: baseline === released ? `release ${LATEST_RELEASE}` : "the same build",
+        baseline: summarize(baseline.map((usage) => usage[figure])),
       });
       return [
-        { ...compare("CPU, share of one core", "%", "cpuPercent"), budget: { max: 0.5 } },
+        { ...compare("CPU, share of one core", "%", "cpuPercent"), budget: { ratio: 0.4 } },
         compare("Wake-ups", "/s", "wakeUps"),
-        compare("Anonymous RSS", "MB", "anonymousMb"),
+        { ...compare("Anonymous RSS", "MB", "anonymousMb"), budget: { ratio: 1 } },
+        compare("Control: CPU vs. the same build", "%", "cpuPercent", control),
+        compare("Control: anonymous RSS vs. the same build", "MB", "anonymousMb", control),
       ] satisfies Measurement[];
     } finally {
       for (const [name, executable] of Object.entries(labs))
@@ -70,8 +74,8 @@ async function measure(root: string, lab: string, runs: number): Promise<Usage[]
 
 /** Throws if the agent is unhealthy, because a failing agent's resource usage would be meaningless. */
 async function measureAgent(runDir: string): Promise<Usage> {
-  const pids = listNodeProcesses(runDir);
-  const readCpuMs = (): number => pids.reduce((sum, pid) => sum + cpuTimeMs(pid), 0);
+  const pids = [...new Set(listNodeProcesses(runDir).flatMap((pid) => [pid, ...listChildren(pid)]))];
+  const readCpuMs = (): number => pids.reduce((sum, pid) => sum + readCpuNs(pid) / 1e6, 0);
   const [usedMs, before] = [readCpuMs(), readWakeUps(pids)];
   await Bun.sleep(RUN_MS);
   const wakeUps = [...readWakeUps(pids)].reduce((sum, [thread, count]) => sum + count - (before.get(thread) ?? 0), 0);
@@ -80,8 +84,13 @@ async function measureAgent(runDir: string): Promise<Usage> {
   return {
     cpuPercent: ((readCpuMs() - usedMs) / RUN_MS) * 100,
     wakeUps: (wakeUps * 1000) / RUN_MS,
-    anonymousMb: memoryOfNode("RssAnon", runDir) / 1e6,
+    anonymousMb: pids.reduce((sum, pid) => sum + memoryOf(pid, "RssAnon"), 0) / 1e6,
   };
+}
+
+/** The agent's main thread starts the CNI server. */
+function listChildren(pid: number): number[] {
+  return readFileSync(`/proc/${pid}/task/${pid}/children`, "utf8").split(" ").filter(Boolean).map(Number);
 }
 
 /** Returns the voluntary context switches by thread. */

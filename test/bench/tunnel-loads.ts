@@ -88,6 +88,29 @@ export const DATAGRAMS: Load = {
   start: onOneFlow("udp", DATAGRAM, 64, 4, 256 / 1000),
 };
 
+/** Like {@link DATAGRAMS}, but a flow ends after 2,048 datagrams. One thread is both client and server. */
+export const SHORT_DATAGRAM_FLOWS: Load = {
+  name: "UDP, 64 bytes, short flows",
+  unit: "k/CPU-s",
+  async start(path, slot) {
+    const port = FIRST_PORT + 2 + slot;
+    const server = RawSocket.serve(path.server, "udp", 4, port).block();
+    const step = () => {
+      const client = RawSocket.open(path.client, "udp", 4).block();
+      client.connect(encodeEndpoint(path.address, port));
+      for (let round = 0; round < 32; round++) {
+        for (let count = 0; count < 64; count++) client.send(DATAGRAM);
+        for (let count = 1; count < 64; count++) server.receive(BUFFER);
+        server.sendMessage(new Message(DATAGRAM, server.receiveMessage().sender));
+        client.receive(BUFFER);
+      }
+      client.close();
+      return 2048 / 1000;
+    };
+    return { step, close: () => server.close() };
+  },
+};
+
 /** Each connection carries one request and one response. The server closes it. */
 export const CONNECTIONS: Load = {
   name: "New connections",

@@ -62,8 +62,8 @@ export class TunnelPaths {
     await lab.up("--nodes", "6");
     for (const node of [3, 4]) await lab.reload(node, { flow_cache: "off" });
     for (const node of [5, 6]) await lab.reload(node, { direct_routing: "on" });
-    const cache = { ...(await this.#attachPair(1)), cachingHosts: [lab.host(1), lab.host(2)] };
-    const [off, direct] = [await this.#attachPair(3), await this.#attachPair(5)];
+    const cache = { ...(await attachPair(lab, 1)), cachingHosts: [lab.host(1), lab.host(2)] };
+    const [off, direct] = [await attachPair(lab, 3), await attachPair(lab, 5)];
     const ports = Array.from({ length: VIP_PORTS }, (_, index) => FIRST_PORT + index).flatMap((port) =>
       ["tcp", "udp"].map((protocol) => ({ container: port, protocol, vips: [`${VIP}:${port}`] })),
     );
@@ -76,9 +76,9 @@ export class TunnelPaths {
       off,
       uncounted: { ...off, cachingHosts: [lab.host(3), lab.host(4)] },
       direct,
-      bare: this.#describe(`${directory}/box1`, `${directory}/box2`, "10.9.2.2"),
-      hosts: this.#describe(`${directory}/host1`, `${directory}/host2`, "10.77.0.102"),
-      docker: await this.#openDockerOverlay(),
+      bare: describePath(lab, `${directory}/box1`, `${directory}/box2`, "10.9.2.2"),
+      hosts: describePath(lab, `${directory}/host1`, `${directory}/host2`, "10.77.0.102"),
+      docker: await openDockerOverlay(this.#swarm),
     };
     for (const path of Object.values(paths)) {
       const flow = await retry(() => RawFlow.open("tcp", { ...path, port: FIRST_PORT }, PROBE_MS));
@@ -122,36 +122,36 @@ export class TunnelPaths {
     await Promise.all([this.#lab.close(), this.#swarm.close()]);
   }
 
-  #describe(client: string, server: string, address: string): TunnelPath {
-    const kernels = { client: this.#lab.kernelAt(client), server: this.#lab.kernelAt(server) };
-    return { ...kernels, address, cachingHosts: [], netns: [client, server] };
-  }
-
-  async #attachPair(node: number): Promise<TunnelPath> {
-    const [client, server] = [await attachContainer(this.#lab, node), await attachContainer(this.#lab, node + 1)];
-    return this.#describe(client.netns, server.netns, server.addresses[0] ?? "");
-  }
-
   async #waitForDirectRoute(node: number, peer: number): Promise<void> {
     const readRoutes = () => runIn(this.#lab.host(node), "ip -4 route show table all dev eth0");
     await until(async () => (await readRoutes()).includes(` via 10.77.0.${peer} `), readRoutes);
   }
+}
 
-  /** Creates a two-node Docker swarm, then removes dcos-net from both hosts. */
-  async #openDockerOverlay(): Promise<TunnelPath> {
-    const lab = this.#swarm;
-    const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
-    await lab.up("--nodes", "2", "--docker");
-    await docker(1, "swarm", "init", "--advertise-addr", "10.77.0.1");
-    await docker(2, "swarm", "join", "--token", await docker(1, "swarm", "join-token", "-q", "worker"), "10.77.0.1");
-    await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "baseline");
-    const container = (host: number) =>
-      runDockerContainer(lab, host, "--network", "baseline", "--ip", `10.8.0.10${host}`);
-    const path = this.#describe(await container(1), await container(2), "10.8.0.102");
-    for (const host of [1, 2]) {
-      await lab.signal(host, "SIGTERM");
-      await lab.onHost(host, "dcos-net", "cleanup", "--cni-bin-dir", lab.path(host, "none"));
-    }
-    return path;
+export function describePath(lab: ClusterLab, client: string, server: string, address: string): TunnelPath {
+  const kernels = { client: lab.kernelAt(client), server: lab.kernelAt(server) };
+  return { ...kernels, address, cachingHosts: [], netns: [client, server] };
+}
+
+/** Attaches a CNI container to this node and to the next one. */
+export async function attachPair(lab: ClusterLab, node: number): Promise<TunnelPath> {
+  const [client, server] = [await attachContainer(lab, node), await attachContainer(lab, node + 1)];
+  return describePath(lab, client.netns, server.netns, server.addresses[0] ?? "");
+}
+
+/** Creates a two-node Docker swarm, then removes dcos-net from both hosts. */
+export async function openDockerOverlay(lab: ClusterLab): Promise<TunnelPath> {
+  const docker = async (host: number, ...args: string[]) => (await lab.onHost(host, "docker", ...args)).trim();
+  await lab.up("--nodes", "2", "--docker");
+  await docker(1, "swarm", "init", "--advertise-addr", "10.77.0.1");
+  await docker(2, "swarm", "join", "--token", await docker(1, "swarm", "join-token", "-q", "worker"), "10.77.0.1");
+  await docker(1, "network", "create", "--driver", "overlay", "--attachable", "--subnet", "10.8.0.0/24", "baseline");
+  const container = (host: number) =>
+    runDockerContainer(lab, host, "--network", "baseline", "--ip", `10.8.0.10${host}`);
+  const path = describePath(lab, await container(1), await container(2), "10.8.0.102");
+  for (const host of [1, 2]) {
+    await lab.signal(host, "SIGTERM");
+    await lab.onHost(host, "dcos-net", "cleanup", "--cni-bin-dir", lab.path(host, "none"));
   }
+  return path;
 }

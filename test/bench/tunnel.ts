@@ -11,6 +11,7 @@ import {
   type Load,
   MANY_FLOWS,
   REQUESTS,
+  SHORT_DATAGRAM_FLOWS,
   STREAM,
   startManyFlows,
   type Traffic,
@@ -59,6 +60,10 @@ export const TUNNEL = defineBenchmark("tunnel", 100, async (runs, paths) => [
   ...(await measureLoad(runs, paths, STREAM, listRows(1.2))),
   ...(await measureLoad(runs, paths, REQUESTS, listRows(1.35))),
   ...(await measureLoad(runs, paths, DATAGRAMS, listRows(1.4))),
+  ...(await measureLoad(runs, paths, SHORT_DATAGRAM_FLOWS, [
+    ["cache", "bare"],
+    ["off", "bare"],
+  ])),
   ...(await measureLoad(runs, paths, CONNECTIONS, [
     ...listRows().filter(([path]) => path !== "direct"),
     ["cache", "off", 0.99],

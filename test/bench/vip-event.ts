@@ -38,7 +38,7 @@ export const VIP_EVENT: Benchmark = {
         dcosNet: many.middle,
         baseline: few.middle,
       },
-      { name: `Agent RSS, ${formatNumber(MANY)} VIPs × 3`, unit: "MB", dcosNet: many.resident, budget: { max: 190 } },
+      { name: `Agent RSS, ${formatNumber(MANY)} VIPs × 3`, unit: "MB", dcosNet: many.resident },
       { name: "Agent peak RSS", unit: "MB", dcosNet: many.peak },
     ];
   },

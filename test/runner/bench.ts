@@ -1,7 +1,9 @@
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { AGENT, SCALE } from "../bench/agent.ts";
+import { CONTAINER_START, VIP_ROUNDS } from "../bench/churn.ts";
 import { BURST, CHAIN, PLAIN } from "../bench/cni.ts";
+import { NEW_CONNECTIONS } from "../bench/connections.ts";
 import { DNS_LOCAL } from "../bench/dns.ts";
 import { DNS_FORWARD } from "../bench/dns-forward.ts";
 import { DNS_NODE } from "../bench/dns-node.ts";
@@ -49,6 +51,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   LEASES,
   PEERS_PROGRAMMED,
   TUNNEL,
+  NEW_CONNECTIONS,
   TUNNEL_FRAMES,
   TUNNEL_FLOWS,
   TUNNEL_IPERF,
@@ -58,6 +61,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   TRAFFIC,
   TRAFFIC_CACHED,
   IDLE,
+  CONTAINER_START,
   DNS_NODE,
   AGENT,
   SCALE,
@@ -65,6 +69,7 @@ const BENCHMARKS: readonly Benchmark[] = [
   LOAD,
   DNS_LOCAL,
   VIP_EVENT,
+  VIP_ROUNDS,
   FAILOVER,
   L7,
   L7_ROLLING,
