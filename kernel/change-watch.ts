@@ -1,4 +1,5 @@
 import { type Clock, systemClock } from "../lib/clock.ts";
+import { VIP_ROUTE_PROTOCOL } from "../lib/dcos-names.ts";
 import { readAttributes, readU8 } from "./attribute.ts";
 import { linkOfNeighbor } from "./neighbor.ts";
 import { type Message, NETLINK_ROUTE, Netlink } from "./netlink.ts";
@@ -16,7 +17,7 @@ const ROUTING_TYPES: ReadonlySet<number> = new Set([80, 81, 104, 105]);
 const LINK_AND_ADDRESS_TYPES: ReadonlySet<number> = new Set([16, 17, 20, 21]);
 /** RTM_NEWROUTE and RTM_DELROUTE. */
 const ROUTE_TYPES: ReadonlySet<number> = new Set([24, 25]);
-const [AF_INET6, RTMSG_LENGTH, RTMSG_TABLE_AT, RTA_DST, LOCAL_TABLE] = [10, 12, 4, 1, 255];
+const [AF_INET6, RTMSG_LENGTH, RTMSG_TABLE_AT, RTMSG_PROTOCOL_AT, RTA_DST, LOCAL_TABLE] = [10, 12, 4, 5, 1, 255];
 /** The kernel omits a few notifications, such as some for links that are down. This interval limits their effect. */
 export const MAX_REVISION_AGE_MS = 60_000;
 
@@ -89,7 +90,10 @@ export class ChangeWatch {
 /** Ignores links and addresses, because the kernel also announces the connected routes that change with them. */
 function affectsRoutes(message: Message): boolean {
   if (LINK_AND_ADDRESS_TYPES.has(message.type)) return false;
-  if (!ROUTE_TYPES.has(message.type) || readU8(message.payload) !== AF_INET6) return true;
+  if (!ROUTE_TYPES.has(message.type)) return true;
+  // The load balancer watches these routes itself, and they change with every service.
+  if (readU8(message.payload, RTMSG_PROTOCOL_AT) === VIP_ROUTE_PROTOCOL) return false;
+  if (readU8(message.payload) !== AF_INET6) return true;
   // Each link gets a link-local route, and routes in the local table for its address and for multicast.
   const destination = readAttributes(message.payload, RTMSG_LENGTH).get(RTA_DST);
   const isLinkLocal = destination?.[0] === 0xfe && destination[1] === 0x80;

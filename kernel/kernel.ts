@@ -1,4 +1,5 @@
 import type { Ip, Prefix } from "../lib/address.ts";
+import type { Steps } from "../lib/steps.ts";
 import type { Conntrack } from "./conntrack.ts";
 import type { Ipvs } from "./ipvs.ts";
 import type { Nftables } from "./nft/nftables.ts";
@@ -291,19 +292,13 @@ export interface Kernel extends Disposable {
    * Lists the unicast routes in a table (default 254, main). With `local`, lists local routes instead, excluding the
    * routes that the kernel creates for interface addresses. With `unreachable` or `throws`, lists that type instead.
    */
-  routes(filter?: {
-    readonly table?: number;
-    readonly family?: 4 | 6;
-    readonly dev?: string;
-    readonly local?: boolean;
-    readonly unreachable?: boolean;
-    readonly throws?: boolean;
-  }): Route[];
+  routes(filter?: RouteFilter): Route[];
   rules(family: 4 | 6): Rule[];
   /** Lists a link's neighbor entries. */
   neighbors(dev: string): Neighbor[];
   /** Lists a VXLAN link's forwarding entries that have a remote endpoint. */
   fdb(dev: string): FdbEntry[];
+  readonly inSteps: StepwiseReader;
   /** Lists the VLANs of a bridge or bridge port. */
   vlans(dev: string): { readonly vid: number; readonly pvid: boolean; readonly untagged: boolean }[];
 
@@ -347,4 +342,20 @@ export interface Kernel extends Disposable {
    */
   notifications(): { readonly all: number; readonly routes: number };
   close(): void;
+}
+
+export interface RouteFilter {
+  readonly table?: number;
+  readonly family?: 4 | 6;
+  readonly dev?: string;
+  readonly local?: boolean;
+  readonly unreachable?: boolean;
+  readonly throws?: boolean;
+}
+
+/** Reads the lists that grow with the cluster without blocking. The kernel can be used between the steps. */
+export interface StepwiseReader {
+  routes(filter: RouteFilter): Steps<Route[]>;
+  neighbors(dev: string): Steps<Neighbor[]>;
+  fdb(dev: string): Steps<FdbEntry[]>;
 }

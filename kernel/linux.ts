@@ -1,5 +1,7 @@
+import { FAMILIES } from "../lib/address.ts";
 import { fromCString } from "../lib/bytes.ts";
-import { ignoreErrno, NetError } from "../lib/error.ts";
+import { hasErrno, ignoreErrno, NetError } from "../lib/error.ts";
+import { runSteps, type Steps } from "../lib/steps.ts";
 import { decodeAddress, encodeAddressDump } from "./address.ts";
 import type { ChangeWatch } from "./change-watch.ts";
 import { notifyForwardingChange } from "./changes.ts";
@@ -17,7 +19,9 @@ import type {
   Netns,
   Operation,
   Route,
+  RouteFilter,
   Rule,
+  StepwiseReader,
   Watch,
 } from "./kernel.ts";
 import { decodeLink, encodeLinkDump, encodeLinkGet, type OpenNetns } from "./link.ts";
@@ -117,38 +121,15 @@ class LinuxKernel implements Kernel {
       message: encodeAddressDump(selectedLink?.index ?? 0),
       tried: () => `list addresses of ${dev ?? "all links"}`,
     };
-    const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeAddress));
+    const found = runSteps(emptyIfMissing(this.routeSocket.dumpInSteps(request, decodeAddress)));
     return found.flatMap(({ index, ...address }) => {
       const name = nameOf(index);
       return name === undefined ? [] : [{ dev: name, ...address }];
     });
   }
 
-  routes(filter: Parameters<Kernel["routes"]>[0] = {}): Route[] {
-    const { table = RT_TABLE_MAIN, family, dev, local = false } = filter;
-    const selectedLink = dev === undefined ? undefined : this.link(dev);
-    if (dev !== undefined && selectedLink === undefined) return [];
-    const nameOf = this.createNameLookup(selectedLink);
-    const families: readonly (4 | 6)[] = family === undefined ? [4, 6] : [family];
-    return families.flatMap((each) => {
-      const request = {
-        message: encodeRouteDump(each, table, selectedLink?.index, filter),
-        tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
-      };
-      const found = this.listOrEmpty(() => this.routeSocket.dump(request, decodeRoutes).flat());
-      // Kernels before 4.20 ignore the filters. A kernel without IPv6 answers an IPv6 dump with its IPv4 routes.
-      return found.flatMap(({ index, ...route }) => {
-        if (
-          route.dst.ip.family !== each ||
-          route.table !== table ||
-          routeType(route) !== routeType(filter) ||
-          (selectedLink !== undefined && index !== selectedLink.index)
-        )
-          return [];
-        const name = index === undefined ? undefined : nameOf(index);
-        return [name === undefined ? route : { ...route, dev: name }];
-      });
-    });
+  routes(filter: RouteFilter = {}): Route[] {
+    return runSteps(this.listRoutes(this.routeSocket, filter));
   }
 
   rules(family: 4 | 6): Rule[] {
@@ -160,28 +141,19 @@ class LinuxKernel implements Kernel {
   }
 
   neighbors(dev: string): Neighbor[] {
-    const link = this.link(dev);
-    if (link === undefined) return [];
-    const request = { message: encodeNeighborDump(link.index), tried: () => `list neighbors of ${dev}` };
-    return this.routeSocket.dump(request, (message) => {
-      const entry = decodeNeighbor(message, link.index);
-      return entry && { dev, ...entry };
-    });
+    return runSteps(this.listNeighbors(this.routeSocket, dev));
   }
 
   fdb(dev: string): FdbEntry[] {
-    const link = this.link(dev);
-    if (link === undefined) return [];
-    return this.routeSocket.dump(
-      {
-        message: encodeFdbDump(link.index, this.routeSocket.isStrict),
-        tried: () => `list forwarding entries of ${dev}`,
-      },
-      (message) => {
-        const entry = decodeFdb(message, link.index);
-        return entry && { dev, ...entry };
-      },
-    );
+    return runSteps(this.listFdb(this.routeSocket, dev));
+  }
+
+  get inSteps(): StepwiseReader {
+    return {
+      routes: (filter) => this.withOwnSocket((socket) => this.listRoutes(socket, filter)),
+      neighbors: (dev) => this.withOwnSocket((socket) => this.listNeighbors(socket, dev)),
+      fdb: (dev) => this.withOwnSocket((socket) => this.listFdb(socket, dev)),
+    };
   }
 
   vlans(dev: string): VlanEntry[] {
@@ -283,6 +255,61 @@ class LinuxKernel implements Kernel {
     this.close();
   }
 
+  private *withOwnSocket<T>(list: (socket: Netlink) => Steps<T>): Steps<T> {
+    using socket = this.enter(() => Netlink.open(NETLINK_ROUTE));
+    return yield* list(socket);
+  }
+
+  private *listRoutes(socket: Netlink, filter: RouteFilter): Steps<Route[]> {
+    const { table = RT_TABLE_MAIN, family, dev, local = false } = filter;
+    const selectedLink = dev === undefined ? undefined : this.link(dev);
+    if (dev !== undefined && selectedLink === undefined) return [];
+    const nameOf = this.createNameLookup(selectedLink);
+    const routes: Route[] = [];
+    for (const each of family === undefined ? FAMILIES : [family]) {
+      const request = {
+        message: encodeRouteDump(each, table, selectedLink?.index, filter),
+        tried: () => `list IPv${each} ${local ? "local " : ""}routes of table ${table}`,
+      };
+      // Kernels before 4.20 ignore the filters. A kernel without IPv6 answers an IPv6 dump with its IPv4 routes.
+      const isSelected = (route: ReturnType<typeof decodeRoutes>[number]): boolean =>
+        route.dst.ip.family === each &&
+        route.table === table &&
+        routeType(route) === routeType(filter) &&
+        (selectedLink === undefined || route.index === selectedLink.index);
+      const found = yield* emptyIfMissing(socket.dumpInSteps(request, decodeRoutes));
+      for (const { index, ...route } of found.flat().filter(isSelected)) {
+        const name = index === undefined ? undefined : nameOf(index);
+        routes.push(name === undefined ? route : { ...route, dev: name });
+        yield;
+      }
+    }
+    return routes;
+  }
+
+  private *listNeighbors(socket: Netlink, dev: string): Steps<Neighbor[]> {
+    const link = this.link(dev);
+    if (link === undefined) return [];
+    const request = { message: encodeNeighborDump(link.index), tried: () => `list neighbors of ${dev}` };
+    return yield* socket.dumpInSteps(request, (message) => {
+      const entry = decodeNeighbor(message, link.index);
+      return entry && { dev, ...entry };
+    });
+  }
+
+  private *listFdb(socket: Netlink, dev: string): Steps<FdbEntry[]> {
+    const link = this.link(dev);
+    if (link === undefined) return [];
+    const request = {
+      message: encodeFdbDump(link.index, socket.isStrict),
+      tried: () => `list forwarding entries of ${dev}`,
+    };
+    return yield* socket.dumpInSteps(request, (message) => {
+      const entry = decodeFdb(message, link.index);
+      return entry && { dev, ...entry };
+    });
+  }
+
   private get routeSocket(): Netlink {
     this.socket ??= this.enter(() => Netlink.open(NETLINK_ROUTE));
     return this.socket;
@@ -325,13 +352,15 @@ class LinuxKernel implements Kernel {
       return names.get(index);
     };
   }
+}
 
-  /**
-   * With netlink strict checking enabled, dumping an empty table or a deleted link fails. Treat that as an empty
-   * result.
-   */
-  private listOrEmpty<T>(list: () => T[]): T[] {
-    return ignoreErrno(["ENOENT", "ENODEV"], list) ?? [];
+/** With netlink strict checking enabled, dumping an empty table or a deleted link fails. */
+function* emptyIfMissing<T>(dump: Steps<T[]>): Steps<T[]> {
+  try {
+    return yield* dump;
+  } catch (error) {
+    if (hasErrno(error, "ENOENT") || hasErrno(error, "ENODEV")) return [];
+    throw error;
   }
 }
 

@@ -1,5 +1,6 @@
 import { fromCString } from "../lib/bytes.ts";
 import { NetError } from "../lib/error.ts";
+import { runSteps, type Steps } from "../lib/steps.ts";
 import { HEADER_LENGTH, malformedReplyError, readAttributes, readU16, readU32 } from "./attribute.ts";
 import { errnoError, namedErrnoError } from "./errno.ts";
 import { systemCall, trySystemCall } from "./ffi.ts";
@@ -226,9 +227,15 @@ export class Netlink {
    * inconsistent (NLM_F_DUMP_INTR).
    */
   dump<T>(request: Request, decode: (message: Message) => T | undefined): T[] {
+    return runSteps(this.dumpInSteps(request, decode));
+  }
+
+  /** Like {@link dump}, but yields after each datagram. Do not use the socket until the dump completes. */
+  *dumpInSteps<T>(request: Request, decode: (message: Message) => T | undefined): Steps<T[]> {
     for (let attempt = 0; attempt < DUMP_TRIES; attempt++) {
       const dump = new Dump(request, this.send([request.message.slice()], NLM_F_REQUEST | NLM_F_DUMP), decode);
-      this.receiveUntil(dump.sequence, (message) => dump.take(message));
+      const isLast = (message: Message): boolean => message.sequence >= dump.sequence && dump.take(message);
+      while (!this.receive(dump.sequence).some(isLast)) yield;
       if (!dump.isInterrupted) return dump.values;
     }
     throw dumpInterruptedError(request);

@@ -8,6 +8,8 @@ export const VIP_ZONE = "l4lb.thisdcos.directory";
 export const VIP_DEVICE = "minuteman";
 /** The alias that marks the interface as managed by the agent or the CNI plugin. */
 export const VIP_DEVICE_ALIAS = "dcos-net l4lb";
+/** The route protocol (RTPROT_*) that uniquely identifies virtual IP routes. */
+export const VIP_ROUTE_PROTOCOL = 172;
 
 /** Lies between the DNS addresses and the range of the `spartan` plugin. Each node's canary has its service there. */
 export const CANARY_VIP = "198.51.100.8";

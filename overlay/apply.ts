@@ -10,22 +10,23 @@ import { type Clock, systemClock } from "../lib/clock.ts";
 import { hasErrno, messageOf, NetError } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { memoLast, type Revised } from "../lib/memo.ts";
+import { runSteps, type Steps } from "../lib/steps.ts";
 import { isStorageError } from "../lib/storage.ts";
 import { type ContainerServices, generateCniFiles } from "./cni-config.ts";
 import { matchRoutingToLinks } from "./encryption/routing.ts";
 import { findForeignLeases, findLinkConflicts, findMisplacedBridges, foreignNetworkError } from "./foreign.ts";
 import { buildReadyCommands } from "./guard/ready.ts";
 import { computeGuards, type GuardRequest, listFencedOverlays, withGuards } from "./guard/request.ts";
-import { occupiedRouteConflict } from "./host-routes.ts";
+import { findRouteConflicts, occupiedRouteConflict } from "./host-routes.ts";
 import type { IsolationOptions } from "./isolated.ts";
 import { ISOLATION_TABLE } from "./isolation.ts";
 import type { OverlayMetrics } from "./metric.ts";
-import { type HostNetworkState, observe, observeLocally, readHostLinks } from "./observe.ts";
-import { type KernelState, type Plan, planOverlay } from "./plan.ts";
+import { type HostNetworkState, observe, observeLocally, observePeers, readHostLinks } from "./observe.ts";
+import { type KernelState, type Plan, planOverlay, planPeers } from "./plan.ts";
 import { SERVICE_SETS, type ServiceSets } from "./service-sets.ts";
 import { readRouteVersion, SyncedPeers } from "./synced-peers.ts";
 import { SysctlDrift } from "./sysctl-drift.ts";
-import { computeDesiredState, type DesiredState } from "./table.ts";
+import { computeDesiredStateInSteps, type DesiredState } from "./table.ts";
 import { collectDesiredStateInput } from "./table-input.ts";
 import { guardTunnelSwap } from "./tunnel-swap.ts";
 
@@ -110,6 +111,8 @@ export class OverlayReconciler {
   #syncedFileInputs: readonly unknown[] = [];
   readonly #sysctlDrift: SysctlDrift;
   #syncedPeers: SyncedPeers | undefined;
+  /** Set from the end of {@link prepare} until the next pass. */
+  #isPrepared = false;
 
   constructor(options: OverlayOptions) {
     this.#options = options;
@@ -139,6 +142,28 @@ export class OverlayReconciler {
       metrics.failedPasses += 1;
       throw error;
     }
+  }
+
+  /**
+   * Compares the peers in small steps, and changes nothing. If {@link reconcile} follows at once, it applies the result,
+   * and the work that remains for it does not grow with the cluster.
+   */
+  *prepare(cluster: Cluster, self: string): Steps<void> {
+    const { kernel, clock = systemClock } = this.#options;
+    const version = readRouteVersion(kernel, clock.monotonic());
+    const links = readHostLinks(kernel);
+    const synced = this.#syncedPeers?.holds(version, links) ? this.#syncedPeers : undefined;
+    const readRoutes = () => kernel.inSteps.routes({ table: MAIN_TABLE });
+    const known = { ...links, routes: synced?.hostRoutes ?? (yield* readRoutes()) };
+    const desired = yield* this.#getDesiredState(cluster, self, known);
+    if (desired !== synced?.desired) {
+      const host = synced === undefined ? known : { ...links, routes: yield* readRoutes() };
+      const observed = yield* observePeers(kernel, host, desired);
+      const peers = yield* planPeers(desired, observed);
+      const routeConflicts = findRouteConflicts(desired, observed.routes);
+      this.#syncedPeers = new SyncedPeers(version, desired, host, { peers, routeConflicts });
+    }
+    this.#isPrepared = true;
   }
 
   /**
@@ -201,10 +226,13 @@ export class OverlayReconciler {
     const { kernel, metrics, clock = systemClock } = this.#options;
     const version = readRouteVersion(kernel, clock.monotonic());
     const links = readHostLinks(kernel);
-    const synced = this.#syncedPeers?.holds(version, links) ? this.#syncedPeers : undefined;
+    const previous = this.#syncedPeers;
+    // A change during the preparation causes another pass.
+    const synced = previous?.holds(this.#isPrepared ? previous.version : version, links) ? previous : undefined;
+    this.#isPrepared = false;
     const readRoutes = () => kernel.routes({ table: MAIN_TABLE });
     const known = { ...links, routes: synced?.hostRoutes ?? readRoutes() };
-    const desired = this.#getDesiredState(cluster, self, known);
+    const desired = runSteps(this.#getDesiredState(cluster, self, known));
     const foreign = [...findLinkConflicts(cluster, self, desired, known), ...this.#foreignLeases(desired)];
     if (foreign.length > 0) {
       metrics.conflicts = foreign.length;
@@ -212,6 +240,7 @@ export class OverlayReconciler {
     }
     const isolation = this.#isolationState(desired);
     const localPlan = synced?.planLocally(desired, () => observeLocally(kernel, known, isolation));
+    if (localPlan?.peers.length !== 0) this.#syncedPeers = undefined;
     if (localPlan !== undefined) return { hostNetwork: known, desired, plan: localPlan };
     const hostNetwork = synced === undefined ? known : { ...links, routes: readRoutes() };
     const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolation));
@@ -219,7 +248,7 @@ export class OverlayReconciler {
     return { hostNetwork, desired, plan };
   }
 
-  #getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): DesiredState {
+  *#getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): Steps<DesiredState> {
     const input = collectDesiredStateInput(cluster, name, hostNetwork);
     const { nodes: narrow, text } = this.#readPathMtus();
     const scope = this.#options.scope?.() ?? EXCLUSIVE_SCOPE;
@@ -231,7 +260,7 @@ export class OverlayReconciler {
     const key = JSON.stringify([name, input.underlay, input.ipv6, text, scope, requests, tunnels, isolation]);
     if (this.#desiredCache?.cluster !== cluster || this.#desiredCache.key !== key) {
       const allocated = this.#desiredCache?.desired.allocated ?? this.#options.allocated ?? [];
-      const state = computeDesiredState({ ...input, allocated, isolation, narrow, scope, encryption });
+      const state = yield* computeDesiredStateInSteps({ ...input, allocated, isolation, narrow, scope, encryption });
       const desired = addGuards(state, cluster, requests);
       this.#desiredCache = { key, narrow: text, cluster, desired };
     }

@@ -1,6 +1,7 @@
-import type { Kernel, Link, LinkAddress, Route } from "../kernel/kernel.ts";
+import type { Kernel, Link, LinkAddress, Route, StepwiseReader } from "../kernel/kernel.ts";
 import { AGENT_TABLE, MAIN_TABLE } from "../kernel/object-keys.ts";
-import type { KernelState } from "./plan.ts";
+import { runSteps, type Steps } from "../lib/steps.ts";
+import type { KernelState, PeerState } from "./plan.ts";
 import { type DesiredState, ROUTE_PROTOCOL } from "./table.ts";
 
 /** The kernel state needed to compute the desired state. */
@@ -31,12 +32,19 @@ export function observe(
   desired: DesiredState,
   isolation: KernelState["isolation"],
 ): KernelState {
-  const vtep = hostNetwork.links.find((link) => link.name === desired.vtep?.name);
+  return { ...observeLocally(kernel, hostNetwork, isolation), ...runSteps(observePeers(kernel, hostNetwork, desired)) };
+}
+
+export function* observePeers(
+  { inSteps }: Kernel,
+  { links, routes }: HostNetworkState,
+  desired: DesiredState,
+): Steps<PeerState> {
+  const vtep = links.find((link) => link.name === desired.vtep?.name);
   return {
-    ...observeLocally(kernel, hostNetwork, isolation),
-    routes: [...hostNetwork.routes, ...kernel.routes({ table: AGENT_TABLE }), ...listUnreachableRoutes(kernel)],
-    neighbors: vtep === undefined ? [] : kernel.neighbors(vtep.name),
-    fdb: vtep?.kind === "vxlan" ? kernel.fdb(vtep.name) : [],
+    routes: [...routes, ...(yield* inSteps.routes({ table: AGENT_TABLE })), ...(yield* readUnreachableRoutes(inSteps))],
+    neighbors: vtep === undefined ? [] : yield* inSteps.neighbors(vtep.name),
+    fdb: vtep?.kind === "vxlan" ? yield* inSteps.fdb(vtep.name) : [],
   };
 }
 
@@ -51,8 +59,12 @@ export function observeLocally(
 }
 
 /** Lists the managed unreachable routes. */
-export function listUnreachableRoutes(kernel: Kernel): Route[] {
-  return [MAIN_TABLE, AGENT_TABLE]
-    .flatMap((table) => kernel.routes({ table, unreachable: true }))
-    .filter(({ protocol }) => protocol === ROUTE_PROTOCOL);
+export function listUnreachableRoutes({ inSteps }: Kernel): Route[] {
+  return runSteps(readUnreachableRoutes(inSteps));
+}
+
+function* readUnreachableRoutes(reader: StepwiseReader): Steps<Route[]> {
+  const main = yield* reader.routes({ table: MAIN_TABLE, unreachable: true });
+  const routes = [...main, ...(yield* reader.routes({ table: AGENT_TABLE, unreachable: true }))];
+  return routes.filter(({ protocol }) => protocol === ROUTE_PROTOCOL);
 }

@@ -15,6 +15,7 @@ import type {
 import { AGENT_TABLE, addressKey, fdbKey, neighborKey, routeKey, ruleKey } from "../kernel/object-keys.ts";
 import { equalIp, firstAddress, hostPrefix, sameIp } from "../lib/address.ts";
 import { isCanaryLink } from "../lib/canary.ts";
+import { runSteps, type Steps } from "../lib/steps.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { findRouteConflicts, isOwnRoute, type RouteConflict } from "./host-routes.ts";
 import { buildIsolationRemoval } from "./isolation.ts";
@@ -90,17 +91,25 @@ export function planOverlay(desired: DesiredState, observed: KernelState): Plan 
     ...planConnectedRoutes(desired, retained),
     ...planRules(desired, observed),
   ];
-  const managed = desired.scope.isShared ? withoutUnknownPeers(desired, retained) : retained;
-  const peers = [...planNeighbors(desired, managed), ...planFdb(desired, managed), ...planRoutes(desired, managed)];
   return {
     isolation: planIsolation(desired, observed),
     links: links.operations,
     sysctls: planSysctls(desired, observed, links.replaced),
     local,
-    peers,
+    peers: runSteps(planPeers(desired, retained)),
     conflicts: links.conflicts,
     routeConflicts: findRouteConflicts(desired, retained.routes),
   };
+}
+
+/** The observed objects whose number grows with the cluster. */
+export type PeerState = Pick<KernelState, "routes" | "neighbors" | "fdb">;
+
+/** Computes {@link Plan.peers}, provided that no link has to be replaced. */
+export function* planPeers(desired: DesiredState, observed: PeerState): Steps<Operation[]> {
+  const managed = desired.scope.isShared ? withoutUnknownPeers(desired, observed) : observed;
+  const entries = [...(yield* planNeighbors(desired, managed)), ...(yield* planFdb(desired, managed))];
+  return [...entries, ...(yield* planRoutes(desired, managed))];
 }
 
 export function isEmpty(plan: Plan): boolean {
@@ -204,9 +213,8 @@ function withoutLinks(observed: KernelState, replaced: ReadonlySet<string>): Ker
 }
 
 /** Drops the entries that the DC/OS daemon may have written for hosts that are not in the desired state. */
-function withoutUnknownPeers({ routes, neighbors, fdb }: DesiredState, observed: KernelState): KernelState {
+function withoutUnknownPeers({ routes, neighbors, fdb }: DesiredState, observed: PeerState): PeerState {
   return {
-    ...observed,
     routes: observed.routes.filter((route) => route.protocol === ROUTE_PROTOCOL || routes.has(routeKey(route))),
     neighbors: observed.neighbors.filter((entry) => neighbors.has(neighborKey(entry))),
     fdb: observed.fdb.filter((entry) => fdb.has(fdbKey(entry))),
@@ -322,10 +330,11 @@ function planRules(desired: DesiredState, observed: KernelState): Operation[] {
  * Plans the neighbor entries. Non-permanent entries are not deleted, because the kernel creates them for multicast
  * groups.
  */
-function planNeighbors(desired: DesiredState, observed: KernelState): Operation[] {
+function* planNeighbors(desired: DesiredState, observed: PeerState): Steps<Operation[]> {
   const present = new Map<string, Neighbor>();
   const operations: Operation[] = [];
   for (const entry of observed.neighbors) {
+    yield;
     const key = neighborKey(entry);
     present.set(key, entry);
     if (entry.permanent && !desired.neighbors.has(key)) {
@@ -340,10 +349,11 @@ function planNeighbors(desired: DesiredState, observed: KernelState): Operation[
   return operations;
 }
 
-function planFdb(desired: DesiredState, observed: KernelState): Operation[] {
+function* planFdb(desired: DesiredState, observed: PeerState): Steps<Operation[]> {
   const present = new Map<string, FdbEntry[]>();
   const operations: Operation[] = [];
   for (const entry of observed.fdb) {
+    yield;
     const key = fdbKey(entry);
     if (!desired.fdb.has(key)) operations.push({ do: "fdb.delete", entry });
     present.getOrInsert(key, []).push(entry);
@@ -368,18 +378,21 @@ function planFdbChanges(entry: FdbEntry, present: readonly FdbEntry[]): Operatio
  * Plans the route changes. Deletions come last, so that a subnet stays routable when it moves to a node with a
  * different metric.
  */
-function planRoutes(desired: DesiredState, observed: KernelState): Operation[] {
+function* planRoutes(desired: DesiredState, observed: PeerState): Steps<Operation[]> {
   const present = new Map<string, Route[]>();
   const removals: Operation[] = [];
   for (const route of observed.routes) {
+    yield;
     const key = routeKey(route);
     if (desired.routes.has(key)) {
       present.getOrInsert(key, []).push(route);
     } else if (isOwnRoute(route, desired)) removals.push({ do: "route.delete", route });
   }
-  const changes = [...desired.routes].flatMap(([key, route]) =>
-    planRouteChanges(route, present.get(key) ?? [], desired),
-  );
+  const changes: Operation[] = [];
+  for (const [key, route] of desired.routes) {
+    yield;
+    changes.push(...planRouteChanges(route, present.get(key) ?? [], desired));
+  }
   return [...changes, ...removals];
 }
 

@@ -26,6 +26,7 @@ import {
 } from "../lib/address.ts";
 import { splitAround } from "../lib/address-runs.ts";
 import { bridgeMac } from "../lib/bridge-mac.ts";
+import { runSteps, type Steps } from "../lib/steps.ts";
 import { listAllocated } from "./allocated.ts";
 import { WIREGUARD_DEVICE } from "./encryption/model.ts";
 import { listTunnelAddresses, listTunnelRanges, listUnderlayAddresses } from "./encryption/routing.ts";
@@ -134,6 +135,10 @@ export function subnetGateway(subnet: Prefix): Prefix {
 
 /** Computes the desired state. Pure. A cluster without overlays yields an empty state, which tears down the overlay. */
 export function computeDesiredState(input: DesiredStateInput): DesiredState {
+  return runSteps(computeDesiredStateInSteps(input));
+}
+
+export function* computeDesiredStateInSteps(input: DesiredStateInput): Steps<DesiredState> {
   const { cluster, self, ipv6, encryption, scope = EXCLUSIVE_SCOPE } = input;
   const { isTunnelOnly, isShared } = scope;
   const { mtu, vxlanMtu, wireguardMtu } = chooseMtus(input, scope);
@@ -153,9 +158,10 @@ export function computeDesiredState(input: DesiredStateInput): DesiredState {
   const dev = vtepName(cluster.vni);
   const v6 = overlays.some((overlay) => overlay.v6 !== undefined);
   const devices = overlays.length > 0 ? listRoutingDevices(dev, encryption) : [];
-  if (overlays.length > 0) addTunnels(draft, { ...input, scope }, overlays, devices, v6);
+  if (overlays.length > 0) yield* addTunnels(draft, { ...input, scope }, overlays, devices, v6);
   // The DC/OS mode adds only the objects that DC/OS itself creates.
   const claims = isTunnelOnly ? [] : overlays.map((overlay) => claimAddresses(overlay, input));
+  yield;
   const claimed = claims.flatMap((overlay) => overlay.claimed);
   rejectUnroutedSubnets(draft, claimed);
   // A node without a subnet, such as a master, gets routes to the overlay but no bridge.
@@ -208,13 +214,13 @@ function listRoutingDevices(vtep: string, encryption: EncryptionSetup | undefine
 }
 
 /** Adds the addresses of the tunnel devices, the policy rules, and the entries for every peer. */
-function addTunnels(
+function* addTunnels(
   draft: StateMaps,
   { cluster, self, narrow, encryption, scope }: DesiredStateInput & { readonly scope: OverlayScope },
   overlays: readonly Overlay[],
   devices: readonly string[],
   v6: boolean,
-): void {
+): Steps<void> {
   for (const dev of devices) addTunnelAddresses(draft, self, dev, v6);
   for (const from of listRuleSources(overlays, scope)) addRule(draft, from, scope);
   const peers = cluster.nodes.filter(({ name }) => name !== self.name);
@@ -236,6 +242,7 @@ function addTunnels(
       scope,
       staticAddresses: (staticAddresses.get(peer.name) ?? []).map(([address]) => parseIp(address)),
     });
+    yield;
   }
 }
 

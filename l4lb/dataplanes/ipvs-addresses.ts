@@ -1,8 +1,8 @@
 import type { Kernel, Operation, Route } from "../../kernel/kernel.ts";
 import { equalIp, type Family, formatIp, hostPrefix, type Ip } from "../../lib/address.ts";
-import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../../lib/dcos-names.ts";
 import { hasErrno } from "../../lib/error.ts";
-import { prepareVipDevice, removeVipDevice, VIP_ROUTE_PROTOCOL } from "./vip-device.ts";
+import { prepareVipDevice, removeVipDevice } from "./vip-device.ts";
 
 const TABLE_LOCAL = 255;
 const TABLE_MAIN = 254;

@@ -1,9 +1,8 @@
 import type { Kernel, Operation, Route, Rule } from "../../kernel/kernel.ts";
 import { FAMILIES, type Family, hostPrefix, type Ip } from "../../lib/address.ts";
-import { VIP_DEVICE } from "../../lib/dcos-names.ts";
+import { VIP_DEVICE, VIP_ROUTE_PROTOCOL } from "../../lib/dcos-names.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { type ServiceKey, serviceName } from "../service.ts";
-import { VIP_ROUTE_PROTOCOL } from "./vip-device.ts";
 
 /** The first kernel whose routing rules match ports. Older kernels ignore the selector and match the whole address. */
 export const PORT_RULES_SINCE = [4, 17] as const;

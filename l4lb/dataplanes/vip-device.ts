@@ -1,10 +1,8 @@
 import type { Kernel, LinkSpec, Operation, Route } from "../../kernel/kernel.ts";
 import { formatIp, hostPrefix, type Ip } from "../../lib/address.ts";
-import { VIP_DEVICE, VIP_DEVICE_ALIAS } from "../../lib/dcos-names.ts";
+import { VIP_DEVICE, VIP_DEVICE_ALIAS, VIP_ROUTE_PROTOCOL } from "../../lib/dcos-names.ts";
 import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 
-/** The route protocol (RTPROT_*) that uniquely identifies virtual IP routes. */
-export const VIP_ROUTE_PROTOCOL = 172;
 const MAIN_TABLE = 254;
 const LOCAL_TABLE = 255;
 

@@ -16,6 +16,7 @@ import { every } from "../../lib/every.ts";
 import { truncateList } from "../../lib/log.ts";
 import { type Loop, type LoopStatus, startLoop } from "../../lib/loop.ts";
 import { WATCHFUL_REST_MS } from "../../lib/rest.ts";
+import { runSliced } from "../../lib/time-slice.ts";
 import { readAllocated, writeAllocated } from "../allocated-file.ts";
 import { OverlayReconciler, type OverlayReport } from "../apply.ts";
 import type { EncryptedTunnel } from "../encryption/agent/wireguard/tunnel.ts";
@@ -34,6 +35,8 @@ import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
 const MIN_GAP_MS = 2000;
 /** Up to this cluster size, a pass is cheap enough to run at once for every change of a peer's subnets. */
 const MAX_URGENT_NODES = 64;
+/** Up to this cluster size, a pass blocks the agent for less than 30 ms. */
+const MAX_UNSLICED_NODES = 200;
 /** Poll interval for sysctls and files, which produce no netlink notifications. */
 const DRIFT_CHECK_INTERVAL_MS = 2000;
 /** The delay must be shorter than the 5 s deadline for repairing drift. */
@@ -243,7 +246,7 @@ export class RunningOverlay implements RunningFeature {
 
   #startLoop(): Loop {
     return startLoop({
-      run: () => this.#reconcile(),
+      run: () => this.#runPass(),
       clock: this.#dependencies.clock,
       random: this.#dependencies.random,
       minGapMs: MIN_GAP_MS,
@@ -253,10 +256,18 @@ export class RunningOverlay implements RunningFeature {
     });
   }
 
-  #reconcile(): void {
-    const { source, kernel, log } = this.#dependencies;
+  #runPass(): void | Promise<void> {
+    const { source, clock } = this.#dependencies;
     const known = source.current();
     if (known === undefined) throw new Error("cannot reconcile the overlay before the cluster is known");
+    if (known.cluster.nodes.length <= MAX_UNSLICED_NODES) return this.#reconcile(known);
+    // Without the preparation, the pass does all the work itself, and reports any error that remains.
+    const prepared = runSliced(this.#reconciler.prepare(known.cluster, source.self.id), clock).catch(() => {});
+    return prepared.then(() => this.#reconcile(known));
+  }
+
+  #reconcile(known: KnownCluster): void {
+    const { source, kernel, log } = this.#dependencies;
     const { cluster, isComplete } = known;
     this.#dependencies.beforePass?.();
     const report = this.#reconciler.reconcile(cluster, source.self.id, isComplete);

@@ -196,6 +196,12 @@ export class FakeKernel implements Kernel {
     return [...this.stack.neighbors.values()].filter(({ link }) => link.name === dev).map(reportNeighbor);
   }
 
+  readonly inSteps: Kernel["inSteps"] = {
+    routes: (filter) => afterStep(() => this.routes(filter)),
+    neighbors: (dev) => afterStep(() => this.neighbors(dev)),
+    fdb: (dev) => afterStep(() => this.fdb(dev)),
+  };
+
   fdb(dev: string): FdbEntry[] {
     const link = this.stack.find(dev);
     return link === undefined ? [] : fdbOf(link);
@@ -393,4 +399,9 @@ function isSentTo({ protocol, destination, destinationPort }: Flow, only: FlowDe
   return (
     protocol === only.protocol && destinationPort === only.destinationPort && equalIp(destination, only.destination)
   );
+}
+
+function* afterStep<T>(read: () => T): Generator<void, T> {
+  yield;
+  return read();
 }

@@ -7,6 +7,7 @@ import { parseNodesFile } from "../../cluster/networks/nodes-file.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel, Operation } from "../../kernel/kernel.ts";
 import { contains, formatPrefix, parseIp, parsePrefix } from "../../lib/address.ts";
+import { runSteps } from "../../lib/steps.ts";
 import { OverlayReconciler } from "../../overlay/apply.ts";
 import { newOverlayMetrics, type OverlayMetrics } from "../../overlay/metric.ts";
 import { listUnreachableRoutes } from "../../overlay/observe.ts";
@@ -65,6 +66,23 @@ export function overlaySuite(open: () => { readonly kernel: Kernel; close(): voi
     host.kernel.apply([false, true].map((up) => ({ do: "link.set", dev: "vtep1024", set: { up } })));
     reconcile(cluster);
     expectInForce(host.kernel, desired);
+  });
+
+  it("applies a prepared pass, and repairs a change during the preparation in the next one", () => {
+    for (const _ of [1, 2]) reconcile(testCluster(3));
+    const cluster = testCluster(4);
+    const prepareAndReconcile = (meanwhile = () => {}) => {
+      runSteps(host.reconciler.prepare(cluster, "n1"));
+      meanwhile();
+      return reconcile(cluster);
+    };
+    const [route] = host.kernel.routes({ table: 42 });
+    const { plan } = prepareAndReconcile(() => host.kernel.apply(route ? [{ do: "route.delete", route }] : []));
+    expect(plan.peers.filter((step) => step.do === "fdb.replace")).to.have.length(1);
+    expect(prepareAndReconcile().plan.peers.map((step) => step.do)).to.deep.equal(["route.add"]);
+    const last = prepareAndReconcile();
+    expect(last.plan.peers).to.deep.equal([]);
+    expectInForce(host.kernel, last.desired);
   });
 
   it("applies the desired state in one pass and changes nothing in the next", () => {

@@ -3,8 +3,8 @@ import { readNeighborState } from "../../../kernel/link-state.ts";
 import { lookUpRoutes, type RoutedPacket } from "../../../kernel/route-lookup.ts";
 import type { Direction, Packet, SeenEvent } from "../../../kernel/trace/events.ts";
 import { TCP, UDP } from "../../../kernel/trace/headers.ts";
-import { VIP_ROUTE_PROTOCOL } from "../../../l4lb/dataplanes/vip-device.ts";
 import { formatIp, formatPrefix, parseIp } from "../../../lib/address.ts";
+import { VIP_ROUTE_PROTOCOL } from "../../../lib/dcos-names.ts";
 import { KERNEL_PROTOCOL, ROUTE_PROTOCOL } from "../../../overlay/table.ts";
 import { CLUSTER_LINK, FAULTS } from "../model.ts";
 import {
