@@ -145,8 +145,8 @@ export class OverlayReconciler {
   }
 
   /**
-   * Compares the peers in small steps, and changes nothing. If {@link reconcile} follows at once, it applies the result,
-   * and the work that remains for it does not grow with the cluster.
+   * Compares the peers in small steps, and changes nothing. If {@link reconcile} follows at once, it applies the
+   * result, and the work that remains for it does not grow with the cluster.
    */
   *prepare(cluster: Cluster, self: string): Steps<void> {
     const { kernel, clock = systemClock } = this.#options;

@@ -140,7 +140,9 @@ export function describeCachedFiltering(lab: ClusterLab): void {
       await openCachedFlow(lab, "tcp", newPath(lab, 4));
       const list = "cd /proc/sys/net/netfilter; grep . nf_conntrack_tcp_* nf_conntrack_udp_* nf_conntrack_checksum";
       const defaults = await runIn(lab.createNamespace("defaults").kernel, list);
-      for (const host of lab.kernels) expect(await runIn(host, list)).to.equal(defaults);
+      // The agent makes this change with or without the cache.
+      const expected = defaults.replace("close_wait:60", "close_wait:3600");
+      for (const host of lab.kernels) expect(await runIn(host, list)).to.equal(expected);
     });
 
     it("keeps idle connections for days, and ended ones only briefly", async () => {

@@ -1,6 +1,6 @@
 /**
- * Rules for the prerouting and output hooks before connection tracking, in a form that any `inet` table can hold. A
- * base chain slows down every packet of the host more than several rules do, so tables share these two chains.
+ * nftables rules for the prerouting and output hooks before connection tracking, in a form that any `inet` table can
+ * hold. A base chain slows down every packet more than several rules do, so tables share these two chains.
  */
 export interface RawRules {
   /** The declaration of each set, by name. */
