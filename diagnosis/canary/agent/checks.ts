@@ -191,6 +191,8 @@ export class CanaryChecks {
     const { v4 } = this.#site;
     const service = buildCanaryService(v4);
     if (vips.current()?.stateOf(service).kernel !== "ok") return "the data plane is not ready";
+    if (vips.current()?.dataplane.kind === "socket" && this.#context.config.l4lb_cgroup !== "")
+      return "virtual IPs serve only the processes in l4lb_cgroup";
     const traffic = { ip: service.ip, port: service.port, server: v4, probe: this.#prober.echo(MIN_ECHO_BYTES) };
     return [this.#check({ kind: "vip", name: "a virtual IP" }, traffic)];
   }
