@@ -83,10 +83,10 @@ export class ConnectionTracker {
     this.#last = { site, policies, bridges };
     const added = [...bridges].filter((bridge) => last?.bridges.has(bridge) !== true);
     if (areTracked || added.length === 0) return;
-    await this.#adoptOn(added);
+    await this.#adoptOn(added, site);
     // Connections can be opened between the first adoption and the start of tracking.
     this.#cancelAdoption?.();
-    this.#cancelAdoption = this.#context.clock.schedule(SECOND_ADOPTION_MS, () => void this.#adoptOn(added));
+    this.#cancelAdoption = this.#context.clock.schedule(SECOND_ADOPTION_MS, () => void this.#adoptOn(added, site));
   }
 
   async stop(): Promise<void> {
@@ -103,10 +103,13 @@ export class ConnectionTracker {
   }
 
   /** A failure must not delay enforcement. Without adoption, a connection can stall until its client sends. */
-  async #adoptOn(bridges: readonly string[]): Promise<void> {
+  async #adoptOn(bridges: readonly string[], { networks }: Site): Promise<void> {
     const { kernel, clock, log } = this.#context;
     try {
       await runSliced(adoptBridgedConnections(kernel, bridges), clock);
+      // No rule has counted the connections that conntrack picked up before the first policy.
+      const ranges = networks.flatMap((network) => network.ranges);
+      await runSliced(restoreDirections(kernel, bridges, ranges), clock);
     } catch (error) {
       log.warn("cannot track the connections that are older than the network policies", { problem: messageOf(error) });
     }
