@@ -156,8 +156,8 @@ export class ClusterLab {
   }
 
   /** Replaces one task file on a host. */
-  setTasks(node: number, framework: string, tasks: readonly object[]): void {
-    writeFileSync(this.path(node, `tasks/${framework}.json`), JSON.stringify({ framework, tasks }));
+  setTasks(node: number, framework: string, tasks: readonly object[], file = framework): void {
+    writeFileSync(this.path(node, `tasks/${file}.json`), JSON.stringify({ framework, tasks }));
   }
 
   async api<T>(node: number, path: string, body?: object): Promise<T> {

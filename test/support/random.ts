@@ -8,3 +8,9 @@ export function seededRandom(seed: number): () => number {
     return ((bits ^ (bits >>> 14)) >>> 0) / 0x1_0000_0000;
   };
 }
+
+/** Returns one of the choices, each with the same probability. */
+export function pick<T>(random: () => number, choices: readonly T[]): T {
+  if (choices.length === 0) throw new Error("there is nothing to pick from");
+  return choices[Math.floor(random() * choices.length)] as T;
+}
