@@ -1,0 +1,66 @@
+import type { ClusterLab } from "../cluster-lab.ts";
+import { until } from "../wait.ts";
+import { buildSettings, setEncryption, setIsolation, setPolicy, waitForRules } from "./cluster.ts";
+import type { Combination, Step } from "./draw.ts";
+import type { Flows } from "./flows.ts";
+import { buildFirewallScript, buildQdiscScript, buildUplinkRestartScript } from "./host-scripts.ts";
+import { isRefusedByIsolation, suspendsRules } from "./model.ts";
+import type { Places } from "./places.ts";
+import type { NodeNumber } from "./topology.ts";
+
+export interface Scene {
+  readonly lab: ClusterLab;
+  readonly combination: Combination;
+  readonly places: Places;
+  readonly flows: Flows;
+}
+
+/** Applies an event, and returns when the manual promises that it has taken effect. */
+export async function applyEvent(scene: Scene, { event, state }: Step): Promise<unknown> {
+  const { lab, combination, places, flows } = scene;
+  switch (event.type) {
+    case "encryption":
+      return setEncryption(lab, state.encryption);
+    case "policy":
+      return setPolicy(lab, state.policy);
+    case "isolation":
+      await setIsolation(lab, state.isIsolated);
+      // The command does not wait for the nodes. Each node has a flow that only its own rules can reset.
+      return flows.waitForResets((path) => isRefusedByIsolation(path, state));
+    case "replace container":
+      return places.replace(event.name);
+    case "reload firewall":
+      await lab.shell(event.node, buildFirewallScript(state.nodes[event.node].firewall));
+      return suspendsRules(event) && waitForRules(lab, event.node, state);
+    case "reload settings":
+      return lab.reload(event.node, state.nodes[event.node].switches);
+    case "switch data plane":
+      await lab.restart(event.node, buildSettings(lab, event.node, state.nodes[event.node]));
+      return lab.agree();
+    case "restart agent":
+      await lab.restart(event.node);
+      return lab.agree();
+    case "kill agent":
+      await lab.signal(event.node, "SIGKILL");
+      await checkWithoutAgent(scene, event.node);
+      await lab.start(event.node);
+      return lab.agree();
+    case "freeze agent":
+      await lab.signal(event.node, "SIGSTOP");
+      await checkWithoutAgent(scene, event.node).finally(() => lab.signal(event.node, "SIGCONT"));
+      return lab.agree();
+    case "flush conntrack":
+      return lab.onHost(event.node, "conntrack", "-F");
+    case "restart uplink":
+      return lab.shell(event.node, buildUplinkRestartScript(event.node, combination));
+    case "add qdiscs":
+      return lab.shell(event.node, buildQdiscScript(combination.uplink));
+  }
+}
+
+/** Checks the flows after the other node has reacted to the agent's absence. */
+async function checkWithoutAgent({ lab, flows }: Scene, node: NodeNumber): Promise<void> {
+  const isMissed = async () => (await lab.node(node === 1 ? 2 : 1)).cluster?.unreachable === 1;
+  await until(isMissed, `n${node} to become unreachable`);
+  await flows.check();
+}

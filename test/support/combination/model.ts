@@ -1,0 +1,76 @@
+import { hasProtectedTables } from "../kernel-release.ts";
+import type { Event, Grant, Path, State } from "./draw.ts";
+import { findNode, type Place, type Route } from "./topology.ts";
+
+// The expectations of the combination test. They come from the manual, and never from observing the product.
+
+export function isAllowed(route: Route, state: State): boolean {
+  return !isRefusedByIsolation(route, state) && !isRefusedByPolicy(route, state);
+}
+
+/** See "Allowed connections" in docs/reference/isolation.md. No route of a tenant uses a virtual IP or a host port. */
+export function isRefusedByIsolation(route: Route, { isIsolated }: State): boolean {
+  return isIsolated && isTenant(route.from) !== isTenant(route.to);
+}
+
+/** See "How policies work" in docs/guides/security/policy.md, and the documents in policies.ts. */
+function isRefusedByPolicy({ from, to, via }: Route, { policy }: State): boolean {
+  if (policy === "none") return false;
+  if (to === "web" || via === "unlisted port") return true;
+  // Rules match the real client and the backend. Behind the layer 7 load balancer, the client is a node.
+  const [client, server] = [via === "layer7" || from === "n1" ? "nodes" : from, to === "n2" ? "nodes" : to];
+  return policy.revoked.includes(`${client} to ${server}` as Grant);
+}
+
+/** See "Traffic that stays unencrypted" in docs/guides/security/encryption.md. */
+export function isEncryptable({ from, to, via }: Route): boolean {
+  return from !== "outside" && to !== "outside" && !(from === "n1" && via === "published");
+}
+
+/** Returns true if the event may end an allowed flow. A new connection must work in any case. */
+export function mayEnd(path: Path, event: Event, state: State): boolean {
+  const { from, to, via } = path;
+  switch (event.type) {
+    case "replace container":
+      return from === event.name || to === event.name;
+    case "switch data plane":
+      // Each data plane keeps its own record of a connection's backend.
+      return usesVip(path) && findNode(from) === event.node;
+    case "restart uplink":
+      // The kernel forgets the connections that it masquerades on a link when that link goes down.
+      return to === "outside" && findNode(from) === event.node;
+    case "flush conntrack":
+      return needsTracking(path, event.node, state);
+    default:
+      return false;
+  }
+}
+
+function needsTracking({ from, to, via, kind }: Path, node: number, { nodes, policy }: State): boolean {
+  const [isClientNode, isServerNode] = [findNode(from) === node, findNode(to) === node];
+  // Only the connection tracking entry holds the address translation.
+  if (to === "outside") return isClientNode;
+  // Outside the mode `required`, in which the flow need not have started, the load balancers use a task's host port.
+  const usesHostPort = via === "published" || via === "vip with host port" || via === "layer7";
+  if (usesHostPort && isServerNode) return true;
+  // See "Limitations" in the policy guide. The agent restores the direction only between two overlay addresses.
+  const isReversed = kind === "push" && (to === "n2" || usesHostPort);
+  if (isReversed && isClientNode && from === "web" && policy !== "none") return true;
+  if (usesVip({ via }) && isClientNode && nodes[1].dataPlane !== "socket") return true;
+  // The host's firewall drops a packet to a client's port unless it belongs to a known connection.
+  const isHostClient = via === "layer7" || from === "n1";
+  return isHostClient && node === 1 && nodes[1].firewall !== "none";
+}
+
+/** See "Ruleset flushes" in docs/reference/guards.md: older kernels are open until the agent restores its rules. */
+export function suspendsRules({ type }: Event): boolean {
+  return type === "reload firewall" && !hasProtectedTables();
+}
+
+function usesVip({ via }: Pick<Route, "via">): boolean {
+  return via === "vip" || via === "vip with host port";
+}
+
+function isTenant(place: Place): boolean {
+  return place === "tenant1" || place === "tenant2";
+}
