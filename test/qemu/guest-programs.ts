@@ -1,6 +1,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { basename, join } from "node:path";
+import { expect } from "chai";
 import { buildDeb } from "../hosts/deb.ts";
 import { QemuHost } from "../hosts/qemu-host.ts";
 
@@ -9,12 +10,17 @@ export const QEMU_NEEDS = {
   unavailable: process.arch === "x64" ? undefined : "the QEMU image needs an x86-64 machine",
 };
 
-/** Boots a machine that has Bun and the bundled programs in /suite. The paths are relative to this directory. */
+/**
+ * Boots a machine that has Bun and the programs in /suite. TypeScript programs are bundled. The paths are relative to
+ * this directory.
+ */
 export async function bootWithPrograms(programs: readonly string[]): Promise<QemuHost> {
   const files: Record<string, Blob> = { "/suite/bun": Bun.file(process.execPath) };
   for (const program of programs) {
-    const { outputs } = await Bun.build({ entrypoints: [join(import.meta.dir, program)], target: "bun" });
-    files[`/suite/${basename(program)}`] = new Blob(outputs);
+    const path = join(import.meta.dir, program);
+    files[`/suite/${basename(program)}`] = program.endsWith(".ts")
+      ? new Blob((await Bun.build({ entrypoints: [path], target: "bun" })).outputs)
+      : Bun.file(path);
   }
   const directory = mkdtempSync(join(tmpdir(), "deb-"));
   try {
@@ -22,4 +28,23 @@ export async function bootWithPrograms(programs: readonly string[]): Promise<Qem
   } finally {
     rmSync(directory, { recursive: true });
   }
+}
+
+/** Runs a program of {@link bootWithPrograms} that calls `runGuestSuites`, prints its output, and expects it to pass. */
+export async function expectGuestSuites(vm: QemuHost, program: string, setup: string): Promise<void> {
+  // The suites take longer than one script may, so they run in the background.
+  await vm.must(`
+    ${setup}
+    chmod 755 /suite/bun; uname -r >/run/suite.log
+    export DCOS_NET_EXECUTABLE=$(command -v dcos-net)
+    (set +e; /suite/bun /suite/${program}; echo $? >/run/suite.status) >>/run/suite.log 2>&1 &`);
+  let [output, status] = ["", ""];
+  while (status === "") {
+    status = await vm.must("sleep 20; cat /run/suite.status 2>/dev/null || true");
+    const log = await vm.must("cat /run/suite.log");
+    process.stdout.write(log.slice(output.length));
+    output = log;
+  }
+  expect(status, output).to.equal("0");
+  expect(output).to.match(/ [1-9]\d* passing/);
 }
