@@ -70,7 +70,7 @@ describeLab("a cluster without isolation, encryption or policy", function () {
 
   it("restores the VXLAN filter", async () => {
     const expected = await readFilter();
-    for (const damage of ["flush ruleset", "flush chain inet dcos_tunnel input"]) {
+    for (const damage of ["flush ruleset", "flush chain inet dcos_tunnel prerouting"]) {
       await shell(`nft ${damage}`);
       await retry(async () => expect(await readFilter()).to.equal(expected));
     }

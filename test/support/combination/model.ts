@@ -29,7 +29,7 @@ export function isEncryptable({ from, to, via }: Route): boolean {
 
 /** Returns true if the event may end an allowed flow. A new connection must work in any case. */
 export function mayEnd(path: Path, event: Event, state: State): boolean {
-  const { from, to, via } = path;
+  const { from, to } = path;
   switch (event.type) {
     case "replace container":
       return from === event.name || to === event.name;
@@ -46,17 +46,17 @@ export function mayEnd(path: Path, event: Event, state: State): boolean {
   }
 }
 
-function needsTracking({ from, to, via, kind }: Path, node: number, { nodes, policy }: State): boolean {
+function needsTracking(path: Path, node: number, { nodes, policy }: State): boolean {
+  const { from, to, via, kind } = path;
   const [isClientNode, isServerNode] = [findNode(from) === node, findNode(to) === node];
   // Only the connection tracking entry holds the address translation.
   if (to === "outside") return isClientNode;
-  // Outside the mode `required`, in which the flow need not have started, the load balancers use a task's host port.
-  const usesHostPort = via === "published" || via === "vip with host port" || via === "layer7";
+  const usesHostPort = via === "published";
   if (usesHostPort && isServerNode) return true;
   // See "Limitations" in the policy guide. The agent restores the direction only between two overlay addresses.
   const isReversed = kind === "push" && (to === "n2" || usesHostPort);
   if (isReversed && isClientNode && from === "web" && policy !== "none") return true;
-  if (usesVip({ via }) && isClientNode && nodes[1].dataPlane !== "socket") return true;
+  if (usesVip(path) && isClientNode && nodes[1].dataPlane !== "socket") return true;
   // The host's firewall drops a packet to a client's port unless it belongs to a known connection.
   const isHostClient = via === "layer7" || from === "n1";
   return isHostClient && node === 1 && nodes[1].firewall !== "none";
