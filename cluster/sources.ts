@@ -43,7 +43,10 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
 export function createTaskSources(
   options: Omit<SourceOptions, "hasMasterStream"> & Omit<TaskSourcesOptions, "sources">,
 ): TaskSources {
-  if (options.config.task_reach === "declared") options.member.view.assumeRouted();
+  const assumesRouted = options.config.task_reach === "declared";
+  // In the DC/OS mode, the backends must be those of the hosts that still run the DC/OS daemon.
+  const prefersOverlays = !assumesRouted && options.config.migration_mode !== "dcos";
+  options.member.view.setReach({ assumesRouted, prefersOverlays });
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
   return new TaskSources({
     ...options,

@@ -41,7 +41,7 @@ export function selectReach(task: Task, port: TaskPort | undefined, route: Route
 }
 
 /**
- * Follows dcos_l4lb_mesos_poller:backends/3, except for encryption and marathon-lb's rule. Unlike DC/OS, a mapped port
+ * Follows dcos_l4lb_mesos_poller:backends/3, except for overlays and marathon-lb's rule. Unlike DC/OS, a mapped port
  * also uses IPv6 if both the node and the container have an IPv6 address.
  */
 function selectBackend(
@@ -62,7 +62,7 @@ function selectBackend(
 
 function skipsHostPort({ mode, runtime }: Task, { path }: TaskAddress, balancer: Balancer): boolean {
   // Traffic between the hosts' own addresses does not enter the encrypted tunnel.
-  if (path === "encrypted") return true;
+  if (path === "preferred" || path === "encrypted") return true;
   // DNAT applies only once. Docker's proxy serves the host port anyway, and lets a container reach itself.
   if (balancer.isOwn && (runtime !== "docker" || balancer.bypassesDocker)) return true;
   // A container network need not have a port mapper. A host port in a task file is the operator's choice.
@@ -75,7 +75,8 @@ function listContainerAddresses(task: Task, port: TaskPort | undefined): readonl
   if (task.addresses.length < 2) return task.addresses;
   const networks = port === undefined ? [] : listPortNetworks(task, port);
   const served = prefer(task.addresses, ({ network }) => network !== undefined && networks.includes(network));
-  const isOverlay = ({ path }: TaskAddress): boolean => path === "overlay" || path === "encrypted";
+  const isOverlay = ({ path }: TaskAddress): boolean =>
+    path === "overlay" || path === "preferred" || path === "encrypted";
   // Another routed network can still supply an address family that the overlays lack.
   const isBest = (entry: TaskAddress): boolean =>
     isOverlay(entry) ||

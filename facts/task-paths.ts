@@ -4,26 +4,32 @@ import type { AssignmentBody } from "./kinds/assignment.ts";
 import type { NodeBody } from "./kinds/node.ts";
 import type { AddressPath, Task, TaskAddress } from "./task.ts";
 
+/** A node's settings for reaching tasks. */
+export interface ReachSettings {
+  /** True if the operator's networks may span hosts that share a gateway address. */
+  readonly assumesRouted: boolean;
+  /** True if the load balancers use an overlay address even if the task has a host port. */
+  readonly prefersOverlays: boolean;
+}
+
 /** The properties of a node that decide how it reaches the addresses of other nodes' tasks. */
-export interface Viewpoint {
+export interface Viewpoint extends ReachSettings {
   readonly addresses: readonly string[];
   /** The addresses of its interfaces outside the overlays, with prefix lengths. */
   readonly interfaces: readonly string[];
   readonly overlays: readonly Prefix[];
   readonly requiresEncryption: boolean;
-  /** True if the operator's networks may span hosts that share a gateway address. */
-  readonly assumesRouted: boolean;
 }
 
 export function buildViewpoint(
   node: NodeBody,
   assignment: AssignmentBody | undefined,
-  assumesRouted: boolean,
+  settings: ReachSettings,
 ): Viewpoint {
   const overlays = assignment === undefined ? [] : listOverlayRanges(assignment);
   const { addresses, reserved, encryption } = node;
   const requiresEncryption = encryption?.mode === "required";
-  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption, assumesRouted };
+  return { addresses, interfaces: reserved?.interfaces ?? [], overlays, requiresEncryption, ...settings };
 }
 
 const listOverlayRanges = memoLast(({ overlays, closed }: AssignmentBody): Prefix[] =>
@@ -41,14 +47,19 @@ export function addPaths(task: Task, from: Viewpoint, findHost: (task: Task) => 
   if (task.mode === "host" || task.agent.addresses.some((address) => from.addresses.includes(address))) return task;
   const onOverlay = task.addresses.filter((entry) => isOnOverlay(entry, from));
   const mapped = task.ports.filter(({ host }) => host !== undefined).length;
-  if (onOverlay.length === task.addresses.length && !(from.requiresEncryption && mapped > 0)) return task;
+  const overlayPath = chooseOverlayPath(from);
+  if (onOverlay.length === task.addresses.length && (overlayPath === "overlay" || mapped === 0)) return task;
   if (onOverlay.length === 0 && task.mode === "bridge" && mapped === task.ports.length) return task;
-  const overlayPath: AddressPath = from.requiresEncryption ? "encrypted" : "overlay";
   const addresses = task.addresses.map((entry): TaskAddress => {
     const path = onOverlay.includes(entry) ? overlayPath : findLocalPath(entry.address, from, findHost(task));
     return path === undefined ? entry : { ...entry, path };
   });
   return addresses.some(({ path }) => path !== undefined) ? { ...task, addresses } : task;
+}
+
+function chooseOverlayPath({ prefersOverlays, requiresEncryption }: Viewpoint): AddressPath {
+  if (prefersOverlays) return "preferred";
+  return requiresEncryption ? "encrypted" : "overlay";
 }
 
 /** If encryption is required, containers also reach the addresses of other hosts through the tunnel. */

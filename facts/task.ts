@@ -41,12 +41,13 @@ export interface TaskAddress {
 
 /**
  * How a node reaches an address of another node's task:
- * - `overlay`: through the overlay. The path is `encrypted` if that node requires encryption.
+ * - `overlay`: through the overlay. The path is `preferred` if the node avoids host ports, and `encrypted` if it does
+ *   so only while it requires encryption.
  * - `bridge`: only if the operator has added routes, because the subnet belongs to a host's own interface.
  * - `doubtful`: like `conflict` by all signs, but `task_reach` declares the network as routed.
  * - `conflict`: not at all, because the address would lead to a local container.
  */
-export type AddressPath = "overlay" | "encrypted" | "bridge" | "doubtful" | "conflict";
+export type AddressPath = "overlay" | "preferred" | "encrypted" | "bridge" | "doubtful" | "conflict";
 
 /** A port's load balancing labels. Values stay unparsed so that the load balancer can report errors. */
 export interface PortBalance {

@@ -19,7 +19,7 @@ import type { NodeBody } from "./kinds/node.ts";
 import type { HostState } from "./reachable.ts";
 import { Table } from "./table.ts";
 import type { Task, TaskAgent } from "./task.ts";
-import { addPaths, buildViewpoint, needsTunnel, type Viewpoint } from "./task-paths.ts";
+import { addPaths, buildViewpoint, needsTunnel, type ReachSettings, type Viewpoint } from "./task-paths.ts";
 import type { TrieMap } from "./trie.ts";
 
 /** A node and its liveness. An unreachable node and its assignment remain until the node is forgotten. */
@@ -109,7 +109,7 @@ export class FactView {
   #viewpoint: Viewpoint | undefined;
   /** True if an input of `#viewpoint` may have changed. */
   #hasMoved = false;
-  #assumesRouted = false;
+  #reach: ReachSettings = { assumesRouted: false, prefersOverlays: false };
 
   /** With the ID of the view's own node, the addresses of tasks have their paths from that node. */
   constructor(self?: string) {
@@ -218,9 +218,8 @@ export class FactView {
     this.apply([]);
   }
 
-  /** Stops taking a shared gateway address as a sign that each host has its own copy of a network. */
-  assumeRouted(): void {
-    this.#assumesRouted = true;
+  setReach(settings: ReachSettings): void {
+    this.#reach = settings;
     this.#hasMoved = true;
     this.apply([]);
   }
@@ -257,7 +256,7 @@ export class FactView {
     if (this.#self === undefined) return;
     const node = this.#nodes.shown.get(this.#self)?.fact.body;
     const assignment = this.#byKind.get("assignment")?.shown.get(this.#self) as FactOf<"assignment"> | undefined;
-    const viewpoint = node && buildViewpoint(node, assignment?.body, this.#assumesRouted);
+    const viewpoint = node && buildViewpoint(node, assignment?.body, this.#reach);
     if (Bun.deepEquals(viewpoint, this.#viewpoint)) return;
     this.#viewpoint = viewpoint;
     this.#tasks.touchAll();

@@ -72,15 +72,29 @@ describe("the addresses of a port on another node", () => {
       [[BRIDGE, OVERLAY], "9.0.1.6:80"],
     ] as const) {
       const { view, reach } = setUp({ addresses });
-      view.assumeRouted();
+      view.setReach({ assumesRouted: true, prefersOverlays: false });
       expect([reach(REMOTE), reach("task")]).to.deep.equal([expected, expected]);
+    }
+  });
+
+  it("skip the host port of a task on an overlay in every encryption mode, if overlays are preferred", () => {
+    for (const [addresses, expected] of [
+      [[OVERLAY], "9.0.1.6:80"],
+      [[BRIDGE], "10.0.0.1:31000"],
+    ] as const) {
+      const { view, reach } = setUp({ addresses, ports });
+      view.setReach({ assumesRouted: false, prefersOverlays: true });
+      for (const mode of ["off", "required"]) {
+        putNode(view, 2, { mode });
+        expect([reach(REMOTE), reach("task")]).to.deep.equal([expected, "10.0.0.1:31000"]);
+      }
     }
   });
 
   it("cause a warning if a virtual IP relies on that declaration", () => {
     const listProblems = (overrides: Partial<Task>) => {
       const { view, task } = setUp({ ports: [{ protocol: "tcp", container: 80, vips: ["/app:80"] }], ...overrides });
-      view.assumeRouted();
+      view.setReach({ assumesRouted: true, prefersOverlays: false });
       return parseTaskVips(task(), false, new Set([4])).problems.join();
     };
     expect(listProblems({ addresses: [BRIDGE] })).to.include("may lead to a local container");
