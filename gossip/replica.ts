@@ -9,6 +9,8 @@ import { type GossipSettings, WIRE } from "./settings.ts";
 import type { Summary } from "./summary.ts";
 import { utf8Length } from "./wire.ts";
 
+const MIN_KEPT_REMOVALS = 10_000;
+
 /** An added or updated fact, or a deletion if `value` is undefined. */
 export interface ValueChange {
   readonly key: string;
@@ -195,7 +197,11 @@ export class Replica {
   housekeeping(): void {
     const { tombstoneLifetimeMs, maxRemovalsPerOwner } = this.#options.settings;
     const cutoff = this.#options.now() - tombstoneLifetimeMs;
-    for (const log of this.#logs.values()) log.dropRemovals(cutoff, maxRemovalsPerOwner);
+    for (const log of this.#logs.values()) {
+      // Beyond this number, the whole log is a shorter way to update a peer than the tombstones.
+      const useful = Math.max(MIN_KEPT_REMOVALS, log.sizeWith([]).count);
+      log.dropRemovals(cutoff, Math.min(maxRemovalsPerOwner, useful));
+    }
   }
 
   #localLog(): OwnerLog {

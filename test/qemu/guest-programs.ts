@@ -30,7 +30,7 @@ export async function bootWithPrograms(programs: readonly string[]): Promise<Qem
   }
 }
 
-/** Runs a program of {@link bootWithPrograms} that calls `runGuestSuites`, prints its output, and expects it to pass. */
+/** Runs a bundled program that calls `runGuestSuites`, prints its output, and expects it to pass. */
 export async function expectGuestSuites(vm: QemuHost, program: string, setup: string): Promise<void> {
   // The suites take longer than one script may, so they run in the background.
   await vm.must(`

@@ -16,7 +16,7 @@ import { Places } from "./places.ts";
 
 /**
  * The pauses between two messages of a flow, in seconds. The flow cache takes only flows with 8 packets per second. At
- * that rate, WireGuard can starve the agents on a busy machine, so the flows slow down whenever the cache does not matter.
+ * that rate, WireGuard can starve the agents on a busy machine, so the flows slow down if the cache does not matter.
  */
 const GAPS = { plaintext: 0.06, encrypted: 0.2, duringEvents: 0.5 };
 

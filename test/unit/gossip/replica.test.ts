@@ -125,6 +125,21 @@ describe("a replica", () => {
     expect(reader.replica.apply({ ...first, generation: 0 })).to.equal("old");
   });
 
+  it("keeps 10,000 tombstones of a small log, and sends that log to a peer that has missed others", () => {
+    const [owner, reader] = [peer("owner"), peer("reader")];
+    const readDelta = () => owner.replica.delta(reader.replica.position("owner"), 1 << 24);
+    const keys = Array.from({ length: 10_002 }, (_, index) => `key${index}`);
+    owner.replica.begin(1);
+    owner.replica.write(keys.map((key) => ({ key, value: Uint8Array.of(1) })));
+    fetchAll(owner, reader, "owner", 1 << 24);
+    owner.replica.write(keys.slice(1).map((key) => ({ key, value: undefined })));
+    expect(readDelta()?.entries).to.have.length(10_001);
+    owner.replica.housekeeping();
+    expect(readDelta()?.entries[0]?.key).to.equal("key0");
+    fetchAll(owner, reader, "owner", 1 << 24);
+    expect([...reader.followed.keys()]).to.deep.equal(["owner/key0"]);
+  });
+
   it("writes nothing when a value is unchanged", () => {
     const owner = peer("owner");
     owner.replica.begin(1);
