@@ -60,30 +60,28 @@ export const AGENT: Benchmark = {
   },
 };
 
-/** Measures a real agent in a cluster of 10,000 nodes, 100,000 tasks and 10,000 virtual IPs, and the latest release. */
+/** Measures a real agent in a cluster of 10,000 nodes, 100,000 tasks and 10,000 virtual IPs. */
 export const SCALE: Benchmark = {
   name: "scale",
   runs: 100,
   whyNot,
   async run(changes) {
-    const sides: Side[] = [{ runs: "vips" }, { runs: "vips", executable: await releasedExecutable(SECOND_RELEASE) }];
-    const [replies = [], released = []] = await measure(10_000, sides, [{ ...RUN, changes }]);
-    const compare = comparing("", replies, RELEASE, released);
-    const compareDelays = (name: string, select: (delays: number[]) => number[]): Measurement => ({
+    const [replies = []] = await measure(10_000, [{ runs: "vips" }], [{ ...RUN, changes }]);
+    const row = (name: string, unit: string, figure: Figure) => ({
       name,
-      reference: RELEASE,
-      dcosNet: summarize(select(replies.flatMap(({ delays }) => delays))),
-      baseline: summarize(select(released.flatMap(({ delays }) => delays))),
+      unit,
+      dcosNet: summarize(replies.map((reply) => reply[figure])),
     });
+    const delays = replies.flatMap((reply) => reply.delays);
     return [
-      compare("Initial sync", "s", "joinSeconds"),
-      compareDelays("Task update to kernel, median", (delays) => delays),
-      compareDelays(`Task update to kernel, worst of ${changes}`, (delays) => [Math.max(...delays)]),
-      { ...compare("Longest stall", "ms", "stall"), budget: { max: 100 } },
-      compare("RSS", "MB", "resident"),
-      compare("Peak RSS", "MB", "peak"),
-      compare("Idle CPU", "%", "processor"),
-      compare("Idle gossip traffic sent", "B/s", "sent"),
+      row("Initial sync", "s", "joinSeconds"),
+      { name: "Task update to kernel, median", dcosNet: summarize(delays) },
+      { name: `Task update to kernel, worst of ${changes}`, dcosNet: summarize([Math.max(...delays)]) },
+      { ...row("Longest stall", "ms", "stall"), budget: { max: 100 } },
+      row("RSS", "MB", "resident"),
+      row("Peak RSS", "MB", "peak"),
+      row("Idle CPU", "%", "processor"),
+      row("Idle gossip traffic sent", "B/s", "sent"),
     ];
   },
 };

@@ -3,6 +3,7 @@ import { readStatus } from "../../agent/status/status-file.ts";
 import { findDnsProcess } from "../../dns/agent/process/registration.ts";
 import { linuxFiles } from "../../kernel/file.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { tryOr } from "../../lib/error.ts";
 import { runTool } from "./host.ts";
 
 // Helpers for running a single real agent inside a benchmark host.
@@ -42,7 +43,13 @@ export function startAgent(command: readonly string[], settings: object, directo
     env: { PATH: process.env["PATH"] ?? "" },
     stdio: ["ignore", 2, 2],
   });
-  process.on("exit", () => agent.kill("SIGKILL"));
+  process.on("exit", () => {
+    agent.kill("SIGKILL");
+    // The DNS process outlives its agent.
+    const dns = findDnsProcess(linuxFiles, "/run/dcos-net");
+    for (const each of [dns?.supervised?.supervisor, dns])
+      if (each) tryOr(() => process.kill(each.pid, "SIGKILL"), false);
+  });
   return agent;
 }
 
