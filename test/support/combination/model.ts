@@ -38,12 +38,17 @@ export function mayEnd(path: Path, event: Event, state: State): boolean {
       return usesVip(path) && findNode(from) === event.node;
     case "restart uplink":
       // The kernel forgets the connections that it masquerades on a link when that link goes down.
-      return to === "outside" && findNode(from) === event.node;
+      return isMasqueraded(path, state) && findNode(from) === event.node;
     case "flush conntrack":
       return needsTracking(path, event.node, state);
     default:
       return false;
   }
+}
+
+/** See "Limits" in the encryption guide: only the encrypted tunnel leads to a node's second address. */
+function isMasqueraded({ from, to, isSecondAddress }: Path, { encryption }: State): boolean {
+  return to === "outside" || (isSecondAddress === true && from !== "n1" && encryption === "off");
 }
 
 function needsTracking(path: Path, node: number, { nodes, policy }: State): boolean {
