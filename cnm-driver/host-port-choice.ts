@@ -1,14 +1,12 @@
 import { HOST_PORTS } from "../firewall/portmap-rules.ts";
 import type { Kernel } from "../kernel/kernel.ts";
+import { DEFAULT_PORT_RANGE, readPortRange } from "../kernel/port-range.ts";
 import type { ListeningSocket } from "../kernel/socket-diag.ts";
 import { equalIp, formatIp, type Ip, parseIp } from "../lib/address.ts";
 import { NetError } from "../lib/error.ts";
 import type { GatewayRecord, RecordedPort } from "./record.ts";
 import type { PortRequest } from "./request.ts";
 
-/** The kernel's default ephemeral port range. */
-const DEFAULT_RANGE = [32768, 60999] as const;
-const RANGE_SYSCTL = "net/ipv4/ip_local_port_range";
 /** These programs may already hold a port for the same container. */
 const DOCKER_PROGRAM = /^(docker-proxy|dockerd) /;
 
@@ -105,7 +103,8 @@ function toRecordedPort({ protocol, containerPort, hostIp }: PortRequest, hostPo
 function findFreePort(kernel: Kernel, request: PortRequest, used: ReadonlySet<string>): number {
   const { protocol, hostPort, hostPortEnd } = request;
   if (isFixed(request)) return hostPort;
-  const [from, to] = hostPort === 0 ? readEphemeralRange(kernel) : [hostPort, hostPortEnd];
+  const { low: from, high: to } =
+    hostPort === 0 ? (readPortRange(kernel) ?? DEFAULT_PORT_RANGE) : { low: hostPort, high: hostPortEnd };
   for (let offset = 0; offset <= to - from; offset++) {
     // Docker takes ephemeral ports from the bottom, and does not know those of this driver.
     const port = hostPort === 0 ? to - offset : from + offset;
@@ -116,11 +115,6 @@ function findFreePort(kernel: Kernel, request: PortRequest, used: ReadonlySet<st
     said: "all ports in the range are in use",
     remedy: "stop a container that uses one of the ports, or specify a wider range",
   });
-}
-
-function readEphemeralRange(kernel: Kernel): readonly [number, number] {
-  const [from, to] = (kernel.sysctl(RANGE_SYSCTL) ?? "").split(/\s+/).map(Number);
-  return from === undefined || to === undefined || !(from > 0 && to >= from) ? DEFAULT_RANGE : [from, to];
 }
 
 /** Returns all published and listening ports in the form `tcp 8080`. */

@@ -2,6 +2,7 @@ import { MAX_SERVERS, parseResolvConf, RESOLVER_PORT } from "../../dns/resolv-co
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import { inNamespace } from "../../kernel/in-namespace.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { readPortRange } from "../../kernel/port-range.ts";
 import { formatIp, type Ip, isLoopback, tryParseIp } from "../../lib/address.ts";
 import { NetError } from "../../lib/error.ts";
 import { readText } from "../../lib/text-file.ts";
@@ -10,7 +11,7 @@ import type { ContainerFault } from "../observations.ts";
 import type { PortExhaustion } from "../source-ports.ts";
 import type { ContainerInspection } from "./containers.ts";
 import { ResolvConfReader } from "./resolv-conf-reader.ts";
-import { EXHAUSTED_FRACTION, findPortExhaustion, hasUnusedPort, readPortRange } from "./source-ports.ts";
+import { EXHAUSTED_FRACTION, findPortExhaustion, hasUnusedPort } from "./source-ports.ts";
 
 /** A finding ends after this many inspections without a new failure, even if its cause remains. */
 const MAX_QUIET_SAMPLES = 10;

@@ -1,18 +1,14 @@
 import { ClientSocket } from "../../kernel/client-socket.ts";
 import type { Kernel } from "../../kernel/kernel.ts";
+import { readPortRange } from "../../kernel/port-range.ts";
 import { SocketDiag } from "../../kernel/socket-diag.ts";
 import { isLoopback } from "../../lib/address.ts";
 import { formatEndpoint } from "../../lib/endpoint.ts";
 import { hasErrno } from "../../lib/error.ts";
-import type { PortExhaustion, PortRange } from "../source-ports.ts";
+import type { PortExhaustion } from "../source-ports.ts";
 
 /** Listeners and reserved ports can occupy the rest of the range. */
 export const EXHAUSTED_FRACTION = 0.95;
-
-export function readPortRange(kernel: Kernel): PortRange | undefined {
-  const [low, high] = (kernel.sysctl("net/ipv4/ip_local_port_range") ?? "").trim().split(/\s+/).map(Number);
-  return low && high ? { low, high } : undefined;
-}
 
 /** Returns true if some TCP source port is unused. Connections to different destinations can share a used one. */
 export function hasUnusedPort(kernel: Kernel): boolean {

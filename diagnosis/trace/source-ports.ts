@@ -1,9 +1,10 @@
 import { randomInt } from "node:crypto";
 import { ClientSocket } from "../../kernel/client-socket.ts";
+import { type PortRange, readPortRange } from "../../kernel/port-range.ts";
 import { hasErrno } from "../../lib/error.ts";
 import { quoteWord } from "../../lib/shell.ts";
-import { findPortExhaustion, readPortRange } from "../agent/source-ports.ts";
-import { buildRangeCommand, explainExhaustion, type PortRange } from "../source-ports.ts";
+import { findPortExhaustion } from "../agent/source-ports.ts";
+import { buildRangeCommand, explainExhaustion } from "../source-ports.ts";
 import type { TraceContext } from "./context.ts";
 import type { Hop } from "./hop.ts";
 import type { TraceOrigin } from "./origin.ts";

@@ -39,6 +39,7 @@ const HELPER = {
   get_prandom_u32: 7,
   l4_csum_replace: 11,
   redirect: 23,
+  get_hash_recalc: 34,
   skb_pull_data: 39,
   csum_update: 40,
   get_socket_cookie: 46,

@@ -1,4 +1,6 @@
+import type { Cancel } from "../../lib/clock.ts";
 import { hasErrno, ignoreErrno } from "../../lib/error.ts";
+import { announceTrace } from "../changes.ts";
 import { linuxFiles } from "../file.ts";
 import type { Kernel } from "../kernel.ts";
 import { NETLINK_NETFILTER, Netlink } from "../netlink.ts";
@@ -55,6 +57,7 @@ export class RuleTrace {
   readonly #decoder: TraceDecoder;
   readonly #neighbors: NeighborDecoder;
   readonly #tables: TraceTable[] = [];
+  readonly #end: Cancel;
   #isClosed = false;
   #isComplete = true;
 
@@ -81,6 +84,7 @@ export class RuleTrace {
       this.#listener.close();
       throw error;
     }
+    this.#end = announceTrace();
     try {
       // Neighbor discovery is traced only where another program can filter it.
       const ndp = filter.family === 6 ? (["ndp"] as const) : [];
@@ -140,6 +144,7 @@ export class RuleTrace {
   close(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
+    this.#end();
     try {
       for (const { family, name } of this.#tables) this.#remove(family, name);
     } finally {

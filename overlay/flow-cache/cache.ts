@@ -6,6 +6,7 @@ import type { ConnectionsOptions } from "./connections.ts";
 import { Controller } from "./controller.ts";
 import type { Datapath, FlowKernel } from "./kernel/datapath.ts";
 import { detachAll, releaseLeftovers } from "./leftovers.ts";
+import type { PeersOptions } from "./peers.ts";
 import type { FlowCacheReport } from "./report.ts";
 
 /** The delay after an error, and between checks for an obstacle whose removal causes no notification. */
@@ -20,7 +21,7 @@ const FOREIGN_TC = "another program has added a qdisc or a filter to the VXLAN l
  */
 export type Target = { readonly tunnel: number } | { readonly suspended: string } | "off" | "waiting";
 
-export interface FlowCacheOptions extends ConnectionsOptions {
+export interface FlowCacheOptions extends ConnectionsOptions, PeersOptions {
   readonly kernel: FlowKernel;
   readonly log: Log;
   readonly findTarget: () => Target;
@@ -59,9 +60,9 @@ export class FlowCache {
   }
 
   report(): FlowCacheReport {
-    const connections = this.#running?.controller.connections;
-    if (connections === undefined) return { ...this.#inactive, connections: 0 };
-    return { state: connections > 0 ? "active" : "idle", connections };
+    if (this.#running === undefined) return { ...this.#inactive, connections: 0 };
+    const { isActive, connections, peers } = this.#running.controller;
+    return { state: isActive ? "active" : "idle", connections, ...(peers > 0 && { peers }) };
   }
 
   revoke(): void {

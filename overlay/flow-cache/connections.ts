@@ -11,7 +11,7 @@ import {
   type FlowEvent,
   MAX_CONNECTIONS,
 } from "./kernel/datapath.ts";
-import { Links } from "./links.ts";
+import type { Links } from "./links.ts";
 import type { Paths } from "./paths.ts";
 import type { FlowCacheTotals, RejectionReason, ReleaseReason } from "./report.ts";
 import { findObstacle, type Tracked, type Tracking, tupleKey } from "./tracking.ts";
@@ -62,10 +62,10 @@ export class Connections {
   readonly #byTuple = new Map<string, Cached>();
   #lastId = 0;
 
-  constructor(datapath: Datapath, options: ConnectionsOptions) {
+  constructor(datapath: Datapath, links: Links, options: ConnectionsOptions) {
     this.#datapath = datapath;
     this.#options = options;
-    this.#links = new Links(datapath, options.clock);
+    this.#links = links;
   }
 
   get size(): number {
@@ -88,28 +88,20 @@ export class Connections {
     if (cached !== undefined) this.#release(cached, RELEASE_REASON[reason]);
   }
 
-  /** Counts the traffic, and releases the connections that have ended, are idle or have lost a link. */
-  *sweep(): Generator<void> {
-    this.#datapath.renew(DEADLINE_MS);
+  /** Counts the traffic, and releases the connections that have ended, are idle or use a `broken` link. */
+  *sweep(broken: ReadonlySet<number>): Generator<void> {
     for (const entry of this.#datapath.entries()) {
       const cached = this.#byId.get(entry.id);
       if (cached !== undefined) this.#count(cached, entry);
       if (entry.ended !== undefined) this.end(entry.id, entry.ended);
       yield;
     }
-    const broken = this.#links.findBroken();
     const now = this.#options.clock.monotonic();
     for (const cached of this.#byId.values()) {
       const reason = broken.has(cached.container) || broken.has(cached.uplink) ? "link" : this.#check(cached, now);
       if (reason !== undefined) this.#release(cached, reason);
       yield;
     }
-    for (const link of broken) this.#links.detach(link);
-    this.#links.detachIdle();
-  }
-
-  get needsSweeps(): boolean {
-    return this.size > 0 || this.#links.hasIdle;
   }
 
   *releaseAll(): Generator<void> {

@@ -1,8 +1,10 @@
 import type { Cancel } from "../../lib/clock.ts";
 import { every } from "../../lib/every.ts";
 import { runSliced } from "../../lib/time-slice.ts";
-import { Connections, type ConnectionsOptions } from "./connections.ts";
+import { Connections, type ConnectionsOptions, DEADLINE_MS } from "./connections.ts";
 import type { Datapath, FlowEvent } from "./kernel/datapath.ts";
+import { Links } from "./links.ts";
+import { Peers, type PeersOptions } from "./peers.ts";
 
 export const SWEEP_INTERVAL_MS = 2000;
 const MAX_BATCH = 512;
@@ -12,12 +14,12 @@ const MAX_BATCH = 512;
  */
 const PAUSE_MS = { batch: 20, useful: 0.25, useless: 2 } as const;
 
-export interface ControllerOptions extends ConnectionsOptions {
+export interface ControllerOptions extends ConnectionsOptions, PeersOptions {
   /** Called before each batch of candidates. If it resolves to false, they are dropped. */
   readonly mayAdmit: () => Promise<boolean>;
   /** Called before each sweep. */
   readonly onSweep: () => void;
-  /** Called when the first connection is added or the last one is released. */
+  /** Called when the first connection or peer is added, or the last one is released. */
   readonly onActivityChange: () => void;
   /** The controller must be closed after this call. */
   readonly onError: (error: unknown) => void;
@@ -27,7 +29,9 @@ export interface ControllerOptions extends ConnectionsOptions {
 export class Controller {
   readonly #datapath: Datapath;
   readonly #options: ControllerOptions;
+  readonly #links: Links;
   readonly #connections: Connections;
+  readonly #peers: Peers;
   #cancelSweeps: Cancel | undefined;
   #cancelPause: Cancel | undefined;
   #isSweeping = false;
@@ -37,7 +41,9 @@ export class Controller {
   constructor(datapath: Datapath, options: ControllerOptions) {
     this.#datapath = datapath;
     this.#options = options;
-    this.#connections = new Connections(datapath, options);
+    this.#links = new Links(datapath, options.clock);
+    this.#connections = new Connections(datapath, this.#links, options);
+    this.#peers = new Peers(datapath, this.#links, options);
     void this.#handleBatch();
   }
 
@@ -45,12 +51,21 @@ export class Controller {
     return this.#connections.size;
   }
 
-  /** Makes the next packet of every cached connection pass through the kernel. Never throws. */
+  get peers(): number {
+    return this.#peers.size;
+  }
+
+  get isActive(): boolean {
+    return this.#connections.size + this.#peers.size > 0;
+  }
+
+  /** Makes the next packet of every cached connection and peer pass through the kernel. Never throws. */
   revoke(): void {
-    if (this.#connections.size === 0 || this.#isClosed) return;
+    if (!this.isActive || this.#isClosed) return;
     try {
       this.#datapath.revoke();
       this.#options.totals.revocations++;
+      if (this.#options.isTracing()) this.#peers.releaseAll();
     } catch (error) {
       this.#options.onError(error);
     }
@@ -61,10 +76,11 @@ export class Controller {
     this.#isClosed = true;
     this.#cancelSweeps?.();
     this.#cancelPause?.();
-    if (this.#connections.size > 0) {
+    if (this.isActive) {
       this.#datapath.renew(0);
       this.#datapath.revoke();
     }
+    this.#peers.releaseAll();
     await runSliced(this.#connections.releaseAll(), this.#options.clock);
   }
 
@@ -74,7 +90,7 @@ export class Controller {
       await this.#datapath.waitForEvents();
       if (this.#isClosed) return;
       const events = this.#datapath.takeEvents(MAX_BATCH);
-      const admits = events.some(({ kind }) => kind === "candidate") && (await mayAdmit());
+      const admits = events.some(({ kind }) => kind !== "ended") && (await mayAdmit());
       const pauseMs = await this.#run(this.#handleEvents(events, admits));
       if (pauseMs !== undefined) this.#cancelPause = clock.schedule(pauseMs, () => void this.#handleBatch());
     } catch (error) {
@@ -87,7 +103,9 @@ export class Controller {
     let pauseMs: number = PAUSE_MS.batch;
     for (const event of events) {
       if (event.kind === "ended") this.#connections.end(event.id, event.reason);
-      const isUseful = event.kind === "ended" || (admits && this.#connections.admit(event));
+      const isUseful =
+        event.kind === "ended" ||
+        (admits && (event.kind === "peer" ? this.#peers.admit(event) : this.#connections.admit(event)));
       pauseMs += isUseful ? PAUSE_MS.useful : PAUSE_MS.useless;
       yield;
     }
@@ -99,7 +117,7 @@ export class Controller {
     this.#isSweeping = true;
     try {
       this.#options.onSweep();
-      await this.#run(this.#connections.sweep());
+      await this.#run(this.#sweepInSteps());
     } catch (error) {
       if (!this.#isClosed) this.#options.onError(error);
     } finally {
@@ -107,19 +125,29 @@ export class Controller {
     }
   }
 
+  *#sweepInSteps(): Generator<void> {
+    this.#datapath.renew(DEADLINE_MS);
+    const broken = this.#links.findBroken();
+    yield* this.#connections.sweep(broken);
+    yield* this.#peers.sweep(broken);
+    for (const link of broken) this.#links.detach(link);
+    this.#links.detachIdle();
+  }
+
   /** Runs the steps in time slices. Abandons them and returns undefined once the controller is closed. */
   async #run<T>(steps: Iterator<void, T>): Promise<T | undefined> {
     const next = () => (this.#isClosed ? ({ done: true, value: undefined } as const) : steps.next());
     const result = await runSliced<T | undefined>({ next }, this.#options.clock);
     if (this.#isClosed) return undefined;
-    this.#followConnections();
+    this.#followActivity();
     return result;
   }
 
-  #followConnections(): void {
+  #followActivity(): void {
     const { clock, onActivityChange } = this.#options;
-    const isActive = this.#connections.size > 0;
-    if (this.#connections.needsSweeps) this.#cancelSweeps ??= every(clock, SWEEP_INTERVAL_MS, () => void this.#sweep());
+    const { isActive } = this;
+    if (isActive || this.#links.hasIdle)
+      this.#cancelSweeps ??= every(clock, SWEEP_INTERVAL_MS, () => void this.#sweep());
     else {
       this.#cancelSweeps?.();
       this.#cancelSweeps = undefined;

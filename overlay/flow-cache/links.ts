@@ -11,14 +11,15 @@ const MAX_DETACHMENTS_PER_SWEEP = 2;
 
 interface Attachment {
   readonly role: LinkRole;
-  connections: number;
-  /** Monotonic time. Undefined while the link has connections, and if it keeps its programs. */
+  /** The number of cached connections and peers. */
+  users: number;
+  /** Monotonic time. Undefined while the link has users, and if it keeps its programs. */
   detachAt: number | undefined;
 }
 
 /**
- * The containers and uplinks that have the programs. A link gets them with its first cached connection. They slow down
- * its other traffic, so an idle link loses them again, unless that would drop its packets for a moment.
+ * The containers and uplinks that have the programs. A link gets them with its first cached connection or peer. They
+ * slow down its other traffic, so an idle link loses them again, unless that would drop its packets for a moment.
  */
 export class Links {
   readonly #datapath: Datapath;
@@ -35,15 +36,15 @@ export class Links {
   /** Returns false if the link cannot have the filters. */
   attach(link: number, role: LinkRole): boolean {
     const known = this.#attached.get(link);
-    // Nothing checks a link while it has no connections.
-    if (known !== undefined && known.connections > 0) return known.role === role;
+    // Nothing checks a link while it has no users.
+    if (known !== undefined && known.users > 0) return known.role === role;
     if (known !== undefined && this.#datapath.isAttached(link, role)) return true;
     if (known !== undefined) this.detach(link);
     const now = this.#clock.monotonic();
     for (const [refused, at] of this.#refusedAt) if (now - at >= REFUSAL_MS) this.#refusedAt.delete(refused);
     if (this.#refusedAt.has(link)) return false;
     const isAttached = this.#tryAttach(link, role);
-    if (isAttached) this.#attached.set(link, { role, connections: 0, detachAt: now + IDLE_LINK_MS });
+    if (isAttached) this.#attached.set(link, { role, users: 0, detachAt: now + IDLE_LINK_MS });
     else this.#refusedAt.set(link, now);
     return isAttached;
   }
@@ -51,8 +52,8 @@ export class Links {
   count(link: number, change: 1 | -1): void {
     const attachment = this.#attached.get(link);
     if (attachment === undefined) return;
-    attachment.connections += change;
-    attachment.detachAt = attachment.connections === 0 ? this.#clock.monotonic() + IDLE_LINK_MS : undefined;
+    attachment.users += change;
+    attachment.detachAt = attachment.users === 0 ? this.#clock.monotonic() + IDLE_LINK_MS : undefined;
   }
 
   /** True while {@link detachIdle} has work ahead. */
@@ -80,9 +81,9 @@ export class Links {
     return broken;
   }
 
-  /** Skips a link that has gained a connection since its check. The next check finds it again. */
+  /** Skips a link that has gained a user since its check. The next check finds it again. */
   detach(link: number): void {
-    if (this.#attached.get(link)?.connections !== 0) return;
+    if (this.#attached.get(link)?.users !== 0) return;
     this.#datapath.detach(link);
     this.#attached.delete(link);
   }

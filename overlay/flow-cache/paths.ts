@@ -7,6 +7,8 @@ import type { Clock } from "../../lib/clock.ts";
 /** Long enough for a batch of candidates, and shorter than the interval at which a candidate is reported again. */
 const CACHE_MS = 500;
 const ETHERNET_ADDRESS = /^(?:[0-9a-f]{2}:){5}[0-9a-f]{2}$/;
+/** A packet to a cached peer keeps its inner conntrack entry, which these links could apply to the outer headers. */
+const SWITCHES: ReadonlySet<string> = new Set(["bridge", "openvswitch"]);
 
 /** Finds the links of a connection by their indexes. */
 export interface Paths {
@@ -14,6 +16,8 @@ export interface Paths {
   findContainer(from: number, address: Ip): number | undefined;
   /** Returns the link through which the tunnel reaches the node that has the overlay address `address`. */
   findUplink(address: Ip): number | undefined;
+  /** Like {@link findUplink}, but only if the link can carry the packets of a cached peer. */
+  findPeerUplink(address: Ip): number | undefined;
 }
 
 export interface PathOptions {
@@ -54,6 +58,12 @@ export class LinuxPaths implements Paths {
       const link = route && kernel.linkAt(route.link);
       return link !== undefined && !link.loopback && ETHERNET_ADDRESS.test(link.mac) ? link.index : undefined;
     });
+  }
+
+  findPeerUplink(address: Ip): number | undefined {
+    const uplink = this.findUplink(address);
+    const kind = uplink === undefined ? undefined : this.#options.kernel.linkAt(uplink)?.kind;
+    return kind !== undefined && SWITCHES.has(kind) ? undefined : uplink;
   }
 
   #listNeighbors({ index, name }: Link): ReadonlyMap<string, string> {

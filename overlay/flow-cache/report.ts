@@ -1,9 +1,13 @@
+import { formatCount } from "../../lib/count.ts";
+
 export const FLOW_CACHE_STATES = ["off", "idle", "active", "suspended", "unsupported", "failed"] as const;
 
 /** In every state but `active`, all packets take the kernel's path. No state makes the node unhealthy. */
 export interface FlowCacheReport {
   readonly state: (typeof FLOW_CACHE_STATES)[number];
   readonly connections: number;
+  /** The peers whose new connections are accelerated. Omitted if there are none. */
+  readonly peers?: number;
   /** The cause of the states `suspended`, `unsupported` and `failed`. */
   readonly reason?: string;
 }
@@ -36,12 +40,16 @@ export interface FlowCacheState {
   readonly totals: Readonly<FlowCacheTotals>;
 }
 
-export function createTotals(): FlowCacheTotals {
-  const traffic = { sentPackets: 0, sentBytes: 0, receivedPackets: 0, receivedBytes: 0 };
-  return { admissions: 0, rejections: new Map(), releases: new Map(), traffic, revocations: 0 };
+export function createTraffic(): FlowCacheTraffic {
+  return { sentPackets: 0, sentBytes: 0, receivedPackets: 0, receivedBytes: 0 };
 }
 
-export function formatFlowCacheReport({ state, connections, reason }: FlowCacheReport): string {
-  if (state === "active") return `active, ${connections} ${connections === 1 ? "connection" : "connections"}`;
+export function createTotals(): FlowCacheTotals {
+  return { admissions: 0, rejections: new Map(), releases: new Map(), traffic: createTraffic(), revocations: 0 };
+}
+
+export function formatFlowCacheReport({ state, connections, peers, reason }: FlowCacheReport): string {
+  if (state === "active")
+    return `active, ${formatCount(connections, "connection")}${peers ? `, ${formatCount(peers, "peer")}` : ""}`;
   return reason === undefined ? state : `${state}: ${reason}`;
 }

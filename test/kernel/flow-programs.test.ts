@@ -1,12 +1,11 @@
 import { expect } from "chai";
 import { invertTuple } from "../../kernel/conntrack-masquerade.ts";
-import { checksum } from "../../kernel/echo.ts";
 import type { Family } from "../../lib/address.ts";
 import { hasErrno } from "../../lib/error.ts";
 import type { Connection } from "../../overlay/flow-cache/kernel/datapath.ts";
 import { ECN, TCP_FLAG } from "../../overlay/flow-cache/kernel/headers.ts";
 import { needsRoot, skipBecause } from "../support/needs-root.ts";
-import { AT, type FrameOptions, fixIpChecksum } from "../support/overlay/flow-cache/flow-frames.ts";
+import { AT, type FrameOptions, fixIpChecksum, normalizeTunneled } from "../support/overlay/flow-cache/flow-frames.ts";
 import {
   BPF_F_TEST_SKB_CHECKSUM_COMPLETE,
   DECAPSULATED_FAMILIES,
@@ -27,14 +26,8 @@ function needsDecapsulation(context: Mocha.Context, family: Family): void {
   if (!DECAPSULATED_FAMILIES.includes(family)) skipBecause(context, "needs Linux 6.3");
 }
 
-/** Clears the outer fields in which the cache may differ from the kernel: the identification and both checksums. */
 function normalize(at: Entrance, frame: Buffer): string {
-  const copy = Buffer.from(frame);
-  if (at === "container") {
-    expect(checksum(frame.subarray(AT.ip, AT.outerUdp)), "outer header checksum").to.equal(0);
-    for (const offset of [AT.ip + 4, AT.ip + 10, AT.outerUdp + 6]) copy.writeUInt16BE(0, offset);
-  }
-  return copy.toString("hex");
+  return at === "container" ? normalizeTunneled(frame) : frame.toString("hex");
 }
 
 describe("the flow cache's programs", () => {

@@ -18,6 +18,11 @@ export const FLOW_CACHE_METRICS: readonly Metric[] = [
     "Number of connections in the flow cache.",
     ({ state }) => FLOW_CACHE.read(state)?.report().connections ?? 0,
   ),
+  gauge(
+    "dcos_net_flow_cache_peers",
+    "Number of nodes whose new connections the flow cache accelerates.",
+    ({ state }) => FLOW_CACHE.read(state)?.report().peers ?? 0,
+  ),
   counter(
     "dcos_net_flow_cache_admissions_total",
     "Number of connections added to the flow cache.",

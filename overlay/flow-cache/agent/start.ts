@@ -2,7 +2,7 @@ import type { Host } from "../../../agent/cleanup/host.ts";
 import type { FeatureContext, RunningFeature } from "../../../agent/feature.ts";
 import type { AppliedOverlay } from "../../../cluster/networks/applied.ts";
 import { vtepName } from "../../../cluster/networks/cluster.ts";
-import { onForwardingChange } from "../../../kernel/changes.ts";
+import { isTracing, onForwardingChange } from "../../../kernel/changes.ts";
 import { openConntrackEntries } from "../../../kernel/conntrack-entry.ts";
 import { hasTcx } from "../../../kernel/tcx.ts";
 import { hasXfrmPolicies } from "../../../kernel/xfrm-policy.ts";
@@ -50,6 +50,7 @@ export async function startFlowCache(context: FeatureContext): Promise<RunningFe
     totals,
     findTarget: () => findTarget(context, overlay),
     hasIpsec: () => kernel.enter(hasXfrmPolicies),
+    isTracing,
     countBytes: (connection, sent, received) => addBytes(edges.getOrInsertComputed(connection, toEdge), sent, received),
     setInstalled(isInstalled) {
       if (isInstalled) files.write(markerPath(context), "");

@@ -3,12 +3,23 @@ import { closeProgram, loadProgram, programInfo } from "../../../kernel/bpf/prog
 import { RingReader } from "../../../kernel/bpf/ring.ts";
 import type { Direction } from "../../../kernel/clsact.ts";
 import { invertTuple } from "../../../kernel/conntrack-masquerade.ts";
-import type { Kernel, Link } from "../../../kernel/kernel.ts";
+import type { Kernel, Link, Mac } from "../../../kernel/kernel.ts";
+import { DEFAULT_PORT_RANGE, readPortRange } from "../../../kernel/port-range.ts";
 import { FAMILIES } from "../../../lib/address.ts";
-import { NetError } from "../../../lib/error.ts";
+import { ignoreErrno, NetError } from "../../../lib/error.ts";
+import type { FlowCacheTraffic } from "../report.ts";
 import { readKernelClockNs, STOPPED, type Terms, toNanoseconds, writeTerms } from "./control.ts";
 import { type Connection, type Datapath, type FlowEntry, type FlowEvent, LEASE_MS, type LinkRole } from "./datapath.ts";
-import { decodeEntry, decodeEvent, encodeEntry, encodeKey, type LeaseClock } from "./entries.ts";
+import {
+  decodeCounts,
+  decodeEntry,
+  decodeEvent,
+  encodeEntry,
+  encodeKey,
+  encodePeer,
+  encodePeerKeys,
+  type LeaseClock,
+} from "./entries.ts";
 import {
   attachFilters,
   detachFilters,
@@ -18,7 +29,7 @@ import {
   type LoadedProgram,
   usesQdisc,
 } from "./filters.ts";
-import { ENTRY, MAPS, type MapDescriptors, type MapName } from "./layout.ts";
+import { ENTRY, MAPS, type MapDescriptors, type MapName, PEER } from "./layout.ts";
 import { assembleLearn } from "./learn.ts";
 import { assembleTake } from "./take.ts";
 import { assembleWatch } from "./watch.ts";
@@ -26,14 +37,15 @@ import { assembleWatch } from "./watch.ts";
 /** Only tests and the trial set these options. */
 export interface DatapathOptions {
   readonly leaseMs?: number;
-  /** Replaces the time within which a flow must send enough packets to be reported. */
+  /** Replaces the time within which a flow or a peer must send enough packets to be reported. */
   readonly watchWindowNs?: bigint;
   /** Replaces BPF_F_ADJ_ROOM_DECAP_L4_UDP. With an undefined flag, any kernel behaves like one that lacks it. */
   readonly gsoDecapFlag?: bigint;
 }
 
 const PROGRAMS = {
-  dcos_fc_watch: (maps, { watchWindowNs }) => assembleWatch(maps, watchWindowNs),
+  dcos_fc_watch: (maps, { watchWindowNs }) => assembleWatch(maps, { hasPeers: false, windowNs: watchWindowNs }),
+  dcos_fc_watch_p: (maps, { watchWindowNs }) => assembleWatch(maps, { hasPeers: true, windowNs: watchWindowNs }),
   dcos_fc_take: (maps) => assembleTake(maps, "container"),
   dcos_fc_learn: (maps) => assembleLearn(maps, "plain"),
   dcos_fc_take_w: (maps, { gsoDecapFlag }) => assembleTake(maps, "uplink", gsoDecapFlag),
@@ -57,6 +69,7 @@ export class BpfDatapath implements Datapath {
   readonly #events: RingReader;
   readonly #options: DatapathOptions;
   readonly #tunnels = new Map<number, Link>();
+  readonly #peers = new Set<Mac>();
   /** Tunnels get their take program only with the first uplink, because it needs the flow maps. */
   #hasUplink = false;
   #terms: Terms;
@@ -78,7 +91,7 @@ export class BpfDatapath implements Datapath {
 
   /** Loads the programs for a role, unless they are loaded already. */
   programsFor(role: LinkRole): LinkPrograms {
-    const egress = this.#program(ROLES[role].egress);
+    const egress = this.#program(role === "tunnel" && this.#peers.size > 0 ? "dcos_fc_watch_p" : ROLES[role].egress);
     return role === "tunnel" && !this.#hasUplink ? { egress } : { egress, ingress: this.#program(ROLES[role].ingress) };
   }
 
@@ -91,7 +104,7 @@ export class BpfDatapath implements Datapath {
     if (role === "tunnel" && !this.#canBypass(link)) return false;
     if (role === "uplink" && !this.#hasUplink) {
       this.#hasUplink = true;
-      for (const tunnel of this.#tunnels.values()) attachFilters(this.#kernel, tunnel, this.programsFor("tunnel"));
+      this.#updateTunnels();
     }
     const isAttached = attachFilters(this.#kernel, link, this.programsFor(role));
     if (isAttached && role === "tunnel") this.#tunnels.set(index, link);
@@ -150,6 +163,35 @@ export class BpfDatapath implements Datapath {
     });
   }
 
+  insertPeer(mac: Mac): void {
+    const peers = this.#map("peers");
+    const entry = encodePeer(readPortRange(this.#kernel) ?? DEFAULT_PORT_RANGE);
+    try {
+      for (const key of encodePeerKeys(mac)) peers.set(key, entry);
+    } catch (error) {
+      this.deletePeer(mac);
+      throw error;
+    }
+    if (this.#peers.add(mac).size === 1) this.#updateTunnels();
+  }
+
+  deletePeer(mac: Mac): void {
+    for (const key of encodePeerKeys(mac)) this.#map("peers").delete(key);
+    if (this.#peers.delete(mac) && this.#peers.size === 0) this.#updateTunnels();
+  }
+
+  readPeer(mac: Mac): FlowCacheTraffic {
+    const read = (key: Uint8Array) => decodeCounts(this.#map("peers").get(key) ?? new Uint8Array(PEER.bytes));
+    const [sentKey, receivedKey] = encodePeerKeys(mac);
+    const [sent, received] = [read(sentKey), read(receivedKey)];
+    return {
+      sentPackets: sent.packets,
+      sentBytes: sent.bytes,
+      receivedPackets: received.packets,
+      receivedBytes: received.bytes,
+    };
+  }
+
   waitForEvents(): Promise<void> {
     return this.#events.wait();
   }
@@ -173,6 +215,13 @@ export class BpfDatapath implements Datapath {
     } finally {
       this.#events.close();
       this.#closeDescriptors();
+    }
+  }
+
+  /** The next check of the tunnel notices a link that has gone. */
+  #updateTunnels(): void {
+    for (const tunnel of this.#tunnels.values()) {
+      ignoreErrno(["ENODEV"], () => attachFilters(this.#kernel, tunnel, this.programsFor("tunnel")));
     }
   }
 

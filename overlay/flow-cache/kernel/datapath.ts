@@ -1,7 +1,10 @@
+import type { Mac } from "../../../kernel/kernel.ts";
 import type { Ip } from "../../../lib/address.ts";
+import type { FlowCacheTraffic } from "../report.ts";
 
 /** Maximum number of cached connections of each address family. */
 export const MAX_CONNECTIONS = 16_384;
+export const MAX_PEERS = 1024;
 /** The time for which the programs trust one verdict of the kernel. */
 export const LEASE_MS = 1000;
 
@@ -34,6 +37,11 @@ export type FlowEvent =
    * that stays uncached is reported at most once per second.
    */
   | { readonly kind: "candidate"; readonly tuple: Tuple; readonly tunnel: number; readonly from: number }
+  /**
+   * Forwarded TCP connections with the peer whose VXLAN link has this MAC address start at about 250 per second or more.
+   * `destination` is one of the addresses behind the peer. Repeats at most once per second, also for a cached peer.
+   */
+  | { readonly kind: "peer"; readonly mac: Mac; readonly destination: Ip }
   /** One direction of a connection has ended and takes the kernel's path from now on. */
   | { readonly kind: "ended"; readonly id: number; readonly reason: EndReason };
 
@@ -76,6 +84,12 @@ export interface Datapath {
   lookup(connection: Connection): FlowEntry[];
   /** Reads all entries in batches. */
   entries(): FlowEntry[];
+
+  /** Adds both directions of the tunnel to a peer, or neither. They are cached only on an attached uplink. */
+  insertPeer(mac: Mac): void;
+  deletePeer(mac: Mac): void;
+  /** Returns the traffic that bypassed the VXLAN driver since the insertion. */
+  readPeer(mac: Mac): FlowCacheTraffic;
 
   /** Resolves when events are queued, or on {@link close}. Uses no timer. */
   waitForEvents(): Promise<void>;

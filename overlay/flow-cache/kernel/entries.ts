@@ -1,8 +1,11 @@
 import type { Field } from "../../../kernel/bpf/struct.ts";
-import { type Family, ipBytes, ipFromBytes } from "../../../lib/address.ts";
+import type { Mac } from "../../../kernel/kernel.ts";
+import { macBytes } from "../../../kernel/link.ts";
+import type { PortRange } from "../../../kernel/port-range.ts";
+import { type Family, formatMac, ipBytes, ipFromBytes } from "../../../lib/address.ts";
 import { equalBytes } from "../../../lib/bytes.ts";
 import type { EndReason, FlowEntry, FlowEvent, Tuple } from "./datapath.ts";
-import { defineEvent, defineKey, END, ENTRY, EVENT_ENDED } from "./layout.ts";
+import { defineEvent, defineKey, definePeerKey, END, ENTRY, EVENT_ENDED, EVENT_PEER, LEASE, PEER } from "./layout.ts";
 
 const KEY = { 4: defineKey(4), 6: defineKey(6) } as const;
 const EVENT = defineEvent();
@@ -70,11 +73,27 @@ export function decodeEntry(entry: Uint8Array, { generation, nowNs }: LeaseClock
   return {
     id: view.getUint32(ENTRY.id.offset, true),
     isReply: view.getUint16(ENTRY.isReply.offset, true) !== 0,
-    packets: Number(view.getBigUint64(ENTRY.packets.offset, true)),
-    bytes: Number(view.getBigUint64(ENTRY.byteCount.offset, true)),
+    ...decodeCounts(entry),
     isLeased: ended === undefined && isCurrent && view.getBigUint64(ENTRY.until.offset, true) > nowNs,
     ended,
   };
+}
+
+export function decodeCounts(entry: Uint8Array): Pick<FlowEntry, "packets" | "bytes"> {
+  const read = ({ offset }: Field) => Number(viewOf(entry).getBigUint64(offset, true));
+  return { packets: read(LEASE.packets), bytes: read(LEASE.byteCount) };
+}
+
+/** Returns the keys for the packets that are sent to a peer, and for those that are received from it. */
+export function encodePeerKeys(mac: Mac): readonly [sent: Uint8Array, received: Uint8Array] {
+  return [Uint8Array.of(...macBytes(mac), 0, 0), Uint8Array.of(...macBytes(mac), 1, 0)];
+}
+
+export function encodePeer({ low, high }: PortRange): Uint8Array {
+  const entry = new Uint8Array(PEER.bytes);
+  viewOf(entry).setUint32(PEER.firstPort.offset, low, true);
+  viewOf(entry).setUint32(PEER.lastPort.offset, high, true);
+  return entry;
 }
 
 export function decodeLeavingTuple(family: Family, entry: Uint8Array): Tuple {
@@ -86,6 +105,8 @@ export function decodeEvent(record: Uint8Array): FlowEvent {
   const read = ({ offset }: Field) => view.getUint32(offset, true);
   const [kind, subject, detail] = [read(EVENT.kind), read(EVENT.subject), read(EVENT.detail)];
   if (kind === EVENT_ENDED) return { kind: "ended", id: subject, reason: END_REASONS.get(detail) ?? "closing" };
-  const tuple = decodeKey(kind === 4 ? 4 : 6, record.subarray(EVENT.bytes));
-  return { kind: "candidate", tuple, tunnel: subject, from: detail };
+  const tuple = decodeKey(kind % EVENT_PEER === 4 ? 4 : 6, record.subarray(EVENT.bytes));
+  if (kind < EVENT_PEER) return { kind: "candidate", tuple, tunnel: subject, from: detail };
+  const mac = formatMac(bytesOf(record, definePeerKey(EVENT.subject.offset).mac));
+  return { kind: "peer", mac, destination: tuple.destination };
 }

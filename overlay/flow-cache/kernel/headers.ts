@@ -49,6 +49,7 @@ export type Frame = ReturnType<typeof defineFrame>;
 
 /** The outer headers of a VXLAN packet. */
 export const OUTER = defineFrame(4, 0);
+export const OUTER_SOURCE_PORT = slice(OUTER.udp.ports, 0, 2);
 export const OUTER_PORT = slice(OUTER.udp.ports, 2, 2);
 export const VXLAN = defineStruct({ flags: 4, vni: 4 }, end(OUTER.udp));
 export const ENCAPSULATION = span(OUTER.ethernet, VXLAN);

@@ -1,7 +1,7 @@
 import type { MapSpec } from "../../../kernel/bpf/map.ts";
 import { defineStruct } from "../../../kernel/bpf/struct.ts";
 import type { Family } from "../../../lib/address.ts";
-import { MAX_CONNECTIONS } from "./datapath.ts";
+import { MAX_CONNECTIONS, MAX_PEERS } from "./datapath.ts";
 
 /** The key of an entry: a tuple in network byte order. */
 export function defineKey(family: Family, offset = 0) {
@@ -19,9 +19,8 @@ export function defineDeparture(offset: number) {
   return defineStruct({ link: 4, priority: 4, headers: HEADERS_BYTES }, offset);
 }
 
-/** One direction of a connection. */
-export const ENTRY = defineStruct({
-  // The lease. A learn program writes these fields while `sequence` is odd, and a take program discards what it has
+const LEASE_SIZES = {
+  // A learn program writes these fields while `sequence` is odd, and a take program discards what it has
   // read if `sequence` was odd or has changed.
   sequence: 8,
   /** The end of the lease, in nanoseconds of CLOCK_MONOTONIC_COARSE. */
@@ -37,6 +36,14 @@ export const ENTRY = defineStruct({
   byteCount: 8,
   /** The next identification of the outer IPv4 header. */
   nextOuterId: 4,
+};
+
+/** The start of both kinds of entry. */
+export const LEASE = defineStruct(LEASE_SIZES);
+
+/** One direction of a connection. */
+export const ENTRY = defineStruct({
+  ...LEASE_SIZES,
   /** 0, or a value of {@link END}. */
   ended: 2,
   /** 1 if the VXLAN driver decapsulates this entry's packets. See `handOver`. */
@@ -52,6 +59,21 @@ export const ENTRY = defineStruct({
   /** The tuple with which packets must leave, in the format of a key. */
   translated: MAX_KEY_BYTES,
 });
+
+/** One direction of the tunnel to a peer. */
+export const PEER = defineStruct({
+  ...LEASE_SIZES,
+  // The host's range of local ports, which the agent writes.
+  firstPort: 4,
+  lastPort: 4,
+  /** The number of these ports that the VXLAN driver uses, or 0 until the learn program has found out. */
+  portCount: 4,
+});
+
+/** The key of a {@link PEER}, with the MAC address of the peer's VXLAN link. */
+export function definePeerKey(offset = 0) {
+  return defineStruct({ mac: 6, isReceived: 2 }, offset);
+}
 
 export const END = { closing: 1, reset: 2, translation: 3 } as const;
 
@@ -70,10 +92,15 @@ export const NOTE = defineStruct({
   fingerprint: 8,
   key: MAX_KEY_BYTES,
   arrival: ARRIVAL_BYTES,
+  /** In stage `toPeer`, the hash that selects the outer source port. */
+  portHash: 8,
 });
 
-/** A note starts as `sent` by a container or `received` from a peer. The watch program turns `sent` into `tunneled`. */
-export const STAGE = { sent: 1, tunneled: 2, received: 3 } as const;
+/**
+ * A connection's note starts as `sent` by a container or `received` from the uplink, and the watch program turns `sent`
+ * into `tunneled`. The other stages are for the entries of a peer.
+ */
+export const STAGE = { sent: 1, tunneled: 2, received: 3, toPeer: 4, fromPeer: 5 } as const;
 
 /** Notes per CPU. The low bits of a token select the note. */
 export const NOTES = 128;
@@ -94,13 +121,15 @@ export const CONTROL = defineStruct({
 export const COUNTER = defineStruct({ hash: 4, samples: 4, windowEnd: 8, quietUntil: 8 });
 export const COUNTERS = 16_384;
 
-/** The start of a record in the ring buffer. A key follows if `kind` is an address family. */
+/** The start of a record in the ring buffer. A key follows if `kind` includes an address family. */
 export function defineEvent(offset = 0) {
   return defineStruct({ kind: 4, subject: 4, detail: 4, unused: 4 }, offset);
 }
 
 /** For this kind, `subject` is the entry's ID and `detail` the reason. For candidates, they are the two links. */
 export const EVENT_ENDED = 0;
+/** Added to the address family if `subject` and `detail` hold the key of a peer. */
+export const EVENT_PEER = 0x100;
 
 function defineFlows(family: Family): MapSpec {
   const name = `dcos_fc_flows${family}`;
@@ -116,6 +145,13 @@ export const MAPS = {
   events: { name: "dcos_fc_events", type: "ring", keyBytes: 0, valueBytes: 0, capacity: 128 << 10 },
   flows4: defineFlows(4),
   flows6: defineFlows(6),
+  peers: {
+    name: "dcos_fc_peers",
+    type: "hash",
+    keyBytes: definePeerKey().bytes,
+    valueBytes: PEER.bytes,
+    capacity: 2 * MAX_PEERS,
+  },
 } as const satisfies Record<string, MapSpec>;
 
 export type MapName = keyof typeof MAPS;

@@ -124,10 +124,14 @@ function parseTransport(p: Program, { family, ip, udp, tcp }: Frame): void {
  * tuple on which the bridge, the VXLAN driver and the usual firewall rules base their verdicts. The outer source port
  * is left out because the peer derives it from a hash that can change.
  */
-export function listArrivalWords(side: Side, { ethernet }: Frame): Operand[] {
+export function listArrivalWords(side: Side, frame: Frame): Operand[] {
+  return [SKB.link, onStack(LOCAL.dscpAndTtl), ...listHeaderWords(side, frame)];
+}
+
+/** The arrival words from the headers before the inner IP header. */
+export function listHeaderWords(side: Side, { ethernet }: Frame): Operand[] {
   const outer = side === "wire" ? [OUTER.ethernet.macs, OUTER.ip.addresses, OUTER_PORT, VXLAN.vni] : [];
-  const headers = [ethernet.macs, ...outer].flatMap((field) => split(field, 4));
-  return [SKB.link, onStack(LOCAL.dscpAndTtl), ...headers.map(inPacket)];
+  return [ethernet.macs, ...outer].flatMap((field) => split(field, 4)).map(inPacket);
 }
 
 /** Returns the slot for one of the arrival words. */

@@ -5,6 +5,7 @@ import {
   defineDeparture,
   defineEvent,
   defineKey,
+  definePeerKey,
   END,
   ENTRY,
   EVENT_ENDED,
@@ -53,12 +54,15 @@ const LOCAL_SIZES = {
   /** The key for an array lookup. */
   index: 4,
   outerId: 8,
+  peer: definePeerKey().bytes,
+  portHash: 8,
 };
 
 /** The stack frame of all programs. */
 export const LOCAL = defineStruct(LOCAL_SIZES, -defineStruct(LOCAL_SIZES).bytes);
 export const LOCAL_EVENT = defineEvent(LOCAL.event.offset);
 export const LOCAL_DEPARTURE = defineDeparture(LOCAL.departure.offset);
+export const LOCAL_PEER = definePeerKey(LOCAL.peer.offset);
 export const localKey = (family: Family) => defineKey(family, LOCAL.key.offset);
 
 export const inPacket = (field: Field): Operand => [R.packet, field];
@@ -107,10 +111,10 @@ export class Program extends StructAssembler {
     return this.mapValue(dst, this.#maps("control"));
   }
 
-  /** Loads a pointer to the element with this key, or passes the packet on. */
-  lookUp(dst: Register, map: MapName, key: Operand): this {
+  /** Loads a pointer to the element with this key, or jumps. */
+  lookUp(dst: Register, map: MapName, key: Operand, otherwise = PASS): this {
     this.address("r2", key).map("r1", this.#maps(map)).call("map_lookup_elem");
-    return this.jumpIf("r0", "==", 0, PASS).move(dst, "r0");
+    return this.jumpIf("r0", "==", 0, otherwise).move(dst, "r0");
   }
 
   /** Loads a pointer to this CPU's note for a token, whichever packet it describes. */

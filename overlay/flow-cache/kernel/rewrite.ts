@@ -1,4 +1,5 @@
 import { slice } from "../../../kernel/bpf/struct.ts";
+import type { Direction } from "../../../kernel/clsact.ts";
 import type { Family } from "../../../lib/address.ts";
 import {
   DSCP_MASK,
@@ -12,7 +13,7 @@ import {
   PROTOCOL,
   type Side,
 } from "./headers.ts";
-import { defineKey, ENTRY } from "./layout.ts";
+import { defineKey, ENTRY, LEASE } from "./layout.ts";
 import { inEntry, inPacket, LOCAL, LOCAL_DEPARTURE, localKey, onStack, type Program, R, SKB } from "./program.ts";
 
 /** The mode and flags of bpf_skb_adjust_room (linux/bpf.h). */
@@ -30,6 +31,7 @@ const BPF_CSUM_LEVEL_DEC = 2;
 /** Flags of bpf_l4_csum_replace. The second keeps a UDP checksum of zero, and never produces one. */
 const BPF_F_PSEUDO_HDR = 1 << 4;
 const BPF_F_MARK_MANGLED_0 = 1 << 5;
+const BPF_F_INGRESS = 1;
 const TC_ACT_SHOT = 2;
 const MAX_IP_LENGTH = 0xffff;
 
@@ -44,8 +46,8 @@ export function addRoom(p: Program, otherwise: string): void {
   // Each segment gets its own identification, and the helper resets the segment count.
   p.get("r1", SKB.gsoSegments);
   p.block((done) => p.jumpIf("r1", "!=", 0, done).move("r1", 1));
-  p.get("r0", inEntry(ENTRY.nextOuterId)).put(onStack(LOCAL.outerId), "r0");
-  p.compute("add", "r0", "r1").put(inEntry(ENTRY.nextOuterId), "r0");
+  p.get("r0", inEntry(LEASE.nextOuterId)).put(onStack(LOCAL.outerId), "r0");
+  p.compute("add", "r0", "r1").put(inEntry(LEASE.nextOuterId), "r0");
   adjustRoom(p, ENCAPSULATION.bytes, ROOM.fixedGso | ROOM.encapIpv4 | ROOM.encapUdp | ROOM.encapEthernet);
   p.jumpIf("r0", "!=", 0, otherwise);
 }
@@ -66,7 +68,7 @@ export function decapsulate(p: Program, family: Family, otherwise: string, gsoFl
   p.move("r1", R.skb).move("r2", BPF_CSUM_LEVEL_DEC).call("csum_level");
 }
 
-/** Applies NAT and the TTL step, and writes the headers for `departure`, for which the packet has been resized. */
+/** Like {@link writeHeaders}, but also applies a connection's NAT and the TTL step. */
 export function rewritePacket(p: Program, departure: Side, family: Family): void {
   const frame = defineFrame(family, frameOffset(departure));
   p.block((done) => {
@@ -84,6 +86,13 @@ export function rewritePacket(p: Program, departure: Side, family: Family): void
     p.get("r0", inEntry(ENTRY.addressDelta)).compute("add", "r2", "r0");
     p.fold("r2").compute("xor", "r2", 0xffff).put(inPacket(frame.ipv4.checksum), "r2");
   }
+  writeHeaders(p, departure, family);
+}
+
+/** Writes the headers before the inner IP header. The packet must have been resized for `departure`. */
+export function writeHeaders(p: Program, departure: Side, family: Family): void {
+  const frame = defineFrame(family, frameOffset(departure));
+  reloadPacket(p, frame);
   if (departure === "plain") {
     p.copy(inPacket(frame.ethernet.macs), onStack(slice(LOCAL_DEPARTURE.headers, 0, frame.ethernet.macs.bytes)), 8);
     p.put(inPacket(frame.ethernet.type), ETHER_TYPE[family]);
@@ -153,11 +162,14 @@ function completeEncapsulation(p: Program): void {
   p.move("r2", 0).addWords("r2", ipv4).fold("r2").compute("xor", "r2", 0xffff).put(inPacket(ipv4.checksum), "r2");
 }
 
-/** Counts the packet and sends it to the egress of its link, where qdiscs, filters and captures still see it. */
-export function redirect(p: Program): void {
-  p.move("r0", 1).atomicAdd(R.entry, ENTRY.packets.offset, "r0");
-  p.get("r0", onStack(LOCAL.length)).atomicAdd(R.entry, ENTRY.byteCount.offset, "r0");
+/** Counts the packet and sends it to its link, where qdiscs, filters and captures still see it. */
+export function redirect(p: Program, direction: Direction): void {
+  p.move("r0", 1).atomicAdd(R.entry, LEASE.packets.offset, "r0");
+  p.get("r0", onStack(LOCAL.length)).atomicAdd(R.entry, LEASE.byteCount.offset, "r0");
   // A token that came with the packet must not pass for netfilter's verdict.
   p.move("r0", 0).put(SKB.tcIndex, "r0").copy(SKB.priority, onStack(LOCAL_DEPARTURE.priority));
-  p.get("r1", onStack(LOCAL_DEPARTURE.link)).move("r2", 0).call("redirect").exit();
+  p.get("r1", onStack(LOCAL_DEPARTURE.link))
+    .move("r2", direction === "ingress" ? BPF_F_INGRESS : 0)
+    .call("redirect")
+    .exit();
 }

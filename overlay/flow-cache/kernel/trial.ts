@@ -8,14 +8,14 @@ import { messageOf } from "../../../lib/error.ts";
 import { BpfDatapath } from "./bpf-datapath.ts";
 import type { Datapath } from "./datapath.ts";
 import { PROTOCOL } from "./headers.ts";
-import { addressOf, ENDPOINTS, TunnelNetwork } from "./trial-network.ts";
+import { addressOf, ENDPOINTS, macOf, TunnelNetwork } from "./trial-network.ts";
 
 const PORT = 80;
 const REPLY_TIMEOUT_MS = 5000;
 /** Long enough that the result does not depend on the speed of the machine. */
 const TRIAL_LEASE_MS = 600_000;
 /** The first two messages can be needed to earn a lease. The large TCP messages are sent as GSO packets. */
-const MESSAGE_BYTES = { tcp: [8000, 8000, 8000, 100], udp: [1000, 1000, 1000, 101] } as const;
+const MESSAGE_BYTES = { tcp: [8000, 8000, 8000, 100, 100], udp: [1000, 1000, 1000, 101] } as const;
 
 /**
  * Returns the reason why the flow cache does not work on this kernel, if any. Loading the programs proves little,
@@ -35,13 +35,25 @@ export async function runTrial(machine: Kernel): Promise<string | undefined> {
         if (problem !== undefined) return `a test connection (${protocol.toUpperCase()}, IPv${family}) ${problem}`;
       }
     }
+    datapath.insertPeer(macOf(ENDPOINTS.peer));
+    for (const family of network.families) {
+      // A peer that earns no lease does no harm, so only the data is checked.
+      const problem = await tryConnection(network, undefined, family, "tcp");
+      if (problem !== undefined) return `a test connection (IPv${family}) with a cached peer ${problem}`;
+    }
     return undefined;
   } catch (error) {
     return messageOf(error);
   }
 }
 
-async function tryConnection(network: TunnelNetwork, datapath: Datapath, family: Family, protocol: "tcp" | "udp") {
+/** Without `datapath`, the connection gets no entry of its own. */
+async function tryConnection(
+  network: TunnelNetwork,
+  datapath: Datapath | undefined,
+  family: Family,
+  protocol: "tcp" | "udp",
+) {
   const [source, destination] = [addressOf(ENDPOINTS.container, family), addressOf(ENDPOINTS.peer, family)];
   using open = new DisposableStack();
   open.defer(await network.peer.enter(() => serveEcho(protocol, formatIp(destination))));
@@ -52,12 +64,12 @@ async function tryConnection(network: TunnelNetwork, datapath: Datapath, family:
   const ports = { sourcePort: client.port, destinationPort: PORT };
   const original = { protocol: PROTOCOL[protocol], source, destination, ...ports };
   const connection = { original, reply: invertTuple(original) };
-  datapath.insert(0, connection);
+  datapath?.insert(0, connection);
   for (const bytes of MESSAGE_BYTES[protocol]) {
     const problem = await exchange(client, bytes);
     if (problem !== undefined) return problem;
   }
-  const uncached = datapath.delete(connection).find(({ packets }) => packets === 0);
+  const uncached = datapath?.delete(connection).find(({ packets }) => packets === 0);
   return uncached && `was not cached in the ${uncached.isReply ? "receiving" : "sending"} direction`;
 }
 

@@ -1,3 +1,4 @@
+import { expect } from "chai";
 import { checksum } from "../../../../kernel/echo.ts";
 import type { Mac } from "../../../../kernel/kernel.ts";
 import { ipBytes } from "../../../../lib/address.ts";
@@ -54,4 +55,12 @@ export function fixIpChecksum(frame: Buffer, offset: number): Buffer {
   frame.writeUInt16BE(0, offset + 10);
   frame.writeUInt16BE(checksum(frame.subarray(offset, offset + 20)), offset + 10);
   return frame;
+}
+
+/** Clears the outer fields in which the cache may differ from the kernel: the identification and both checksums. */
+export function normalizeTunneled(frame: Buffer): string {
+  expect(checksum(frame.subarray(AT.ip, AT.outerUdp)), "outer header checksum").to.equal(0);
+  const copy = Buffer.from(frame);
+  for (const offset of [AT.ip + 4, AT.ip + 10, AT.outerUdp + 6]) copy.writeUInt16BE(0, offset);
+  return copy.toString("hex");
 }

@@ -67,6 +67,70 @@ describe("the flow cache's controller", () => {
     expect([[...host.filters.keys()], host.clock.pending()]).to.deep.equal([[TUNNEL], 0]);
   });
 
+  describe("with a peer that has many new connections", () => {
+    const PEER = "70:b3:d5:80:00:02";
+    const reportPeer = async (waitMs = 100): Promise<void> => {
+      host.reportPeer(PEER);
+      await advance(waitMs);
+    };
+
+    it("keeps the peer while it is reported, counts its packets once, and returns to rest", async () => {
+      for (let second = 1; second <= 30; second++) {
+        await reportPeer(1000);
+        expect(host.deadline).to.be.above(host.clock.monotonic());
+        host.peers.set(PEER, { sentPackets: second, sentBytes: 60 * second, receivedPackets: 2, receivedBytes: 104 });
+      }
+      expect([status(), [...host.filters.keys()]]).to.deep.equal(["active, 0 connections, 1 peer", [TUNNEL, UPLINK]]);
+      cache.revoke();
+      expect(host.generation).to.equal(1);
+      await advance(RELEASE_MS + IDLE_LINK_MS);
+      expect([status(), host.peers.size, [...host.filters.keys()], host.clock.pending()]).to.deep.equal([
+        "idle",
+        0,
+        [TUNNEL],
+        0,
+      ]);
+      expect(host.totals.traffic).to.deep.equal({
+        sentPackets: 30,
+        sentBytes: 1800,
+        receivedPackets: 2,
+        receivedBytes: 104,
+      });
+    });
+
+    it("releases the peer for the duration of a trace", async () => {
+      await reportPeer();
+      host.isTracing = true;
+      cache.revoke();
+      expect(host.peers.size).to.equal(0);
+      await reportPeer();
+      expect(host.peers.size).to.equal(0);
+      host.isTracing = false;
+      await reportPeer();
+      expect(host.peers.size).to.equal(1);
+    });
+
+    it("follows the peer to another uplink, and releases it without one or on a stop", async () => {
+      await reportPeer();
+      host.uplink = UPLINK + 1;
+      await reportPeer();
+      expect([host.peers.size, host.filters.get(UPLINK + 1)]).to.deep.equal([1, "uplink"]);
+      host.uplink = undefined;
+      await reportPeer();
+      expect(host.peers.size).to.equal(0);
+      host.uplink = UPLINK;
+      await reportPeer();
+      await cache.stop(false);
+      expect([host.peers.size, host.deadline]).to.deep.equal([0, host.clock.monotonic()]);
+    });
+
+    it("caches no peer on a host with IPsec policies", async () => {
+      host.hasIpsec = true;
+      await reportPeer();
+      expect([cache.report().state, host.peers.size]).to.deep.equal(["suspended", 0]);
+    });
+  });
+
   it("keeps the programs of idle links if their removal would drop packets", async () => {
     host.hasTcx = false;
     await admit();

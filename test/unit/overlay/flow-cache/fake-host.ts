@@ -14,7 +14,7 @@ import type {
   LinkRole,
   Tuple,
 } from "../../../../overlay/flow-cache/kernel/datapath.ts";
-import { createTotals } from "../../../../overlay/flow-cache/report.ts";
+import { createTotals, createTraffic, type FlowCacheTraffic } from "../../../../overlay/flow-cache/report.ts";
 import { Tracking, tupleKey } from "../../../../overlay/flow-cache/tracking.ts";
 import { fakeClock } from "../../../support/fake-clock.ts";
 
@@ -70,6 +70,7 @@ export class FakeHost {
   readonly conntrack = new FakeConntrack();
   readonly filters = new Map<number, LinkRole>();
   readonly flows = new Map<string, { connection: Connection; entries: [Mutable<FlowEntry>, Mutable<FlowEntry>] }>();
+  readonly peers = new Map<string, FlowCacheTraffic>();
   readonly unsuitable = new Set<number>();
   readonly counted = { sent: 0, received: 0 };
   readonly totals = createTotals();
@@ -78,6 +79,7 @@ export class FakeHost {
   target: Target = { tunnel: TUNNEL };
   uplink: number | undefined = UPLINK;
   hasIpsec = false;
+  isTracing = false;
   hasTcx = true;
   isInstalled = false;
   trialResult: string | undefined;
@@ -102,7 +104,11 @@ export class FakeHost {
           throw error;
         },
       }),
-      paths: { findContainer: (from) => (from === BRIDGE ? VETH : undefined), findUplink: () => this.uplink },
+      paths: {
+        findContainer: (from) => (from === BRIDGE ? VETH : undefined),
+        findUplink: () => this.uplink,
+        findPeerUplink: () => this.uplink,
+      },
       clock,
       log: createJsonLog(
         "test",
@@ -113,6 +119,7 @@ export class FakeHost {
       totals: this.totals,
       findTarget: () => this.target,
       hasIpsec: () => this.hasIpsec,
+      isTracing: () => this.isTracing,
       countBytes: (_, sent, received) => {
         this.counted.sent += sent;
         this.counted.received += received;
@@ -146,6 +153,10 @@ export class FakeHost {
     if (this.filters.get(TUNNEL) !== "tunnel") return;
     const tuple = invertTuple(isReply ? connection.original : connection.reply);
     this.#emit({ kind: "candidate", tuple, tunnel: TUNNEL, from });
+  }
+
+  reportPeer(mac: string): void {
+    this.#emit({ kind: "peer", mac, destination: parseIp("9.0.2.2") });
   }
 
   forward(connection: Connection, sent: number, received = 0): void {
@@ -231,6 +242,9 @@ export class FakeHost {
       },
       lookup,
       entries: () => [...this.flows.values()].flatMap(({ entries }) => entries.map((entry) => ({ ...entry }))),
+      insertPeer: (mac) => void this.peers.set(mac, createTraffic()),
+      deletePeer: (mac) => void this.peers.delete(mac),
+      readPeer: (mac) => ({ ...createTraffic(), ...this.peers.get(mac) }),
       waitForEvents: () =>
         new Promise((resolve) => {
           this.#wake = resolve;
