@@ -3,6 +3,7 @@ import { formatIp, type Ip, ipBytes } from "../lib/address.ts";
 import { NetError, tryOr } from "../lib/error.ts";
 import type { Files } from "../lib/files.ts";
 import { IDENTITY_MAPS, type IdentityGuard } from "../lib/network-guard.ts";
+import { parseProcessStat } from "../lib/process-stat.ts";
 import type { Call, Host } from "./protocol.ts";
 import type { Result } from "./result.ts";
 
@@ -43,10 +44,9 @@ export function avoidStaleIdentity(
 
 function isRunning(files: Files, pidFile: string): boolean {
   const read = (path: string): string => new TextDecoder().decode(tryOr(() => files.read(path), undefined));
-  const pid = Number(read(pidFile));
-  // The state follows the parenthesized name. T is a stopped process, and Z one that has ended (proc(5)).
-  const state = read(`/proc/${pid}/stat`).split(") ").at(-1)?.[0];
-  return state !== undefined && !"TtZ".includes(state);
+  const [pid, start] = read(pidFile).trim().split(" ");
+  const stat = parseProcessStat(read(`/proc/${Number(pid)}/stat`));
+  return stat !== undefined && stat.start === start && stat.state.toUpperCase() !== "T";
 }
 
 function listIdentified({ nftables }: Kernel, table: string): Set<string> {

@@ -11,7 +11,7 @@ export interface NetworkGuard {
 export interface IdentityGuard {
   /** An inet table whose {@link IDENTITY_MAPS} have the addresses of the local containers as their keys. */
   readonly table: string;
-  /** Holds the ID of the process that keeps the table up to date. Absent while none does. */
+  /** Holds the ID and the start time of the process that keeps the table up to date. Absent while none does. */
   readonly pidFile: string;
 }
 

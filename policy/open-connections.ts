@@ -12,14 +12,22 @@ import { PROTOCOL_NUMBER } from "./table/keys.ts";
 // Conntrack takes the sender of the first packet that it sees for the client. For a connection that it has not seen
 // from the start, only the containers' sockets know the real direction. The generators yield between small steps.
 
-/** Adds the connections within each of `bridges`, which conntrack does not see until bridge netfilter is enabled. */
-export function* adoptBridgedConnections(kernel: Kernel, bridges: readonly string[]): Generator<void, number> {
+/**
+ * Tracks the connections on `bridges` that are older than the first policy, and returns their number. Conntrack has not
+ * seen those within a bridge, and may have picked up the others in the wrong direction.
+ */
+export function* adoptOpenConnections(
+  kernel: Kernel,
+  bridges: readonly string[],
+  overlays: readonly Prefix[],
+): Generator<void, number> {
   const subnets = listSubnets(kernel, bridges);
   const connections = yield* listConnections(subnets);
   const bridged = connections.filter(({ client, server }) =>
     subnets.some((subnet) => isContainer(subnet, client) && isContainer(subnet, server)),
   );
-  return bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
+  const adopted = bridged.length === 0 ? 0 : kernel.enter(() => adoptConnections(bridged));
+  return adopted + (yield* correctEntries(kernel, connections, overlays));
 }
 
 /**
@@ -33,7 +41,14 @@ export function* restoreDirections(
   bridges: readonly string[],
   overlays: readonly Prefix[],
 ): Generator<void, number> {
-  const connections = yield* listConnections(listSubnets(kernel, bridges));
+  return yield* correctEntries(kernel, yield* listConnections(listSubnets(kernel, bridges)), overlays);
+}
+
+function* correctEntries(
+  kernel: Kernel,
+  connections: readonly OpenConnection[],
+  overlays: readonly Prefix[],
+): Generator<void, number> {
   const isOnOverlay = ({ ip }: Destination) => overlays.some((range) => contains(range, ip));
   const [reversed, wrong] = [new Set<string>(), [] as OpenConnection[]];
   const entries = openConntrackEntries((action) => kernel.enter(action));

@@ -1,4 +1,6 @@
 import { readdirSync, readFileSync, statSync } from "node:fs";
+import { tryOr } from "../../lib/error.ts";
+import { type ProcessStat, parseProcessStat } from "../../lib/process-stat.ts";
 
 /** Identifies a process even if its PID is later reused. */
 export interface ProcessId {
@@ -13,25 +15,14 @@ export function identifyProcess(pid: number): ProcessId | undefined {
   return start === undefined ? undefined : { pid, start };
 }
 
-/**
- * Returns the state from proc_pid_stat(5): `R` running, `S` sleeping, `D` disk wait or `T` stopped. Returns undefined
- * if the process has exited.
- */
+/** Returns the state of a {@link ProcessStat}, or undefined if the process has exited. */
 export function readProcessState({ pid, start }: ProcessId): string | undefined {
   const found = readProcessStat(pid);
   return found?.start === start ? found.state : undefined;
 }
 
-function readProcessStat(pid: number): { readonly state: string; readonly start: string } | undefined {
-  try {
-    const stat = readFileSync(`/proc/${pid}/stat`, "latin1");
-    // The second field is the program's name in parentheses and may itself hold spaces and parentheses.
-    const fields = stat.slice(stat.lastIndexOf(")") + 2).split(" ");
-    const [state, start] = [fields[0], fields[19]];
-    return state === undefined || "ZX".includes(state) || start === undefined ? undefined : { state, start };
-  } catch {
-    return undefined;
-  }
+function readProcessStat(pid: number): ProcessStat | undefined {
+  return tryOr(() => parseProcessStat(readFileSync(`/proc/${pid}/stat`, "latin1")), undefined);
 }
 
 export function isAlive({ pid, start }: ProcessId): boolean {

@@ -35,7 +35,7 @@ import { OVERLAY_STATE, type OwnOverlayState } from "./state.ts";
 const MIN_GAP_MS = 2000;
 /** Up to this cluster size, a pass is cheap enough to run at once for every change of a peer's subnets. */
 const MAX_URGENT_NODES = 64;
-/** Up to this cluster size, a pass blocks the agent for less than 30 ms. */
+/** Up to this cluster size, a pass is short enough to run without pauses. */
 const MAX_UNSLICED_NODES = 200;
 /** Poll interval for sysctls and files, which produce no netlink notifications. */
 const DRIFT_CHECK_INTERVAL_MS = 2000;

@@ -4,7 +4,7 @@ import { messageOf } from "../../lib/error.ts";
 import { type Loop, startLoop } from "../../lib/loop.ts";
 import { runSliced } from "../../lib/time-slice.ts";
 import type { Policy } from "../model.ts";
-import { adoptBridgedConnections, restoreDirections } from "../open-connections.ts";
+import { adoptOpenConnections, restoreDirections } from "../open-connections.ts";
 import { couldSelectOn } from "../selector.ts";
 import { StaleFlows } from "../stale-flows.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
@@ -106,10 +106,8 @@ export class ConnectionTracker {
   async #adoptOn(bridges: readonly string[], { networks }: Site): Promise<void> {
     const { kernel, clock, log } = this.#context;
     try {
-      await runSliced(adoptBridgedConnections(kernel, bridges), clock);
-      // No rule has counted the connections that conntrack picked up before the first policy.
       const ranges = networks.flatMap((network) => network.ranges);
-      await runSliced(restoreDirections(kernel, bridges, ranges), clock);
+      await runSliced(adoptOpenConnections(kernel, bridges, ranges), clock);
     } catch (error) {
       log.warn("cannot track the connections that are older than the network policies", { problem: messageOf(error) });
     }

@@ -1,6 +1,7 @@
 import { hasTable } from "../../agent/cleanup/feature-tables.ts";
 import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { FeatureContext } from "../../agent/feature.ts";
+import { identifyProcess } from "../../agent/host/process.ts";
 import type { Cluster } from "../../cluster/networks/cluster.ts";
 import type { ClusterSource } from "../../cluster/source.ts";
 import { snapshotPath } from "../../cluster/state-paths.ts";
@@ -185,7 +186,7 @@ export class PolicyReconciler {
     const { files, config } = this.#options.context;
     const path = policyPidPath(config.run_dir);
     writeIfPossible(() => {
-      if (isFollowing) files.replace(path, `${process.pid}\n`, 0o644);
+      if (isFollowing) files.replace(path, `${process.pid} ${identifyProcess(process.pid)?.start}\n`, 0o644);
       else files.remove(path);
       this.#isFollowing = isFollowing;
     });

@@ -1,5 +1,7 @@
+import { writeFileSync } from "node:fs";
 import { expect } from "chai";
 import { contains, parseIp } from "../../lib/address.ts";
+import { policyPidPath } from "../../policy/agent/guards.ts";
 import type { EnforcementBody } from "../../policy/api/policies.ts";
 import type { Workload } from "../../policy/model.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
@@ -183,8 +185,14 @@ describeLab("network policy with real agents", function () {
     await lab.signal(node, "SIGTERM");
     await ended.detach();
     lab.setTasks(node, "ended", []);
-    const refusal = await attachContainer(lab, node, [address]).catch((error: Error) => error.message);
-    expect(refusal).to.include(`still treat ${address} as its previous container`);
+    const expectRefusal = async () => {
+      const refusal = await attachContainer(lab, node, [address]).catch((error: Error) => error.message);
+      expect(refusal).to.include(`still treat ${address} as its previous container`);
+    };
+    await expectRefusal();
+    // A crash leaves the file behind, and another process can get the same ID.
+    writeFileSync(policyPidPath(lab.path(node, "run")), `${process.pid} 1\n`);
+    await expectRefusal();
     await (await attachContainer(lab, node)).detach();
     await lab.start(node);
     await waitForRevision(lab);

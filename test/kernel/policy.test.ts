@@ -6,7 +6,7 @@ import { formatIp, parsePrefix } from "../../lib/address.ts";
 import { systemClock } from "../../lib/clock.ts";
 import { findMesosAgentPort } from "../../lib/mesos-agent-port.ts";
 import { runSliced } from "../../lib/time-slice.ts";
-import { adoptBridgedConnections } from "../../policy/open-connections.ts";
+import { adoptOpenConnections } from "../../policy/open-connections.ts";
 import { DENIAL_SET_SIZE, DENIAL_TIMEOUT_MS } from "../../policy/table/denial-sets.ts";
 import { POLICY_TABLE } from "../../policy/table/objects.ts";
 import { pinIdentities } from "../../policy/table/pin-identities.ts";
@@ -373,7 +373,7 @@ describe("the policy table", () => {
 
     it("judges connections that are older than the first policy in the right direction", async () => {
       const [kept, revoked] = [await converseAll(webs, db), await converseAll(blogs, db)];
-      const adopted = await runSliced(adoptBridgedConnections(getNode(network, 1).kernel, ["m-open"]), systemClock);
+      const adopted = await runSliced(adoptOpenConnections(getNode(network, 1).kernel, ["m-open"], []), systemClock);
       expect(adopted).to.equal((kept.length + revoked.length) / 2);
       await enforceDocuments(network, [FROM_WEB, { tasks: { name: "web" }, ingress: [] }], all);
       await Promise.all([expectAlive(kept), expectEnded(revoked)]);

@@ -5,10 +5,10 @@ import { MASQUERADE } from "../../../firewall/masquerade.ts";
 import { HOST_PORTS } from "../../../firewall/portmap-rules.ts";
 import { NAT_USERS } from "../inputs.ts";
 
-const CONTAINER_TABLES = [...Object.values(MASQUERADE), ...Object.values(HOST_PORTS), DOCKER_PORTS];
+const NAT_TABLES = [...Object.values(MASQUERADE), ...Object.values(HOST_PORTS), DOCKER_PORTS];
 
 /** Returns true if dcos-net has enabled NAT, and with it connection tracking, for a feature or a container. */
 export function usesNat({ kernel, state }: Pick<FeatureContext, "kernel" | "state">): boolean {
   if (NAT_USERS.list(state.features).some((isUser) => isUser(state))) return true;
-  return CONTAINER_TABLES.some(({ family, name }) => readTableOutline(kernel, family, name) !== undefined);
+  return NAT_TABLES.some(({ family, name }) => readTableOutline(kernel, family, name) !== undefined);
 }

@@ -5,6 +5,9 @@ import type { ClusterSource } from "../../../cluster/source.ts";
 
 export interface EncryptionContext
   extends Pick<FeatureContext, "kernel" | "files" | "log" | "clock" | "retries" | "notifyStateChanged"> {
-  readonly config: Pick<Config, "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port">;
+  readonly config: Pick<
+    Config,
+    "state_dir" | "run_dir" | "migration_mode" | "vxlan_port" | "gossip_port" | "task_reach"
+  >;
   readonly source: ChangeSource & Pick<ClusterSource, "tunnelKeys" | "publishFields">;
 }

@@ -114,10 +114,11 @@ export class EncryptionController {
   /** Unlike `describe`, reads all tasks. */
   #describeFully(): EncryptionStatus {
     const status = this.describe();
-    const { source } = this.#context;
+    const { source, config } = this.#context;
     const cluster = source.current()?.cluster;
     if (status.mode === "off" || cluster === undefined) return status;
-    return { ...status, unencrypted: listUnencrypted(source.facts.view.snapshot(), cluster) };
+    const unencrypted = listUnencrypted(source.facts.view.snapshot(), cluster);
+    return { ...status, unencrypted: { ...unencrypted, usesHostPorts: config.task_reach === "declared" } };
   }
 
   #isIdle(): boolean {

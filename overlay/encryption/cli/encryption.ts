@@ -121,7 +121,8 @@ export function formatEncryption(status: EncryptionStatus): string[] {
   ];
 }
 
-function formatUnencrypted({ services, serviceCount, addresses, addressCount }: Unencrypted): string[] {
+function formatUnencrypted(unencrypted: Unencrypted): string[] {
+  const { services, serviceCount, addresses, addressCount, usesHostPorts } = unencrypted;
   const describe = (what: string, names: readonly string[], count: number): string[] => {
     const shown = names.slice(0, MAX_NAMES_SHOWN);
     const rest = count > shown.length ? `, and ${count - shown.length} more` : "";
@@ -134,5 +135,10 @@ function formatUnencrypted({ services, serviceCount, addresses, addressCount }: 
     "  traffic between the hosts' own addresses, including published ports, and with machines outside the cluster",
     ...describe("hosts and load balancers to services without an overlay address", serviceNames, serviceCount),
     ...describe("containers to addresses that nodes share or do not announce", addressNames, addressCount),
+    ...(usesHostPorts
+      ? [
+          "  this node's load balancers to host ports, in connections that start before the mode is required (task_reach is declared)",
+        ]
+      : []),
   ];
 }
