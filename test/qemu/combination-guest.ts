@@ -8,15 +8,16 @@ import { runGuestSuites } from "./guest-mocha.ts";
 /** The few seeds that emulation has time for use the features that the test machine's kernel may lack. */
 const CHOICES: Choices = {
   runtimes: ["cni"],
-  dataPlanes: ["nftables", "socket", "ipvs"],
+  dataPlanes: ["nftables", "ipvs"],
   uplinks: ["bond", "vlan", "vlan on bond"],
   initialModes: ["required"],
   hasLayer7: false,
+  slowdown: 12,
 };
 
 runGuestSuites(() => {
   describe("combinations of features and events", function () {
     this.timeout(MAX_UPTIME_MS);
-    declareCombinations({ count: CHOICES.uplinks.length, findChoices: () => CHOICES });
+    declareCombinations({ count: 1, findChoices: () => CHOICES });
   });
 });

@@ -39,6 +39,8 @@ export interface Choices {
   readonly runtimes: readonly Runtime[];
   readonly dataPlanes: readonly DataPlane[];
   readonly uplinks: readonly Uplink[];
+  /** Multiplies the pauses between messages, for a machine that could not keep up with them. */
+  readonly slowdown?: number;
   readonly initialModes: readonly EncryptionMode[];
   readonly hasLayer7: boolean;
 }
@@ -76,6 +78,7 @@ export interface Path extends Route {
 
 export interface Combination {
   readonly uplink: Uplink;
+  readonly slowdown: number;
   readonly hasLayer7: boolean;
   readonly hasSecondAddress: boolean;
   readonly runtimes: Readonly<Record<ContainerName, Runtime>>;
@@ -127,7 +130,7 @@ export function drawCombination(seed: number, choices: Choices): Combination {
   ).flatMap((route) => drawPaths(random, route));
   // Consecutive seeds cover all uplinks, even in the few runs that a virtual machine has time for.
   const uplink = choices.uplinks[seed % choices.uplinks.length] ?? "plain";
-  return { uplink, hasLayer7, hasSecondAddress, runtimes, initial, steps, paths };
+  return { uplink, slowdown: choices.slowdown ?? 1, hasLayer7, hasSecondAddress, runtimes, initial, steps, paths };
 }
 
 function drawSwitches(random: Random): Switches {

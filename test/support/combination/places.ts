@@ -58,8 +58,8 @@ export class Places {
   }
 
   pace(gapSeconds: number): void {
-    this.#gapSeconds = gapSeconds;
-    for (const { peer } of this.#peers.values()) peer.pace(gapSeconds);
+    this.#gapSeconds = gapSeconds * this.#combination.slowdown;
+    for (const { peer } of this.#peers.values()) peer.pace(this.#gapSeconds);
   }
 
   getPeer(place: Place): MarkedPeer {
