@@ -95,11 +95,12 @@ export function writeHeaders(p: Program, departure: Side, family: Family): void 
   reloadPacket(p, frame);
   if (departure === "plain") {
     p.copy(inPacket(frame.ethernet.macs), onStack(slice(LOCAL_DEPARTURE.headers, 0, frame.ethernet.macs.bytes)), 8);
-    p.put(inPacket(frame.ethernet.type), ETHER_TYPE[family]);
   } else {
     p.copy(inPacket(slice(OUTER.ethernet, 0, frame.ip.offset)), onStack(LOCAL_DEPARTURE.headers), 8);
     completeEncapsulation(p);
   }
+  // A peer's lease covers both families.
+  p.put(inPacket(frame.ethernet.type), ETHER_TYPE[family]);
 }
 
 /** The headers were linear before, so the check is only for the verifier. A half-rewritten packet must not continue. */

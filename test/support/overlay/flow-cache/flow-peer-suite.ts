@@ -117,6 +117,18 @@ export function describeCachedPeers(): void {
       }
     }
 
+    it("sends and receives both families under one lease", () => {
+      rig.silenceEnds();
+      for (const at of ["container", "uplink"] as const) {
+        const frames = FAMILIES.map((family) => rig.build(at, rig.describe("tcp", family), EMPTY));
+        const forward = (frame: Buffer) =>
+          at === "container" ? normalizeTunneled(rig.forward(at, frame)) : rig.forward(at, frame).toString("hex");
+        const byKernel = frames.map(forward);
+        expect(frames.map(forward), at).to.deep.equal(byKernel);
+        expect(countHits(at), at).to.equal(at === "container" ? 2 : DECAPSULATED_FAMILIES.length);
+      }
+    });
+
     it("leaves UDP, larger packets and marked packets to the kernel", () => {
       rig.silenceEnds();
       const [tcp, udp, marked] = [rig.describe("tcp", 4), rig.describe("udp", 4), rig.describe("tcp", 4)];
