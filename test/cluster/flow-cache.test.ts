@@ -86,7 +86,7 @@ describeLab("the flow cache", function () {
       lab.defer(() => enforcePolicies(lab, []));
       await enforcePolicies(lab, [{ ...OPEN, ingress: [] }]);
       expect(() => RawFlow.open("tcp", path, PROBE_MS)).to.throw();
-      await enforcePolicies(lab, []);
+      await enforcePolicies(lab, [OPEN]);
 
       await waitUntilCached();
       await addRules(lab, "udp dport 64000 @th,312,8 6 drop", { hosts: [lab.host(2)], hook: "input" });
