@@ -127,7 +127,9 @@ export function drawCombination(seed: number, choices: Choices): Combination {
   while (steps.length < EVENTS_PER_SEED) steps.push(drawStep(random, steps.at(-1)?.state ?? initial, choices));
   const paths = ROUTES.filter(
     ({ via, isSecondAddress }) => (via !== "layer7" || hasLayer7) && (!isSecondAddress || hasSecondAddress),
-  ).flatMap((route) => drawPaths(random, route));
+  )
+    .flatMap((route) => drawPaths(random, route))
+    .map((path) => (choices.dataPlanes.includes("ipvs") ? fitToIpvs(path) : path));
   // Consecutive seeds cover all uplinks, even in the few runs that a virtual machine has time for.
   const uplink = choices.uplinks[seed % choices.uplinks.length] ?? "plain";
   return { uplink, slowdown: choices.slowdown ?? 1, hasLayer7, hasSecondAddress, runtimes, initial, steps, paths };
@@ -150,6 +152,12 @@ function drawPaths(random: Random, route: Route): Path[] {
   const kinds: readonly FlowKind[] = isProxied ? ["tcp", "push"] : ["tcp", "push", "udp"];
   const families: readonly Family[] = isProxied ? [4] : [4, 6];
   return kinds.map((kind) => ({ ...route, kind, family: pick(random, families), size: pick(random, MESSAGE_SIZES) }));
+}
+
+/** See "Data planes" in docs/reference/vips-reference.md. */
+function fitToIpvs(path: Path): Path {
+  const isRefused = path.via?.startsWith("vip") && path.kind === "udp" && path.family === 6;
+  return isRefused ? { ...path, size: Math.min(...MESSAGE_SIZES) } : path;
 }
 
 function drawStep(random: Random, state: State, choices: Choices): Step {
