@@ -10,8 +10,12 @@ import {
   visit,
 } from "yaml";
 import { DocumentError, formatCodePoint, INVISIBLE, type TextPosition } from "./encoding.ts";
+import { findYamlProblem } from "./yaml-limits.ts";
 
 type Content = Document.Parsed;
+
+/** {@link findYamlProblem} checks the keys and the aliases. */
+const OPTIONS = { version: "1.2", uniqueKeys: false } as const;
 
 /** A parsed YAML 1.2 document with source positions. */
 export interface YamlText {
@@ -22,7 +26,7 @@ export interface YamlText {
 /** Throws a {@link DocumentError} if the text is invalid. */
 export function parseYamlText(text: string): YamlText {
   const lines = new LineCounter();
-  const content = parseDocument(text, { lineCounter: lines, version: "1.2", merge: false });
+  const content = parseDocument(text, { lineCounter: lines, ...OPTIONS, merge: false });
   const [error] = content.errors;
   if (error !== undefined) return parseYamlText(repairOrThrow(text, error, lines));
   return toYamlText(content, lines, 0);
@@ -34,7 +38,7 @@ export function parseYamlText(text: string): YamlText {
  */
 export function parseYamlStream(text: string): YamlText[] {
   const lines = new LineCounter();
-  const stream = parseAllDocuments(text, { lineCounter: lines, version: "1.2", merge: true, logLevel: "error" });
+  const stream = parseAllDocuments(text, { lineCounter: lines, ...OPTIONS, merge: true, logLevel: "error" });
   const parts = "empty" in stream ? [stream] : stream;
   // An unknown tag is only a warning in YAML, and turns `!web` into an empty value.
   const [error] = parts.flatMap(({ errors, warnings }) => [...errors, ...warnings]);
@@ -52,6 +56,8 @@ export function parseYamlStream(text: string): YamlText[] {
 }
 
 function toYamlText(content: Content, lines: LineCounter, start: number): YamlText {
+  const problem = findYamlProblem(content.contents);
+  if (problem !== undefined) throw new DocumentError(problem.message, positionAt(lines, problem.offset));
   return {
     value: toPlainValue(content, positionAt(lines, start)),
     positionOf: (path) => positionAt(lines, offsetOf(content, path, start)),
@@ -92,10 +98,9 @@ function describeYamlError(code: string, message: string): string {
   return message;
 }
 
-/** Limits aliases, because a small document could otherwise expand to a huge value. */
 function toPlainValue(content: Content, start: TextPosition): unknown {
   try {
-    return content.toJS({ maxAliasCount: 100 });
+    return content.toJS({ maxAliasCount: -1 });
   } catch (cause) {
     throw new DocumentError(cause instanceof Error ? cause.message : String(cause), start);
   }

@@ -127,8 +127,11 @@ function openFile(content: ConfigSources["text"], file: string): OpenedFile {
   const invalidFile = (problem: string): OpenedFile => ({ given: {}, positionOf: () => file, problems: [problem] });
   if (content === undefined) return { given: {}, positionOf: () => file, problems: [] };
   try {
-    const { value, positionOf } = readDocument(content, syntaxForPath(file));
-    if (!isObject(value)) return invalidFile(`${file}: must be a JSON object`);
+    const syntax = syntaxForPath(file);
+    const { value, positionOf } = readDocument(content, syntax);
+    if (syntax === "yaml" && value === null) return openFile(undefined, file);
+    if (!isObject(value))
+      return invalidFile(`${file}: must be a ${syntax === "yaml" ? "YAML mapping" : "JSON object"}`);
     const other = OTHER_FILES.find(([key]) => Object.hasOwn(value, key));
     if (other !== undefined) return invalidFile(`${file}: this is ${other[1]}`);
     const formatKeyPosition = (key: string): string => `${file}, ${formatTextPosition(positionOf(key))}`;

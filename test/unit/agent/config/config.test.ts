@@ -25,6 +25,12 @@ function refusal(content: object | string | undefined, env: Record<string, strin
 }
 
 describe("the configuration", () => {
+  it("reads a YAML file without settings as the defaults, but no other value", () => {
+    const readYaml = (text: string) => readConfig({ text, file: "/etc/example.yaml", env: {} }).config;
+    for (const text of ["", "# dns: off\n", "---\n"]) expect(readYaml(text)).to.deep.equal(read(undefined).config);
+    expect(() => readYaml("- dns\n")).to.throw("must be a YAML mapping");
+  });
+
   it("uses the defaults if nothing is set", () => {
     const { config, origins } = read(undefined);
     for (const key of KEYS) {

@@ -1,0 +1,57 @@
+import { type Alias, isAlias, isCollection, isMap, isNode, isPair, isScalar, type Node, type YAMLMap } from "yaml";
+
+/** The parser searches all earlier aliases for each alias. */
+export const MAX_ALIASES = 10_000;
+export const MAX_ALIASED_VALUES = 1_000_000;
+
+export interface YamlProblem {
+  readonly message: string;
+  readonly offset: number;
+}
+
+/**
+ * Finds the first duplicate key, or the alias with which a small document would expand to a huge value. The parser's
+ * own checks take quadratic time for keys, and limit the uses of an anchor regardless of its size.
+ */
+export function findYamlProblem(root: unknown): YamlProblem | undefined {
+  /** The number of values in each anchor. It is infinite until the anchor ends, so that a cycle exceeds the limit. */
+  const anchors = new Map<string, { size: number }>();
+  let [aliases, aliasedValues] = [0, 0];
+  let problem: YamlProblem | undefined;
+  const report = (node: Node, message: string): void => {
+    problem ??= { message, offset: node.range?.[0] ?? 0 };
+  };
+
+  const measureAlias = (alias: Alias): number => {
+    const size = anchors.get(alias.source)?.size ?? 0;
+    aliasedValues += size;
+    if (++aliases > MAX_ALIASES) report(alias, `a document can have at most ${MAX_ALIASES} aliases`);
+    if (aliasedValues > MAX_ALIASED_VALUES)
+      report(alias, `the aliases of a document can repeat at most ${MAX_ALIASED_VALUES} values`);
+    return size;
+  };
+
+  const measure = (node: unknown): number => {
+    if (isPair(node)) return measure(node.key) + measure(node.value);
+    if (!isNode(node) || problem !== undefined) return 0;
+    if (isAlias(node)) return measureAlias(node);
+    const anchor = { size: Number.POSITIVE_INFINITY };
+    if (node.anchor !== undefined) anchors.set(node.anchor, anchor);
+    const duplicate = isMap(node) ? findDuplicateKey(node) : undefined;
+    if (duplicate !== undefined) report(duplicate, "Map keys must be unique");
+    const items: readonly unknown[] = isCollection(node) ? node.items : [];
+    anchor.size = items.reduce((sum: number, item) => sum + measure(item), 1);
+    return anchor.size;
+  };
+
+  measure(root);
+  return problem;
+}
+
+function findDuplicateKey({ items }: YAMLMap): Node | undefined {
+  const seen = new Set<unknown>();
+  return items
+    .map(({ key }) => key)
+    .filter(isScalar)
+    .find(({ value }) => seen.size === seen.add(value).size);
+}

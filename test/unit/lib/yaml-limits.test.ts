@@ -1,0 +1,37 @@
+import { expect } from "chai";
+import { MAX_ALIASED_VALUES, MAX_ALIASES } from "../../../lib/yaml-limits.ts";
+import { parseYamlStream, parseYamlText } from "../../../lib/yaml-text.ts";
+
+const repeat = (count: number, line: (index: number) => string) =>
+  Array.from({ length: count }, (_, index) => `${line(index)}\n`).join("");
+
+for (const [title, parse] of [
+  ["a YAML document", (text: string) => parseYamlText(text).value],
+  ["a YAML stream", (text: string) => parseYamlStream(text)[0]?.value],
+] as const) {
+  describe(`the limits of ${title}`, () => {
+    it("allow many uses of one anchor", () => {
+      const value = parse(`- &rule {from: [web]}\n${repeat(500, () => "- *rule")}`);
+      expect(value).to.deep.equal(new Array(501).fill({ from: ["web"] }));
+    });
+
+    it("state the maximum number of aliases at the first one beyond it", () => {
+      const text = `- &a x\n${repeat(MAX_ALIASES + 1, () => "- *a")}`;
+      expect(() => parse(text)).to.throw(new RegExp(`line ${MAX_ALIASES + 2}.*at most ${MAX_ALIASES} aliases`));
+    });
+
+    it("refuse aliases that expand exponentially, also through merge keys, or without end", () => {
+      const lists = `a0: &a0 [x]\n${repeat(40, (n) => `a${n + 1}: &a${n + 1} [*a${n}, *a${n}]`)}`;
+      const merges = `a0: &a0 {x: y}\n${repeat(40, (n) => `a${n + 1}: &a${n + 1} {<<: [*a${n}, *a${n}]}`)}`;
+      for (const text of [lists, merges, "a: &a [*a]\n"])
+        expect(() => parse(text)).to.throw(`at most ${MAX_ALIASED_VALUES} values`);
+    });
+
+    it("find a duplicate among many keys, and in a flow mapping", () => {
+      const keys = repeat(5000, (index) => `key${index}: x`);
+      expect(Object.keys(parse(keys) as object)).to.have.length(5000);
+      expect(() => parse(`${keys}"key7": y\n`)).to.throw(/line 5001.*unique/);
+      expect(() => parse("a: {b: 1, b: 2}\n")).to.throw(/line 1.*unique/);
+    });
+  });
+}
