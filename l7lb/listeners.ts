@@ -26,10 +26,11 @@ export class PortClaims {
       );
   }
 
-  /** Returns another pool whose claim conflicts with the listener, if there is one. */
-  findHolder(pool: string, listener: Listener): string | undefined {
+  /** Returns a claim of another pool that conflicts with the listener, if there is one. */
+  findHolder(pool: string, listener: Listener): { readonly pool: string; readonly claim: Listener } | undefined {
     for (const [name, claims] of this.#listeners) {
-      if (name !== pool && claims.get(listener.port)?.some((claim) => overlaps(claim, listener))) return name;
+      const claim = name === pool ? undefined : claims.get(listener.port)?.find((each) => overlaps(each, listener));
+      if (claim !== undefined) return { pool: name, claim };
     }
     return undefined;
   }
@@ -94,8 +95,12 @@ export function findObstacle(listener: Listener, context: PortContext): Omit<Ref
   if (own.some((each) => each.address === address)) return undefined;
   const holder = context.claims.findHolder(context.pool, listener);
   if (holder !== undefined) {
-    const remedy = "choose another port, or place the two pools on different nodes";
-    return { problem: `port ${port} on this node is in use by pool ${holder}`, remedy };
+    const { setting } = holder.claim;
+    const remedy = `choose another port, or ${setting ? `change ${setting}` : "place the two pools on different nodes"}`;
+    return {
+      problem: `port ${port} on this node is in use by ${setting ? `the setting ${setting}` : `pool ${holder.pool}`}`,
+      remedy,
+    };
   }
   const error = context.probe(
     listener,

@@ -34,6 +34,8 @@ export interface Listener {
   readonly address: string;
   /** 1 … 65535. */
   readonly port: number;
+  /** The agent's setting that requests the listener, if any. */
+  readonly setting?: string;
 }
 
 /** A listener that serves the health check at marathon-lb's path. */

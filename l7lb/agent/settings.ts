@@ -21,10 +21,12 @@ export function listManagementListeners(config: Config): ManagementListener[] {
     health?.port === statistics.port &&
     ["0.0.0.0", "::", health.address].includes(statistics.address);
   return [
-    ...(statistics === undefined ? [] : [{ ...statistics, name: "statistics", statistics: true }]),
+    ...(statistics === undefined
+      ? []
+      : [{ ...statistics, name: "statistics", setting: "l7_statistics", statistics: true }]),
     ...(health === undefined || isCovered
       ? []
-      : [{ ...health, name: "health", statistics: false, isOptional: isAuto }]),
+      : [{ ...health, name: "health", setting: "l7_health_check", statistics: false, isOptional: isAuto }]),
   ];
 }
 
@@ -73,7 +75,7 @@ export function findPortConflicts(config: Config): string[] {
   );
   const ports = [
     ...(["l7_http_port", "l7_https_port", "l7_application_port"] as const).map((key) => ({ key, port: config[key] })),
-    ...wildcards.map(({ statistics, port }) => ({ key: statistics ? "l7_statistics" : "l7_health_check", port })),
+    ...wildcards.map(({ setting, port }) => ({ key: setting, port })),
   ];
   return [...Map.groupBy(ports, ({ port }) => port)].flatMap(([port, users]) =>
     port === 0 || users.length < 2 ? [] : `${users.map(({ key }) => key).join(" and ")} use the same port, ${port}`,

@@ -17,6 +17,7 @@ import {
   selectNodes,
 } from "../edge-lb/placement.ts";
 import { isDocumentReport } from "../edge-lb/report.ts";
+import { overlaps } from "../listeners.ts";
 import type { Listener, Pool } from "../pool.ts";
 import { findPlacementProblem, findPublishedPorts, isAssigned, toPoolNode } from "./pool-nodes.ts";
 
@@ -147,8 +148,6 @@ function findConflicts(listeners: readonly Listener[], { others }: Candidate): s
 }
 
 export function findSharedPorts(listeners: readonly Listener[], others: readonly Listener[]): number[] {
-  const overlaps = (a: Listener, b: Listener): boolean =>
-    a.port === b.port && (a.address === b.address || a.address === "" || b.address === "");
   return [...new Set(listeners.filter((own) => others.some((other) => overlaps(own, other))).map(({ port }) => port))];
 }
 

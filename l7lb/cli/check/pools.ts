@@ -1,9 +1,10 @@
 import { asNetError } from "../../../lib/error.ts";
+import { formatList } from "../../../lib/log.ts";
 import { asRecord } from "../../../lib/object.ts";
 import { ShapeError } from "../../../lib/shape.ts";
 import { ADMIN_ROUTER } from "../../admin-router.ts";
 import { buildCompileOptions } from "../../agent/document-pool.ts";
-import { labelPoolName } from "../../agent/settings.ts";
+import { labelPoolName, listManagementListeners } from "../../agent/settings.ts";
 import { findSharedPorts, listListeners, listUsedFrontends, restrictsNodes } from "../../api/pool-plan.ts";
 import { serializePool } from "../../api/pools.ts";
 import type { FoundDefinition } from "../../check/definitions.ts";
@@ -69,18 +70,22 @@ function checkPlacement(
   { value }: FoundDefinition,
   { config }: Target,
 ): { readonly isValid: boolean; readonly findings: readonly Finding[] } {
-  const appliesPlacement = config.l7_pool_roles !== "";
   const placement = tryReadPlacement(value);
-  if (placement instanceof ShapeError) {
-    return { isValid: !appliesPlacement, findings: [{ at: placement.at, problem: placement.problem }] };
-  }
-  if (appliesPlacement || !restrictsNodes(placement)) return { isValid: true, findings: [] };
-  const finding = {
-    at: ["role", "count", "constraints"].filter((field) => field in value).join(", "),
-    problem: "placement has no effect without the setting l7_pool_roles, so every load balancer node serves the pool",
-    remedy: `set l7_pool_roles on each load balancer node, for example to ${placement.role}`,
-  };
-  return { isValid: true, findings: [finding] };
+  if (!(placement instanceof ShapeError)) return { isValid: true, findings: [] };
+  return { isValid: config.l7_pool_roles === "", findings: [{ at: placement.at, problem: placement.problem }] };
+}
+
+/** Reports once that the pools' placement has no effect, because the cause is a setting. */
+export function findIgnoredPlacement(pools: readonly FoundDefinition[], { config }: Target): Finding[] {
+  const placed = pools.flatMap(({ id, value }) => {
+    const placement = tryReadPlacement(value);
+    return placement instanceof ShapeError || !restrictsNodes(placement) ? [] : { id, role: placement.role };
+  });
+  if (config.l7_pool_roles !== "" || placed.length === 0) return [];
+  const names = formatList(placed.map(({ id }) => id));
+  const roles = [...new Set(placed.map(({ role }) => role))].join(",");
+  const problem = `the setting is empty, so every load balancer node serves these pools despite their role, count or constraints: ${names}`;
+  return [{ at: "l7_pool_roles", problem, remedy: `set it on each load balancer node, for example to ${roles}` }];
 }
 
 function tryReadPlacement(value: unknown): Placement | ShapeError {
@@ -99,16 +104,25 @@ interface Claimant {
   readonly role: string | undefined;
 }
 
-/** Finds the ports that several pools, or a pool and task labels, need on the same nodes. */
+/** Finds the ports that several pools, or a pool and task labels or settings, need on the same nodes. */
 export function findPoolConflicts(pools: readonly FoundDefinition[], labelPool: Pool, target: Target): CheckConflict[] {
   const appliesPlacement = target.config.l7_pool_roles !== "";
   const claimants = pools.map(({ id, value }): Claimant => {
     const role = appliesPlacement ? findUnrestrictedRole(value) : DEFAULT_ROLE;
     return { name: `pool ${id}`, listeners: listListeners(JSON.stringify(value)), role };
   });
-  const labels: Claimant = { name: "task labels", listeners: listUsedFrontends(labelPool), role: undefined };
+  // An optional listener gives its port to a pool.
+  const settings = listManagementListeners(target.config).filter(({ isOptional }) => isOptional !== true);
+  const everywhere: Claimant[] = [
+    { name: "task labels", listeners: listUsedFrontends(labelPool), role: undefined },
+    ...settings.map((listener) => ({
+      name: `the setting ${listener.setting}`,
+      listeners: [listener],
+      role: undefined,
+    })),
+  ];
   const shares = claimants.flatMap((own, index) =>
-    [labels, ...claimants.slice(0, index).filter(({ role }) => role !== undefined && role === own.role)].flatMap(
+    [...everywhere, ...claimants.slice(0, index).filter(({ role }) => role !== undefined && role === own.role)].flatMap(
       (other) =>
         findSharedPorts(own.listeners, other.listeners).map((port) => ({ port, names: [other.name, own.name] })),
     ),
@@ -116,7 +130,9 @@ export function findPoolConflicts(pools: readonly FoundDefinition[], labelPool: 
   return [...Map.groupBy(shares, ({ port }) => port)].map(([port, all]) => ({
     between: [...new Set(all.flatMap(({ names }) => names))],
     problem: `only one load balancer on a node can listen on port ${port}`,
-    remedy: "change bindPort, or place the pools on different nodes with l7_pool_roles and role, count or constraints",
+    remedy: settings.some((listener) => listener.port === port)
+      ? "change bindPort or the setting"
+      : "change bindPort, or place the pools on different nodes with l7_pool_roles and role, count or constraints",
   }));
 }
 

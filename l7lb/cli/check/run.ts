@@ -21,7 +21,7 @@ import { parseGroups } from "../../marathon-lb/port.ts";
 import { checkApps, checkPod } from "./apps.ts";
 import type { Inputs } from "./inputs.ts";
 import { checkMarathonLbApp, findMarathonLbArguments } from "./marathon-lb-app.ts";
-import { checkPool, findPoolConflicts } from "./pools.ts";
+import { checkPool, findIgnoredPlacement, findPoolConflicts } from "./pools.ts";
 import { openTarget, SILENT_LOG, type Target } from "./target.ts";
 
 export interface CheckRequest {
@@ -68,6 +68,7 @@ export async function runCheck(request: CheckRequest): Promise<CheckReport> {
       ...optionFindings,
       ...certificateFindings,
       ...apps.findings,
+      ...findIgnoredPlacement(pools, target),
       ...assumptions,
       ...requireResult(results, isStandalone),
     ]),

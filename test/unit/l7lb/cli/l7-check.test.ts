@@ -131,6 +131,7 @@ describe("dcos-net l7 check", () => {
       samplePool("invalid", 8082, { protocol: "SMTP" }),
       samplePool("private", 8080, {}, { role: "*" }),
       samplePool("external", 8083),
+      samplePool("metrics", 9090, {}, { count: 1 }),
     ];
     const report = await check([SHOP, { pools }]);
     expect(listVerdicts(report)).to.deep.equal({
@@ -139,16 +140,23 @@ describe("dcos-net l7 check", () => {
       first: "equivalent",
       http: "equivalent",
       invalid: "not-served haproxy.backends[0].protocol",
-      private: "differs role",
+      metrics: "equivalent",
+      private: "equivalent",
       second: "equivalent",
       typo: "differs haproxy.backends[0].balanse",
     });
     const conflicts = ({ conflicts: all }: typeof report) => all.map(({ between }) => between.join(", "));
-    expect(conflicts(report)).to.deep.equal(["pool first, pool second, pool private", "task labels, pool http"]);
-    directory.settings = { l7_pool_roles: "slave_public" };
+    expect(conflicts(report)).to.deep.equal([
+      "pool first, pool second, pool private",
+      "task labels, pool http",
+      "the setting l7_statistics, pool metrics",
+    ]);
+    expect(report.settings.differences.map(({ at }) => at)).to.deep.equal(["l7_pool_roles"]);
+    expect(report.settings.differences[0]?.problem).to.match(/: private, metrics$/);
+    directory.settings = { l7_pool_roles: "slave_public", l7_statistics: "127.0.0.1:9091" };
     const placed = await check(pools);
     expect(conflicts(placed)).to.deep.equal(["pool first, pool second"]);
-    expect(listVerdicts(placed)).to.include({ private: "equivalent" });
+    expect(placed.settings.differences).to.deep.equal([]);
   });
 
   it("reports the applications whose ports a global template closes", async () => {
