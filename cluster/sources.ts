@@ -1,4 +1,3 @@
-import { isDcosMode } from "../agent/config/dcos-mode.ts";
 import { CniSource } from "../facts/sources/cni.ts";
 import { DockerSource } from "../facts/sources/docker.ts";
 import { createDockerEngine } from "../facts/sources/docker-engine.ts";
@@ -26,14 +25,14 @@ const SOURCES: readonly ((options: SourceOptions) => Source | undefined)[] = [
           isInstalled: createDockerDetector(config.docker_socket),
           agent,
           overlays,
-          hasEndpoints: !isDcosMode(config),
+          hasEndpoints: config.migration_mode !== "dcos",
           followsMesos: () => config.mesos_agent !== "" || hasMasterStream(),
           clock,
           random,
         })
       : undefined,
   ({ config, files, clock, random }) =>
-    isDcosMode(config)
+    config.migration_mode === "dcos"
       ? undefined
       : new CniSource({ directory: recordDirectory(config.run_dir), files, watch: watchDirectory, clock, random }),
   createMesosAgentSource,
@@ -46,7 +45,7 @@ export function createTaskSources(
 ): TaskSources {
   const assumesRouted = options.config.task_reach === "declared";
   // In the DC/OS mode, the backends must be those of the hosts that still run the DC/OS daemon.
-  const prefersOverlays = !assumesRouted && !isDcosMode(options.config);
+  const prefersOverlays = !assumesRouted && options.config.migration_mode !== "dcos";
   options.member.view.setReach({ assumesRouted, prefersOverlays });
   const hasMasterStream = (): boolean => options.member.view.hasLiveMaster();
   return new TaskSources({

@@ -33,6 +33,7 @@ const EXTERNAL_IMPORTS: Readonly<Record<string, readonly string[]>> = {
   "lib/listeners/http-server.ts": ["node:http", "node:net"],
   "lib/socket-file.ts": ["node:fs"],
   "lib/text-file.ts": ["node:fs"],
+  "lib/yaml-limits.ts": ["yaml"],
   "lib/yaml-text.ts": ["yaml"],
   "web/traffic/chart.tsx": ["uplot"],
   "web/traffic/layout.ts": ["@dagrejs/dagre"],

@@ -38,7 +38,7 @@ export type FlowEvent =
    */
   | { readonly kind: "candidate"; readonly tuple: Tuple; readonly tunnel: number; readonly from: number }
   /**
-   * Forwarded TCP connections with the peer whose VXLAN link has this MAC address start at about 250 per second or more.
+   * Forwarded TCP connections with the peer whose VXLAN link has this MAC address start at over about 250 per second.
    * `destination` is one of the addresses behind the peer. Repeats at most once per second, also for a cached peer.
    */
   | { readonly kind: "peer"; readonly mac: Mac; readonly destination: Ip }
