@@ -74,8 +74,8 @@ export function describeEncryptedTunnel(
     for (const node of NODES) expect(await lab.in(node, "ip link show type vxlan")).to.equal("");
   });
 
-  itAtFullLevel("carries full-sized packets of a container that has the MTU of VXLAN", async () => {
-    expect(await lab.in("client", "ip link show eth0")).to.include("mtu 1450");
+  itAtFullLevel("lowers the MTU of a running container, and carries packets of the former size", async () => {
+    expect(await lab.in("client", "ip link show eth0")).to.include("mtu 1440");
     for (const address of lab.addressesOf("server")) {
       const size = address.includes(":") ? 1402 : 1422;
       await retry(() => lab.in("client", `busybox ping -c 1 -W ${PROBE_SECONDS} -s ${size} ${address}`));
