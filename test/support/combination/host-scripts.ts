@@ -1,3 +1,5 @@
+import { CANARY_PORT } from "../../../diagnosis/canary/agent/echo.ts";
+import { CANARY_VIP } from "../../../lib/dcos-names.ts";
 import { OUTSIDER } from "../encrypted-lab.ts";
 import type { Combination, Firewall, Uplink } from "./draw.ts";
 import { getNodeAddress, type NodeNumber, PORTS, SECOND_ADDRESS } from "./topology.ts";
@@ -94,6 +96,7 @@ export function buildFirewallScript(firewall: Firewall): string {
         meta l4proto { tcp, udp } th dport 53 accept
         ${isNew} meta l4proto { tcp, udp } th dport { 62501, 64000, 64001 } accept
         ${isNew} meta l4proto { tcp, udp } th dport { ${[...Object.values(PORTS), ...LAYER7_PORTS].join(", ")} } accept
+        ${isNew} ip daddr ${CANARY_VIP} tcp dport ${CANARY_PORT} accept
       }
       chain forward {
         type filter hook forward priority filter; ${start}
