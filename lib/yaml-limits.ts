@@ -14,7 +14,7 @@ export interface YamlProblem {
  * own checks take quadratic time for keys, and limit the uses of an anchor regardless of its size.
  */
 export function findYamlProblem(root: unknown): YamlProblem | undefined {
-  /** The number of values in each anchor. It is infinite until the anchor ends, so that a cycle exceeds the limit. */
+  /** The number of values in each anchor. It is infinite until the anchor ends, which reveals a cycle. */
   const anchors = new Map<string, { size: number }>();
   let [aliases, aliasedValues] = [0, 0];
   let problem: YamlProblem | undefined;
@@ -24,6 +24,7 @@ export function findYamlProblem(root: unknown): YamlProblem | undefined {
 
   const measureAlias = (alias: Alias): number => {
     const size = anchors.get(alias.source)?.size ?? 0;
+    if (!Number.isFinite(size)) report(alias, "an alias cannot refer to a value that contains it");
     aliasedValues += size;
     if (++aliases > MAX_ALIASES) report(alias, `a document can have at most ${MAX_ALIASES} aliases`);
     if (aliasedValues > MAX_ALIASED_VALUES)

@@ -23,8 +23,8 @@ for (const [title, parse] of [
     it("refuse aliases that expand exponentially, also through merge keys, or without end", () => {
       const lists = `a0: &a0 [x]\n${repeat(40, (n) => `a${n + 1}: &a${n + 1} [*a${n}, *a${n}]`)}`;
       const merges = `a0: &a0 {x: y}\n${repeat(40, (n) => `a${n + 1}: &a${n + 1} {<<: [*a${n}, *a${n}]}`)}`;
-      for (const text of [lists, merges, "a: &a [*a]\n"])
-        expect(() => parse(text)).to.throw(`at most ${MAX_ALIASED_VALUES} values`);
+      for (const text of [lists, merges]) expect(() => parse(text)).to.throw(`at most ${MAX_ALIASED_VALUES} values`);
+      expect(() => parse("a: &a [*a]\n")).to.throw("a value that contains it");
     });
 
     it("find a duplicate among many keys, and in a flow mapping", () => {

@@ -107,7 +107,7 @@ describe("reading policy files", () => {
     ['// shop\n{"name": "db"}', 1, "does not allow comments"],
     ["# nothing\n", 1, "no policy"],
     [`${HEAD}egress: [${"{},".repeat(257)}]`, 3, "more than 256"],
-    [`${HEAD}egress: &a [*a]`, 3, "found a list"],
+    [`${HEAD}egress: &a [*a]`, 3, "a value that contains it"],
     [`${HEAD}egress: ${"[".repeat(20_000)}`, 3, ""],
   ] as const) {
     it(`reports the line and cause for ${JSON.stringify(text.replace(HEAD, "").slice(0, 70))}`, () => {
