@@ -8,7 +8,7 @@ import { runGuestSuites } from "./guest-mocha.ts";
 /** The few seeds that emulation has time for use the features that the test machine's kernel may lack. */
 const CHOICES: Choices = {
   runtimes: ["cni"],
-  dataPlanes: ["nftables", "ipvs"],
+  dataPlanes: ["nftables", "socket", "ipvs"],
   uplinks: ["bond", "vlan", "vlan on bond"],
   initialModes: ["required"],
   hasLayer7: false,
@@ -18,6 +18,6 @@ const CHOICES: Choices = {
 runGuestSuites(() => {
   describe("combinations of features and events", function () {
     this.timeout(MAX_UPTIME_MS);
-    declareCombinations({ count: 1, findChoices: () => CHOICES });
+    declareCombinations({ count: CHOICES.uplinks.length, findChoices: () => CHOICES });
   });
 });

@@ -156,6 +156,7 @@ describe("dcos-net l7 check", () => {
     directory.settings = { l7_pool_roles: "slave_public", l7_statistics: "127.0.0.1:9091" };
     const placed = await check(pools);
     expect(conflicts(placed)).to.deep.equal(["pool first, pool second"]);
+    expect(listVerdicts(placed)).to.include({ private: "equivalent" });
     expect(placed.settings.differences).to.deep.equal([]);
   });
 
