@@ -3,6 +3,8 @@ import { type Alias, isAlias, isCollection, isMap, isNode, isPair, isScalar, typ
 /** The parser searches all earlier aliases for each alias. */
 export const MAX_ALIASES = 10_000;
 export const MAX_ALIASED_VALUES = 1_000_000;
+/** A long text counts as several values. */
+const CHARACTERS_PER_VALUE = 100;
 
 export interface YamlProblem {
   readonly message: string;
@@ -41,7 +43,11 @@ export function findYamlProblem(root: unknown): YamlProblem | undefined {
     const duplicate = isMap(node) ? findDuplicateKey(node) : undefined;
     if (duplicate !== undefined) report(duplicate, "Map keys must be unique");
     const items: readonly unknown[] = isCollection(node) ? node.items : [];
-    anchor.size = items.reduce((sum: number, item) => sum + measure(item), 1);
+    const length = isScalar(node) ? (node.source?.length ?? 0) : 0;
+    anchor.size = items.reduce(
+      (sum: number, item) => sum + measure(item),
+      1 + Math.floor(length / CHARACTERS_PER_VALUE),
+    );
     return anchor.size;
   };
 

@@ -27,6 +27,11 @@ for (const [title, parse] of [
       expect(() => parse("a: &a [*a]\n")).to.throw("a value that contains it");
     });
 
+    it("refuse many uses of a long text", () => {
+      const text = `- &a ${"x".repeat(200_000)}\n${repeat(1000, () => "- *a")}`;
+      expect(() => parse(text)).to.throw(`at most ${MAX_ALIASED_VALUES} values`);
+    });
+
     it("find a duplicate among many keys, and in a flow mapping", () => {
       const keys = repeat(5000, (index) => `key${index}: x`);
       expect(Object.keys(parse(keys) as object)).to.have.length(5000);
