@@ -1,10 +1,11 @@
 // Time limits in tests only detect hangs. Assert the product's own deadlines on the fake clock, and measure speed in
 // the benchmarks.
 
-/** Limit for one wait or one command. */
-export const HANG_MS = 180_000;
+const DEFAULT_HANG_SECONDS = 180;
+/** Limit for one wait or one command. Lower it with `HANG_SECONDS` to see a failure sooner. */
+export const HANG_MS = Number(process.env["HANG_SECONDS"] ?? DEFAULT_HANG_SECONDS) * 1000;
 /** Limit for one test or hook. It exceeds HANG_MS so that a stuck wait reports its own error first. */
-export const TEST_LIMIT_MS = 5 * HANG_MS;
+export const TEST_LIMIT_MS = 5 * Math.max(HANG_MS, DEFAULT_HANG_SECONDS * 1000);
 /** Client timeout for a request that must succeed. It is below HANG_MS so that a wait outlasts a lost request. */
 export const REPLY_SECONDS = 60;
 export const REPLY_MS = REPLY_SECONDS * 1000;
