@@ -79,6 +79,8 @@ export interface VipsOptions extends Pick<Services, "log" | "clock" | "random"> 
    * active data plane may share.
    */
   readonly onSettled: () => boolean;
+  /** Called when the table has gained or lost a service, possibly during an update of the view. */
+  readonly onServicesChanged?: () => void;
   /** Called when the report may have changed. */
   readonly onChange: () => void;
 }
@@ -336,6 +338,7 @@ export class Vips implements VipReport {
     const { clock } = this.#options;
     if (this.#pendingChanges.size === 0) this.#firstUpdateAt = clock.monotonic();
     for (const [name, change] of services) this.#pendingChanges.set(name, change);
+    if (services.values().some(({ before, after }) => !before || !after)) this.#options.onServicesChanged?.();
     for (const { name } of names) this.#changedNames.add(name);
     this.#pendingBatch.request(clock, BATCH_DELAY_MS);
   }

@@ -2,6 +2,7 @@ import { clusterFeature } from "../../agent/cluster/feature.ts";
 import type { Feature, RunningFeature } from "../../agent/feature.ts";
 import { dnsFeature } from "../../dns/agent/feature.ts";
 import { IPVS_USERS, NAT_USERS } from "../../overlay/agent/inputs.ts";
+import { encryptionFeature } from "../../overlay/encryption/agent/feature.ts";
 import { IPVS_TABLE, L4LB_TABLE } from "../dataplanes/table-names.ts";
 import { UsedDataplanes } from "../used-dataplanes.ts";
 import { bindingsFeature } from "./bindings/feature.ts";
@@ -40,12 +41,14 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
       dns,
       bindings,
       publishProbed,
+      isEncryptionRequired: () => context.find(encryptionFeature)?.input()?.mode === "required",
     });
     vips.watch(context.notifyStateChanged);
     dns?.expectNames(vips.named);
     return {
       state: VIP_STATE.provide(() => vips),
       usesTable: (name) => vips.mayUse(name === IPVS_TABLE ? "ipvs" : "nftables"),
+      stateChanged: () => vips.fence.followMode(),
       reload: (config) => vips.reload(config),
       setLocalService: (service) => vips.setLocalService(service),
       stop: () => vips.stop(),
@@ -58,7 +61,10 @@ export const l4lbFeature: Feature<RunningFeature & Pick<RunningVips, "setLocalSe
     (await import("./start.ts")).removeVips(context);
   },
   tables: [L4LB_TABLE, IPVS_TABLE],
-  resources: async (host) => (await import("./resources.ts")).vipResources(host),
+  resources: async (host) => [
+    ...(await import("./resources.ts")).vipResources(host),
+    ...(await import("./fence.ts")).fenceResources(host),
+  ],
   routes: vipRoutes,
   status: {
     read({ state }) {

@@ -29,6 +29,7 @@ import { UsedDataplanes } from "../used-dataplanes.ts";
 import { Vips } from "../vips.ts";
 import { AddressMonitor, type AddressMonitorOptions } from "./address-monitor.ts";
 import { listOverlayRanges } from "./bindings/reserved.ts";
+import { FenceReconciler, removeFence } from "./fence.ts";
 import type { IsolationServices } from "./isolation/services.ts";
 import { watchRegistrations } from "./registrations.ts";
 import { bpfDirHistory, releaseBpfDirs, removeDataplane } from "./remove-dataplane.ts";
@@ -46,17 +47,23 @@ export interface VipDependencies
   readonly isolation?: Pick<IsolationServices, "follow">;
   readonly bindings: BindingSource;
   readonly publishProbed: AddressMonitorOptions["publish"];
+  readonly isEncryptionRequired: () => boolean;
 }
 
-type RemovalDependencies = Omit<VipDependencies, "source" | "dns" | "bindings" | "publishProbed">;
+type RemovalDependencies = Omit<
+  VipDependencies,
+  "source" | "dns" | "bindings" | "publishProbed" | "isEncryptionRequired"
+>;
 
 /** Removes the kernel objects of all recorded data planes when virtual IPs are disabled. */
 export function removeVips(dependencies: RemovalDependencies): void {
   removeOtherDataplanes(dependencies, new UsedDataplanes(dependencies.files, dependencies.config.state_dir), undefined);
+  removeFence(dependencies);
 }
 
 /** Runs the agent's virtual IPs. Retries periodically until a data plane is available. */
 export class RunningVips implements VipState {
+  readonly fence: FenceReconciler;
   #settings: VipSettings;
   readonly #dependencies: VipDependencies;
   readonly #usedDataplanes: UsedDataplanes;
@@ -99,9 +106,11 @@ export class RunningVips implements VipState {
       listClaimed: () => this.#vips?.labels.listClaimedAddresses() ?? [],
       publish: dependencies.publishProbed,
     });
+    this.fence = new FenceReconciler({ ...dependencies, vips: () => this.#vips });
     this.#applyLabelRanges(dependencies.config);
     this.#cancelBindings = bindings.subscribe(() => this.#vips?.recheckLabels());
     this.#tryStart();
+    this.fence.followMode();
     if (mode === "dcos") {
       this.#cancelWatch = watchRegistrations(directory, watchDirectory, clock, () => this.#vips?.request());
     }
@@ -159,6 +168,7 @@ export class RunningVips implements VipState {
     this.#cancelRetry?.();
     this.#cancelWatch?.();
     await this.#vips?.stop();
+    this.fence.stop();
   }
 
   #applyLabelRanges(config: Config): void {
@@ -239,8 +249,11 @@ export class RunningVips implements VipState {
         void retries.attempt("clean up the previous l4lb_bpf_dir", () =>
           releaseBpfDirs(this.#dependencies, config.l4lb_bpf_dir),
         );
+        // The clients of the previous data plane keep sending to the virtual IPs after its removal.
+        this.fence.reconcile();
         return removeOtherDataplanes(this.#dependencies, this.#usedDataplanes, kind);
       },
+      onServicesChanged: () => this.fence.noteServices(),
       onChange: () => this.#onChange(),
       clock,
       random: Math.random,

@@ -5,6 +5,8 @@ import { hasErrno, messageOf, NetError } from "../../lib/error.ts";
 
 const MAIN_TABLE = 254;
 const LOCAL_TABLE = 255;
+/** The routing table of ../fence.ts. */
+export const FENCE_TABLE = 62_173;
 
 /**
  * Ensures that the device exists and is up, and returns descriptions of the repairs. If the kernel lacks the dummy
@@ -50,6 +52,7 @@ export function removeVipDevice(kernel: Kernel): void {
   removeRenamedDevices(kernel);
   if (kernel.link(VIP_DEVICE)?.alias !== VIP_DEVICE_ALIAS || listManagedRoutes(kernel).length > 0) return;
   if (kernel.routes({ table: LOCAL_TABLE, dev: VIP_DEVICE, local: true }).length > 0) return;
+  if (kernel.routes({ table: FENCE_TABLE, dev: VIP_DEVICE }).length > 0) return;
   kernel.apply([{ do: "link.delete", dev: VIP_DEVICE }]);
 }
 

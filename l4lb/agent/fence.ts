@@ -1,0 +1,112 @@
+import { release } from "node:os";
+import type { Host } from "../../agent/cleanup/host.ts";
+import type { ManagedResource } from "../../agent/cleanup/resource.ts";
+import type { FeatureContext } from "../../agent/feature.ts";
+import { parseVipSettings, vipRanges } from "../../cluster/networks/vip-pools.ts";
+import type { Cancel } from "../../lib/clock.ts";
+import { Deferred } from "../../lib/deferred.ts";
+import { messageOf } from "../../lib/error.ts";
+import { every } from "../../lib/every.ts";
+import { isReleaseAtLeast } from "../../lib/kernel-release.ts";
+import { memoUntilChange } from "../../lib/memo.ts";
+import { REST_MS } from "../../lib/rest.ts";
+import { PORT_RULES_SINCE } from "../dataplanes/ipvs-port-rules.ts";
+import { FENCE_TABLE, removeVipDevice } from "../dataplanes/vip-device.ts";
+import { applyFence, NO_FENCE, planFence, readFence } from "../fence.ts";
+import { UsedDataplanes } from "../used-dataplanes.ts";
+import type { Vips } from "../vips.ts";
+
+const OPERATION = "route untranslated packets to virtual IPs away from the underlay";
+const DRIFT_CHECK_MS = 2000;
+/** Each pass reads all services, so it covers a burst of new ones. */
+const BATCH_DELAY_MS = 200;
+
+type FenceHost = Pick<Host, "config" | "kernel" | "files">;
+
+export interface FenceOptions extends FenceHost, Pick<FeatureContext, "clock" | "retries"> {
+  readonly isEncryptionRequired: () => boolean;
+  /** Returns undefined while no data plane is available. */
+  readonly vips: () => Pick<Vips, "rows" | "dataplane" | "isSettled"> | undefined;
+}
+
+/** Keeps the fence of ../fence.ts in sync with the services while encryption is required. */
+export class FenceReconciler {
+  readonly #options: FenceOptions;
+  readonly #pending = new Deferred(() => this.reconcile());
+  readonly #applyAfterChange: (serviceChanges: number, isRequired: boolean, isSettled: boolean) => void;
+  #serviceChanges = 0;
+  /** Undefined at first, because the previous run may have left a fence. */
+  #isRequired: boolean | undefined;
+  #cancelChecks: Cancel | undefined;
+
+  constructor(options: FenceOptions) {
+    this.#options = options;
+    this.#applyAfterChange = memoUntilChange(options.kernel, (_: number, isRequired: boolean, isSettled: boolean) =>
+      isRequired ? this.#raise(isSettled) : removeFence(options),
+    );
+  }
+
+  followMode(): void {
+    if (this.#options.isEncryptionRequired() !== this.#isRequired) this.reconcile();
+  }
+
+  /** Call this after a service was added or removed. */
+  noteServices(): void {
+    this.#serviceChanges++;
+    if (this.#isRequired) this.#pending.request(this.#options.clock, BATCH_DELAY_MS);
+  }
+
+  /** Does not throw. A failure is reported and retried. */
+  reconcile(): void {
+    const { clock, retries, vips, isEncryptionRequired } = this.#options;
+    const isRequired = isEncryptionRequired();
+    this.#isRequired = isRequired;
+    try {
+      this.#applyAfterChange(this.#serviceChanges, isRequired, vips()?.isSettled === true);
+      retries.note(OPERATION, undefined);
+      if (!isRequired) {
+        this.stop();
+        return;
+      }
+    } catch (error) {
+      retries.note(OPERATION, messageOf(error), isRequired ? "a firewall reload can expose their contents" : undefined);
+    }
+    this.#cancelChecks ??= every(clock, [DRIFT_CHECK_MS, REST_MS], () => this.reconcile());
+  }
+
+  /** Leaves the fence in the kernel. */
+  stop(): void {
+    this.#pending.cancel();
+    this.#cancelChecks?.();
+    this.#cancelChecks = undefined;
+  }
+
+  /** Until the services are settled, the previous run's fence may cover some that this run does not know yet. */
+  #raise(isSettled: boolean): void {
+    const { config, kernel } = this.#options;
+    const vips = this.#options.vips();
+    if (vips === undefined) return;
+    const services = Array.from(vips.rows(), ({ service }) => service);
+    const fence = planFence(services, {
+      pools: vipRanges(parseVipSettings(config)),
+      coversPools: vips.dataplane.kind === "socket",
+      coversPorts: isReleaseAtLeast(release(), PORT_RULES_SINCE),
+    });
+    if (applyFence(kernel, fence, isSettled) && fence.routes.length === 0) releaseDevice(this.#options);
+  }
+}
+
+export function fenceResources(host: FenceHost): ManagedResource[] {
+  const { routes, rules } = readFence(host.kernel);
+  if (routes.length + rules.length === 0) return [];
+  return [{ since: "0.4.0", what: `routing table ${FENCE_TABLE} and its rules`, remove: () => removeFence(host) }];
+}
+
+export function removeFence(host: FenceHost): void {
+  if (applyFence(host.kernel, NO_FENCE, true)) releaseDevice(host);
+}
+
+/** The data planes other than `socket` need the device too, and remove it themselves. */
+function releaseDevice({ config, kernel, files }: FenceHost): void {
+  if (new UsedDataplanes(files, config.state_dir).others("socket").length === 0) removeVipDevice(kernel);
+}

@@ -1,0 +1,125 @@
+import { mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { expect } from "chai";
+import { cleanUp } from "../../agent/cleanup/resource.ts";
+import type { Kernel } from "../../kernel/kernel.ts";
+import { openLinux } from "../../kernel/linux.ts";
+import { FenceReconciler, fenceResources } from "../../l4lb/agent/fence.ts";
+import type { DataplaneKind } from "../../l4lb/dataplane.ts";
+import { openNftablesDataplane } from "../../l4lb/dataplanes/nftables.ts";
+import { NO_FENCE, readFence } from "../../l4lb/fence.ts";
+import type { VipRow } from "../../l4lb/row.ts";
+import { UsedDataplanes } from "../../l4lb/used-dataplanes.ts";
+import { systemClock } from "../../lib/clock.ts";
+import { Retries } from "../../lib/retries.ts";
+import { FakeDisk } from "../fake-kernel/files.ts";
+import { SILENT_LOG } from "../support/definition.ts";
+import { fakeClock } from "../support/fake-clock.ts";
+import { runIn } from "../support/namespace-shell.ts";
+import { Namespaces } from "../support/namespaces.ts";
+import { needsRoot } from "../support/needs-root.ts";
+import { readConfig } from "../support/settings.ts";
+import { service } from "../support/vip-services.ts";
+
+const SERVICES = ["udp 10.1.2.3:53", "tcp [fd02::9]:80", "tcp 11.0.0.1:80", "tcp 10.77.0.1:80"];
+const UPLINK = `
+  ip link set lo up; ip link add name eth0 up type veth peer name switch; ip link set switch up
+  ip address add 10.77.0.1/24 dev eth0; ip address add fd77::1/64 dev eth0 nodad
+  ip route add default via 10.77.0.250; ip route add default via fd77::250`;
+
+describe("the fence around virtual IPs", () => {
+  const directory = mkdtempSync(join(tmpdir(), "dcos-net-fence-"));
+  const machine = openLinux();
+  const namespaces = new Namespaces(machine, directory);
+  let kernel: Kernel;
+  let count = 0;
+  before(needsRoot);
+  beforeEach(() => {
+    ({ kernel } = namespaces.open(String(count++)));
+    return runIn(kernel, UPLINK);
+  });
+  after(() => {
+    namespaces.close();
+    machine.close();
+    rmSync(directory, { recursive: true });
+  });
+
+  function start(kind: DataplaneKind, initial: { isRequired?: boolean; isSettled?: boolean; names?: string[] } = {}) {
+    const state = { isRequired: true, isSettled: true, names: SERVICES, ...initial };
+    const { config } = readConfig({ text: "{}", file: "test", env: {} });
+    const [clock, files] = [fakeClock(), new FakeDisk().files()];
+    files.makeDirectory(config.state_dir);
+    new UsedDataplanes(files, config.state_dir).add(kind);
+    const host = { config, kernel, files };
+    const retries = new Retries(clock, SILENT_LOG);
+    const rows = () => state.names.map((name) => ({ service: service(name, []) }) as VipRow);
+    const fence = new FenceReconciler({
+      ...host,
+      clock,
+      retries,
+      isEncryptionRequired: () => state.isRequired,
+      vips: () => ({ rows, dataplane: { kind, reason: "" }, isSettled: state.isSettled }),
+    });
+    fence.followMode();
+    expect(retries.list()).to.deep.equal([]);
+    return { fence, state, clock, host };
+  }
+
+  /** Returns the link through which the kernel would send each packet, given as `ADDRESS PROTOCOL PORT`. */
+  async function findLinks(...packets: readonly string[]): Promise<string[]> {
+    const script = packets.map((packet) => packet.replace(/(\S+) (\S+) (\S+)/, "ip route get $1 ipproto $2 dport $3"));
+    return (await runIn(kernel, script.join("\n"))).match(/(?<= dev )\S+/g) ?? [];
+  }
+
+  it("covers only the service's port of a literal address, and no address of the host", async () => {
+    start("nftables");
+    expect(await findLinks("10.1.2.3 udp 53", "fd02::9 tcp 80")).to.deep.equal(["minuteman", "minuteman"]);
+    const others = ["10.1.2.3 tcp 53", "10.1.2.3 udp 54", "fd02::9 tcp 81", "10.77.0.1 tcp 80"];
+    expect(await findLinks(...others)).to.deep.equal(["eth0", "eth0", "eth0", "lo"]);
+  });
+
+  it("covers the used addresses of the pools for the socket data plane, also after nftables is removed", async () => {
+    const previous = openNftablesDataplane(kernel, systemClock);
+    previous.prepare();
+    start("socket");
+    previous.remove();
+    previous.close();
+    const links = await findLinks("11.0.0.1 tcp 80", "10.1.2.3 udp 53", "11.0.0.2 tcp 80");
+    expect(links).to.deep.equal(["minuteman", "minuteman", "eth0"]);
+  });
+
+  it("follows the services, and repairs drift", async () => {
+    const { fence, state, clock } = start("nftables");
+    state.names = ["udp 10.1.2.3:54"];
+    fence.noteServices();
+    await clock.advance(200);
+    expect(await findLinks("10.1.2.3 udp 53", "10.1.2.3 udp 54")).to.deep.equal(["eth0", "minuteman"]);
+    await runIn(kernel, "ip link delete minuteman; ip rule delete priority 173");
+    await clock.advance(2500);
+    expect(await findLinks("10.1.2.3 udp 54")).to.deep.equal(["minuteman"]);
+  });
+
+  it("keeps the previous run's objects until the services are settled", async () => {
+    start("nftables").fence.stop();
+    const { fence, state } = start("nftables", { isSettled: false, names: [] });
+    expect(await findLinks("10.1.2.3 udp 53")).to.deep.equal(["minuteman"]);
+    state.isSettled = true;
+    fence.reconcile();
+    expect(readFence(kernel)).to.deep.equal(NO_FENCE);
+    expect(kernel.link("minuteman")?.up, "the device of the data plane").to.equal(true);
+  });
+
+  it("is removed when encryption is no longer required", () => {
+    start("socket").fence.stop();
+    start("socket", { isRequired: false });
+    expect([readFence(kernel), kernel.link("minuteman")]).to.deep.equal([NO_FENCE, undefined]);
+  });
+
+  it("is removed by a cleanup", async () => {
+    const { host } = start("socket");
+    const steps = await cleanUp(fenceResources(host), { dryRun: false, force: false });
+    expect(steps).to.deep.equal([{ what: "routing table 62173 and its rules", did: "removed" }]);
+    expect([fenceResources(host), kernel.link("minuteman")]).to.deep.equal([[], undefined]);
+  });
+});
