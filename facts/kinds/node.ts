@@ -48,7 +48,7 @@ export interface NodeBody extends NodeMetadata {
   readonly l7?: NodeL7;
   /** Set if the node follows a DC/OS cluster. Older releases omit this field. */
   readonly dcos?: NodeDcos;
-  /** Absent while the node has no policy rules and no problem with them. */
+  /** Absent while the node has no policy rules and no problem with them, unless it has announced its host ports. */
   readonly policy?: Enforcement;
   /** Absent in older releases. */
   readonly reserved?: NodeReserved;

@@ -22,6 +22,7 @@ import type { Policy, PolicySet, Workload } from "../model.ts";
 import { POLICY_TABLE } from "../table/objects.ts";
 import type { ProxiedPort } from "../table/proxied-ports.ts";
 import { ConnectionTracker } from "./connections.ts";
+import { FirstTableGate } from "./first-table.ts";
 import { listGuardRequests, policyPidPath } from "./guards.ts";
 import type { PolicySource } from "./source.ts";
 import { describeTopology, detectIpvs, type Topology } from "./table-input.ts";
@@ -44,6 +45,8 @@ export interface ReconcilerOptions {
   readonly policies: PolicySource;
   readonly workloads: SharedWorkloads;
   readonly report: (enforcement: Enforcement) => void;
+  /** Called while the first table waits for other nodes, after this node has announced its host ports. */
+  readonly onAnnounced: () => void;
   /** Called after the table was removed together with the last policy. */
   readonly onRemoved: () => void;
 }
@@ -55,6 +58,7 @@ export class PolicyReconciler {
   readonly #table: PolicyTable;
   readonly #lease: WorkloadLease;
   readonly #connections: ConnectionTracker;
+  readonly #firstTable: FirstTableGate;
   readonly #loop: Loop;
   readonly #cancels: Cancel[];
   readonly #startedAt: number;
@@ -94,6 +98,7 @@ export class PolicyReconciler {
       isProtectionEnabled: () => config.protect_tables === "on",
     });
     this.#connections = new ConnectionTracker(context, this.#source.self.id);
+    this.#firstTable = new FirstTableGate(this.#source.self.id, clock);
     this.#lease = workloads.acquire();
     this.#loop = startLoop({
       run: () => this.#reconcile(policies.current()),
@@ -126,7 +131,7 @@ export class PolicyReconciler {
 
   followState(): void {
     const hasNewPorts = !Bun.deepEquals(this.#listProxiedPorts(), this.#proxiedPorts);
-    if (hasNewPorts || this.#source.current()?.cluster !== this.#cluster) this.request();
+    if (this.#isWaiting || hasNewPorts || this.#source.current()?.cluster !== this.#cluster) this.request();
   }
 
   /** Leaves the table in the kernel. */
@@ -161,7 +166,7 @@ export class PolicyReconciler {
       return;
     }
     const topology = this.#readTopology();
-    this.#isWaiting = topology === undefined || policies.length === 0 || !this.#canReplaceTable();
+    this.#isWaiting = topology === undefined || policies.length === 0 || !this.#canReplaceTable(policies);
     if (topology === undefined || this.#isWaiting) return this.#reportWaiting();
     await this.#connections.adopt(topology.site, policies, this.#isInherited);
     this.#workloads ??= [...this.#lease.index.all()];
@@ -222,15 +227,23 @@ export class PolicyReconciler {
   }
 
   /** A table that is computed from an incomplete view refuses allowed connections, or lacks a policy. */
-  #canReplaceTable(): boolean {
+  #canReplaceTable(wanted: readonly Policy[]): boolean {
     const { context, policies } = this.#options;
     // After a reboot or a flush, any table is better than none, and containers cannot start without one.
     this.#isInherited &&= hasTable(context, POLICY_TABLE);
     const isKnown = policies.isComplete() && this.#source.current()?.isComplete === true;
     if (!this.#isInherited)
-      return this.#isAgentStarting || this.#lease.index.isComplete || this.#isOverdue || !this.#isWaiting;
+      return this.#isAgentStarting || this.#isOverdue || !this.#isWaiting || this.#knowsWorkloads(wanted);
     // If a local task source stays down, the saved view still has the tasks on which the inherited table is based.
     return isKnown && (this.#lease.index.isComplete || (this.#isOverdue && this.#hasSavedView));
+  }
+
+  #knowsWorkloads(policies: readonly Policy[]): boolean {
+    const { index } = this.#lease;
+    if (!index.isComplete) return false;
+    if (this.#firstTable.isOpen(policies, this.#source.facts.view.snapshot().nodes, index.isCurrent)) return true;
+    this.#options.onAnnounced();
+    return false;
   }
 
   get #isOverdue(): boolean {

@@ -48,6 +48,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
   /** Exists while a policy or the policy table does. Otherwise there are no timers and no index. */
   #reconciler: PolicyReconciler | undefined;
   #hasCheckedTable = false;
+  /** Other nodes delay their first table until this node publishes a state, even if it has no rules yet. */
+  #hasAnnounced = false;
   #enforcement: Enforcement = { revision: "" };
   /** The monotonic time at which each node fell behind. */
   #behindSince = new Map<string, number>();
@@ -185,6 +187,13 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const onRemoved = (): void => {
       void this.#reconciler?.stop();
       this.#reconciler = undefined;
+      this.#hasAnnounced = false;
+      this.#publish();
+    };
+    const onAnnounced = (): void => {
+      if (this.#hasAnnounced) return;
+      this.#hasAnnounced = true;
+      this.#publish();
     };
     const report = (enforcement: Enforcement): void => {
       this.#enforcement = enforcement;
@@ -195,6 +204,7 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
       policies: this,
       workloads: this.workloads,
       report,
+      onAnnounced,
       onRemoved,
     });
   }
@@ -213,9 +223,8 @@ export class RunningPolicies implements RunningFeature, PolicySource, PolicyOper
     const problem = this.#enforcement.problem ?? (unreadable === undefined ? undefined : { cause: unreadable, remedy });
     const limit = (text: string): string => text.slice(0, LIMIT.text);
     const published = problem && { problem: { cause: limit(problem.cause), remedy: limit(problem.remedy) } };
-    this.#source.publishFields({
-      policy: revision === "" && problem === undefined ? undefined : { revision, ...published },
-    });
+    const isIdle = revision === "" && problem === undefined && !this.#hasAnnounced;
+    this.#source.publishFields({ policy: isIdle ? undefined : { revision, ...published } });
   }
 }
 
