@@ -1,5 +1,5 @@
 import { hasProtectedTables } from "../kernel-release.ts";
-import type { Event, Grant, Path, State } from "./draw.ts";
+import type { Event, Grant, Path, State, Step } from "./draw.ts";
 import { findNode, type Place, type Route } from "./topology.ts";
 
 // The expectations of the combination test. They come from the manual, and never from observing the product.
@@ -14,9 +14,12 @@ export function isRefusedByIsolation(route: Route, { isIsolated }: State): boole
 }
 
 /** See "How policies work" in docs/guides/security/policy.md, and the documents in policies.ts. */
-function isRefusedByPolicy({ from, to, via }: Route, { policy }: State): boolean {
+function isRefusedByPolicy(route: Route, state: State): boolean {
+  const [{ from, to, via }, { policy }] = [route, state];
   if (policy === "none") return false;
   if (to === "web" || via === "unlisted port") return true;
+  // See "Limitations" in the same guide. The server's ingress rules see a masqueraded client as its node.
+  if (to === "db" && isMasqueraded(route, state) && policy.revoked.includes("nodes to db")) return true;
   // Rules match the real client and the backend. Behind the layer 7 load balancer, the client is a node.
   const [client, server] = [via === "layer7" || from === "n1" ? "nodes" : from, to === "n2" ? "nodes" : to];
   return policy.revoked.includes(`${client} to ${server}` as Grant);
@@ -28,9 +31,12 @@ export function isEncryptable({ from, to, via }: Route): boolean {
 }
 
 /** Returns true if the event may end an allowed flow. A new connection must work in any case. */
-export function mayEnd(path: Path, event: Event, state: State): boolean {
+export function mayEnd(path: Path, state: State, { event, state: next }: Step): boolean {
   const { from, to } = path;
   switch (event.type) {
+    case "encryption":
+      // A connection cannot change its source address.
+      return isMasqueraded(path, state) !== isMasqueraded(path, next);
     case "replace container":
       return from === event.name || to === event.name;
     case "switch data plane":
@@ -47,15 +53,16 @@ export function mayEnd(path: Path, event: Event, state: State): boolean {
 }
 
 /** See "Limits" in the encryption guide: only the encrypted tunnel leads to a node's second address. */
-function isMasqueraded({ from, to, isSecondAddress }: Path, { encryption }: State): boolean {
-  return to === "outside" || (isSecondAddress === true && from !== "n1" && encryption === "off");
+function isMasqueraded({ from, to, isSecondAddress }: Route, { encryption }: State): boolean {
+  if (from === "n1" || from === "outside") return false;
+  return to === "outside" || (isSecondAddress === true && encryption === "off");
 }
 
-function needsTracking(path: Path, node: number, { nodes, policy }: State): boolean {
-  const { from, to, via, kind } = path;
+function needsTracking(path: Path, node: number, state: State): boolean {
+  const [{ from, to, via, kind }, { nodes, policy }] = [path, state];
   const [isClientNode, isServerNode] = [findNode(from) === node, findNode(to) === node];
   // Only the connection tracking entry holds the address translation.
-  if (to === "outside") return isClientNode;
+  if (isMasqueraded(path, state) && isClientNode) return true;
   const usesHostPort = via === "published";
   if (usesHostPort && isServerNode) return true;
   // See "Limitations" in the policy guide. The agent restores the direction only between two overlay addresses.

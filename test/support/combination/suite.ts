@@ -72,6 +72,8 @@ async function runSeed(lab: ClusterLab, seed: number, combination: Combination):
       messageOf(error),
       formatCombination(combination),
     ];
+    // Mocha reports failures only after the last seed, which can be an hour later.
+    console.log(lines.join("\n"));
     throw new Error(lines.join("\n"), { cause: error });
   }
 }
