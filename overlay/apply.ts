@@ -85,6 +85,16 @@ export interface OverlayReport {
   readonly misplacedBridges: readonly string[];
 }
 
+interface HostReading {
+  readonly version: string;
+  /** The last comparison of the peers, if it still holds. `known` then lacks the managed routes. */
+  readonly synced: SyncedPeers | undefined;
+  readonly known: HostNetworkState;
+  readonly desired: DesiredState;
+  /** Returns `known` with the managed routes. */
+  readonly readAllRoutes: () => Steps<HostNetworkState>;
+}
+
 /** Keeps a node's kernel state and CNI configuration in sync with the cluster. */
 export class OverlayReconciler {
   readonly #options: OverlayOptions;
@@ -149,15 +159,10 @@ export class OverlayReconciler {
    * result, and the work that remains for it does not grow with the cluster.
    */
   *prepare(cluster: Cluster, self: string): Steps<void> {
-    const { kernel, clock = systemClock } = this.#options;
-    const version = readRouteVersion(kernel, clock.monotonic());
-    const links = readHostLinks(kernel);
-    const synced = this.#syncedPeers?.holds(version, links) ? this.#syncedPeers : undefined;
-    const readRoutes = () => kernel.inSteps.routes({ table: MAIN_TABLE });
-    const known = { ...links, routes: synced?.hostRoutes ?? (yield* readRoutes()) };
-    const desired = yield* this.#getDesiredState(cluster, self, known);
+    const { kernel } = this.#options;
+    const { version, synced, desired, readAllRoutes } = yield* this.#readHost(cluster, self, false);
     if (desired !== synced?.desired) {
-      const host = synced === undefined ? known : { ...links, routes: yield* readRoutes() };
+      const host = yield* readAllRoutes();
       const observed = yield* observePeers(kernel, host, desired);
       const peers = yield* planPeers(desired, observed);
       const routeConflicts = findRouteConflicts(desired, observed.routes);
@@ -223,16 +228,10 @@ export class OverlayReconciler {
   }
 
   #plan(cluster: Cluster, self: string): { hostNetwork: HostNetworkState; desired: DesiredState; plan: Plan } {
-    const { kernel, metrics, clock = systemClock } = this.#options;
-    const version = readRouteVersion(kernel, clock.monotonic());
-    const links = readHostLinks(kernel);
-    const previous = this.#syncedPeers;
-    // A change during the preparation causes another pass.
-    const synced = previous?.holds(this.#isPrepared ? previous.version : version, links) ? previous : undefined;
+    const { kernel, metrics } = this.#options;
+    const isPrepared = this.#isPrepared;
     this.#isPrepared = false;
-    const readRoutes = () => kernel.routes({ table: MAIN_TABLE });
-    const known = { ...links, routes: synced?.hostRoutes ?? readRoutes() };
-    const desired = runSteps(this.#getDesiredState(cluster, self, known));
+    const { version, synced, known, desired, readAllRoutes } = runSteps(this.#readHost(cluster, self, isPrepared));
     const foreign = [...findLinkConflicts(cluster, self, desired, known), ...this.#foreignLeases(desired)];
     if (foreign.length > 0) {
       metrics.conflicts = foreign.length;
@@ -242,10 +241,25 @@ export class OverlayReconciler {
     const localPlan = synced?.planLocally(desired, () => observeLocally(kernel, known, isolation));
     if (localPlan?.peers.length !== 0) this.#syncedPeers = undefined;
     if (localPlan !== undefined) return { hostNetwork: known, desired, plan: localPlan };
-    const hostNetwork = synced === undefined ? known : { ...links, routes: readRoutes() };
+    const hostNetwork = runSteps(readAllRoutes());
     const plan = planOverlay(desired, observe(kernel, hostNetwork, desired, isolation));
     this.#syncedPeers = plan.peers.length === 0 ? new SyncedPeers(version, desired, hostNetwork, plan) : undefined;
     return { hostNetwork, desired, plan };
+  }
+
+  *#readHost(cluster: Cluster, self: string, isPrepared: boolean): Steps<HostReading> {
+    const { kernel, clock = systemClock } = this.#options;
+    const version = readRouteVersion(kernel, clock.monotonic());
+    const links = readHostLinks(kernel);
+    const previous = this.#syncedPeers;
+    // A change during the preparation causes another pass.
+    const synced = previous?.holds(isPrepared ? previous.version : version, links) ? previous : undefined;
+    const readRoutes = () => kernel.inSteps.routes({ table: MAIN_TABLE });
+    const known = { ...links, routes: synced?.hostRoutes ?? (yield* readRoutes()) };
+    function* readAllRoutes(): Steps<HostNetworkState> {
+      return synced === undefined ? known : { ...links, routes: yield* readRoutes() };
+    }
+    return { version, synced, known, desired: yield* this.#getDesiredState(cluster, self, known), readAllRoutes };
   }
 
   *#getDesiredState(cluster: Cluster, name: string, hostNetwork: HostNetworkState): Steps<DesiredState> {
