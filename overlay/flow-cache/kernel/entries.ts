@@ -8,6 +8,7 @@ import type { EndReason, FlowEntry, FlowEvent, Tuple } from "./datapath.ts";
 import { defineEvent, defineKey, definePeerKey, END, ENTRY, EVENT_ENDED, EVENT_PEER, LEASE, PEER } from "./layout.ts";
 
 const KEY = { 4: defineKey(4), 6: defineKey(6) } as const;
+const PEER_KEY = definePeerKey();
 const EVENT = defineEvent();
 const END_REASONS = new Map(Object.entries(END).map(([reason, code]) => [code as number, reason as EndReason]));
 
@@ -86,7 +87,9 @@ export function decodeCounts(entry: Uint8Array): Pick<FlowEntry, "packets" | "by
 
 /** Returns the keys for the packets that are sent to a peer, and for those that are received from it. */
 export function encodePeerKeys(mac: Mac): readonly [sent: Uint8Array, received: Uint8Array] {
-  return [Uint8Array.of(...macBytes(mac), 0, 0), Uint8Array.of(...macBytes(mac), 1, 0)];
+  const sent = new Uint8Array(PEER_KEY.bytes);
+  sent.set(macBytes(mac), PEER_KEY.mac.offset);
+  return [sent, sent.with(PEER_KEY.isReceived.offset, 1)];
 }
 
 export function encodePeer({ low, high }: PortRange): Uint8Array {

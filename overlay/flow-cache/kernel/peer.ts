@@ -3,7 +3,7 @@ import { type Operand, slice } from "../../../kernel/bpf/struct.ts";
 import { requireIpChecksum, requireOuterUdpChecksum, requireUnchangedEcn } from "./checks.ts";
 import { defineFrame, type Frame, OUTER, OUTER_SOURCE_PORT, PROTOCOL, type Side, TCP_FLAG } from "./headers.ts";
 import { LEASE, NOTE, PEER, STAGE, TOKEN_FLAG } from "./layout.ts";
-import { claimNote, grantLease, notePacket, readLease, requireNotedPacket, TERMS } from "./lease.ts";
+import { grantLease, notePacket, readLease, requireNotedPacket, TERMS } from "./lease.ts";
 import { forEachFamily, listHeaderWords } from "./parse.ts";
 import {
   inEntry,
@@ -128,7 +128,7 @@ export function learnFromPeer(p: Program): void {
     p.get(token, SKB.tcIndex).jumpIf(token, "<", TOKEN_FLAG, notNoted);
     // The note of a connection must survive until its packet reaches the container.
     p.findNote(token).require(inNote(NOTE.stage), STAGE.fromPeer);
-    claimNote(p);
+    p.put(inNote(NOTE.token), 0).move("r0", 0).put(SKB.tcIndex, "r0");
     p.require(SKB.mark, 0);
     learnPeer(p, "plain");
   });

@@ -76,7 +76,7 @@ export function rewritePacket(p: Program, departure: Side, family: Family): void
     translate(p, frame);
   });
   if (family === 6) updateReceiveChecksum(p);
-  reloadPacket(p, frame);
+  writeHeaders(p, departure, family);
   p.get("r0", inPacket(frame.ip.ttl)).compute("sub", "r0", 1).put(inPacket(frame.ip.ttl), "r0");
   if (family === 4) {
     // The TTL is the first byte of its word.
@@ -86,10 +86,9 @@ export function rewritePacket(p: Program, departure: Side, family: Family): void
     p.get("r0", inEntry(ENTRY.addressDelta)).compute("add", "r2", "r0");
     p.fold("r2").compute("xor", "r2", 0xffff).put(inPacket(frame.ipv4.checksum), "r2");
   }
-  writeHeaders(p, departure, family);
 }
 
-/** Writes the headers before the inner IP header. The packet must have been resized for `departure`. */
+/** Reloads the packet, which must have been resized for `departure`, and writes the headers before the inner IP header. */
 export function writeHeaders(p: Program, departure: Side, family: Family): void {
   const frame = defineFrame(family, frameOffset(departure));
   reloadPacket(p, frame);
