@@ -1,7 +1,5 @@
 import { type Alias, isAlias, isCollection, isMap, isNode, isPair, isScalar, type Node, type YAMLMap } from "yaml";
 
-/** The parser searches all earlier aliases for each alias. */
-export const MAX_ALIASES = 10_000;
 export const MAX_ALIASED_VALUES = 1_000_000;
 /** A long text counts as several values. */
 const CHARACTERS_PER_VALUE = 100;
@@ -18,7 +16,7 @@ export interface YamlProblem {
 export function findYamlProblem(root: unknown): YamlProblem | undefined {
   /** The number of values in each anchor. It is infinite until the anchor ends, which reveals a cycle. */
   const anchors = new Map<string, { size: number }>();
-  let [aliases, aliasedValues] = [0, 0];
+  let aliasedValues = 0;
   let problem: YamlProblem | undefined;
   const report = (node: Node, message: string): void => {
     problem ??= { message, offset: node.range?.[0] ?? 0 };
@@ -28,7 +26,6 @@ export function findYamlProblem(root: unknown): YamlProblem | undefined {
     const size = anchors.get(alias.source)?.size ?? 0;
     if (!Number.isFinite(size)) report(alias, "an alias cannot refer to a value that contains it");
     aliasedValues += size;
-    if (++aliases > MAX_ALIASES) report(alias, `a document can have at most ${MAX_ALIASES} aliases`);
     if (aliasedValues > MAX_ALIASED_VALUES)
       report(alias, `the aliases of a document can repeat at most ${MAX_ALIASED_VALUES} values`);
     return size;

@@ -5,6 +5,7 @@ import {
   isNode,
   isSeq,
   LineCounter,
+  type Node,
   parseAllDocuments,
   parseDocument,
   visit,
@@ -98,7 +99,23 @@ function describeYamlError(code: string, message: string): string {
   return message;
 }
 
+/** Gives each alias its anchor as the only candidate. The parser would otherwise search all earlier aliases. */
+function bindAliases(content: Content): void {
+  const anchors = new Map<string, Node>();
+  visit(content, {
+    Value(_, node) {
+      if (node.anchor !== undefined) anchors.set(node.anchor, node);
+    },
+    Alias(_, alias) {
+      const [anchor, resolve] = [anchors.get(alias.source), alias.resolve.bind(alias)];
+      const aliasResolveCache = anchor === undefined ? [] : [anchor];
+      alias.resolve = (document, context) => resolve(document, context && { ...context, aliasResolveCache });
+    },
+  });
+}
+
 function toPlainValue(content: Content, start: TextPosition): unknown {
+  bindAliases(content);
   try {
     return content.toJS({ maxAliasCount: -1 });
   } catch (cause) {

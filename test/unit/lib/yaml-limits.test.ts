@@ -1,5 +1,5 @@
 import { expect } from "chai";
-import { MAX_ALIASED_VALUES, MAX_ALIASES } from "../../../lib/yaml-limits.ts";
+import { MAX_ALIASED_VALUES } from "../../../lib/yaml-limits.ts";
 import { parseYamlStream, parseYamlText } from "../../../lib/yaml-text.ts";
 
 const repeat = (count: number, line: (index: number) => string) =>
@@ -15,9 +15,11 @@ for (const [title, parse] of [
       expect(value).to.deep.equal(new Array(501).fill({ from: ["web"] }));
     });
 
-    it("state the maximum number of aliases at the first one beyond it", () => {
-      const text = `- &a x\n${repeat(MAX_ALIASES + 1, () => "- *a")}`;
-      expect(() => parse(text)).to.throw(new RegExp(`line ${MAX_ALIASES + 2}.*at most ${MAX_ALIASES} aliases`));
+    it("allow any number of aliases, each for the last anchor of its name", () => {
+      const groups = Array.from({ length: 120 }, (_, index) => `v${index}`);
+      const text = groups.map((value) => `- &a ${value}\n${repeat(90, () => "- *a")}`).join("");
+      expect(parse(text)).to.deep.equal(groups.flatMap((value) => new Array(91).fill(value)));
+      expect(() => parse("- *a\n- &a x\n")).to.throw("Unresolved alias");
     });
 
     it("refuse aliases that expand exponentially, also through merge keys, or without end", () => {
