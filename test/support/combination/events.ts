@@ -54,7 +54,7 @@ export async function applyEvent(scene: Scene, { event, state }: Step): Promise<
     case "restart uplink":
       return lab.shell(event.node, buildUplinkRestartScript(event.node, combination));
     case "add qdiscs":
-      return lab.shell(event.node, buildQdiscScript(combination.uplink));
+      return lab.shell(event.node, buildQdiscScript(combination.uplink, state.encryption));
   }
 }
 

@@ -1,7 +1,7 @@
 import { CANARY_PORT } from "../../../diagnosis/canary/agent/echo.ts";
 import { CANARY_VIP } from "../../../lib/dcos-names.ts";
 import { OUTSIDER } from "../encrypted-lab.ts";
-import type { Combination, Firewall, Uplink } from "./draw.ts";
+import type { Combination, EncryptionMode, Firewall, Uplink } from "./draw.ts";
 import { getNodeAddress, type NodeNumber, PORTS, SECOND_ADDRESS } from "./topology.ts";
 
 // The shell scripts with which an operator or a network manager changes a host.
@@ -70,9 +70,11 @@ function buildAddressScript(node: NodeNumber, { uplink, hasSecondAddress }: Host
 }
 
 /** Adds a traffic shaper whose limit the test never reaches, and another program's filter that passes everything. */
-export function buildQdiscScript(uplink: Uplink): string {
+export function buildQdiscScript(uplink: Uplink, encryption: EncryptionMode): string {
+  // A node that requires encryption has no VXLAN device.
+  const tunnel = encryption === "required" ? "dcos-wg" : "vtep1024";
   return `
-    for link in ${UPLINK_NAMES[uplink]} vtep1024; do
+    for link in ${UPLINK_NAMES[uplink]} ${tunnel}; do
       tc qdisc replace dev $link root tbf rate 10gbit burst 10m limit 10m
       tc qdisc show dev $link | grep -q clsact || tc qdisc add dev $link clsact
       tc filter replace dev $link ingress pref 9 handle 1 bpf bytecode '1,6 0 0 0'
